@@ -40,6 +40,10 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         "starts a component outside a system",
     ),
     (
+        &["SystemBuilder::start_on", "System::__stop"],
+        "is a part of `run`, whose steps the nodes take",
+    ),
+    (
         &["runtime::contract::", "store::contract::"],
         "is a test suite",
     ),

@@ -5,7 +5,7 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -16,15 +16,18 @@ use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
 use super::evidence::{Step, check_encoding};
 use super::format::{self, Draft, Layout, Readers};
-use super::runner::{Inheritance, Request, Runner};
+use super::inheritance::inherit;
+use super::intake::Intake;
+use super::request::Request;
+use super::runner::{Keeper, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage, Write, boxed};
 use crate::cluster::encoding::Shape;
-use crate::cluster::{Activity, Body, Ending, StartArgs, Timer};
+use crate::cluster::{Activity, Body, Ending, Report, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, Context, DeliveryError, ExitReason, FullPolicy};
+use crate::process::{Address, Context, ExitReason, FullPolicy};
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::Value;
 
@@ -106,8 +109,6 @@ pub(super) fn start<A: ClusterActor>(
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);
-    args.activity.is_starting.store(true, Ordering::Relaxed);
-    args.activity.is_saved.store(true, Ordering::Relaxed);
     let absence = match args.fence.is_of_restart() {
         true => Absence::Unknown,
         false => Absence::New,
@@ -135,13 +136,18 @@ pub(super) fn start<A: ClusterActor>(
         storage: Some(storage),
     };
     let context = ActorContext::new(Some(process), Some(identity));
-    let mut runner = Runner::new(A::NAME, context, mailbox, Some(args.activity.clone()));
-    runner.repeats = repeats;
+    let mut runner = Runner::new(
+        A::NAME,
+        context,
+        mailbox,
+        Keeper::Host(args.activity.clone()),
+    );
+    runner.intake = Intake::with_repeats(repeats);
     let loading = Box::pin(Instance::load(
         shared.clone(),
         runner,
         address.clone(),
-        (args.activity, args.progress),
+        args.activity,
         args.was_interrupted,
     ));
     let body = async move {
@@ -156,28 +162,12 @@ pub(super) fn start<A: ClusterActor>(
     (address, Box::pin(body))
 }
 
-/// Puts the messages that a failed instance has left into a new mailbox, and returns
-/// [`Runner::repeats`].
-fn inherit<A: ClusterActor>(activity: &Activity, mailbox: &Address<Envelope<A>>) -> usize {
-    let leftover = activity.leftover.lock().take();
-    let messages = leftover.map(|leftover| leftover.messages.downcast::<Inheritance<A>>());
-    let Some(Ok(mut inheritance)) = messages else {
-        return 0;
-    };
-    let envelopes = std::mem::take(&mut inheritance.envelopes).into_iter();
-    let rejected = envelopes.filter_map(|envelope| mailbox.try_send(envelope).err());
-    inheritance.envelopes = rejected.map(DeliveryError::into_message).collect();
-    inheritance.repeats
-}
-
 struct Instance<A: ClusterActor> {
     shared: Arc<Shared<A>>,
     actor: A,
     runner: Runner<A>,
     own: Address<Envelope<A>>,
     is_ready_to_move: bool,
-    /// See [`StartArgs::progress`].
-    progress: Arc<AtomicU64>,
     activity: Arc<Activity>,
 }
 
@@ -187,7 +177,7 @@ impl<A: ClusterActor> Instance<A> {
         shared: Arc<Shared<A>>,
         mut runner: Runner<A>,
         own: Address<Envelope<A>>,
-        (activity, progress): (Arc<Activity>, Arc<AtomicU64>),
+        activity: Arc<Activity>,
         was_interrupted: bool,
     ) -> Result<Result<Box<Self>, Label>, ExitReason> {
         let name = format!("{}/{}", A::NAME, runner.context.key());
@@ -222,7 +212,6 @@ impl<A: ClusterActor> Instance<A> {
             runner,
             own,
             is_ready_to_move: false,
-            progress,
             activity,
         })))
     }
@@ -253,6 +242,7 @@ impl<A: ClusterActor> Instance<A> {
             Draft::new(&self.actor).map_err(boxed)?;
         }
         let runtime = self.runner.context.runtime().clone();
+        self.activity.report(Report::Starts(runtime.now()));
         {
             let mut hook = pin!(self.actor.start(&mut self.runner.context));
             if let Ok(result) = timeout(&runtime, HOLD_MAX, &mut hook).await {
@@ -273,10 +263,11 @@ impl<A: ClusterActor> Instance<A> {
             self.storage().converted =
                 started.filter(|_| has_new_variant || layout == Some(Layout::Other));
         }
-        let is_saved = self.storage().is_stored(started);
-        self.activity.is_saved.store(is_saved, Ordering::Relaxed);
+        if !self.storage().is_stored(started) {
+            self.activity.report(Report::Changed);
+        }
         self.save_as_requested().await?;
-        self.activity.is_starting.store(false, Ordering::Relaxed);
+        self.activity.report(Report::Started);
         self.runner.mailbox.hold(false);
         Ok(())
     }
@@ -295,7 +286,7 @@ impl<A: ClusterActor> Instance<A> {
         let mut awaited_until = runtime.now() + FIRST_WAIT_MIN;
         loop {
             let input = poll_fn(|task| {
-                let may_move = self.activity.may_decline.load(Ordering::Relaxed);
+                let may_move = self.activity.may_decline();
                 self.is_ready_to_move &= may_move;
                 if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
                     return Poll::Ready(Ok(Input::PrepareMove));
@@ -339,9 +330,7 @@ impl<A: ClusterActor> Instance<A> {
         self.storage().converted = None;
         self.storage().has_caller = request.reply.has_caller();
         self.storage().awaited = 0;
-        let was_saved = self.activity.is_saved.swap(false, Ordering::Relaxed);
-        self.activity.was_saved.store(was_saved, Ordering::Relaxed);
-        self.activity.steps.fetch_add(1, Ordering::Relaxed);
+        self.activity.report(Report::Handles(request.origin));
         let step = self.step().value("handles", &request.message);
         step.attest(&self.runner.context);
         let mut result = {
@@ -355,11 +344,7 @@ impl<A: ClusterActor> Instance<A> {
             result = saved.and(result);
         }
         if result.is_ok() {
-            self.activity.was_saved.store(false, Ordering::Relaxed);
-        }
-        if result.is_ok() && request.is_external {
-            self.activity.has_served.store(true, Ordering::Relaxed);
-            self.activity.is_repeat.store(false, Ordering::Relaxed);
+            self.activity.report(Report::Handled);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
@@ -413,7 +398,7 @@ impl<A: ClusterActor> Instance<A> {
         let runtime = self.runner.context.runtime().clone();
         self.is_ready_to_move = is_saved
             && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);
-        if !self.is_ready_to_move && self.activity.may_decline.swap(false, Ordering::Relaxed) {
+        if !self.is_ready_to_move && self.activity.decline() {
             self.own.hand_over_when_idle(false);
         }
     }
@@ -427,7 +412,7 @@ impl<A: ClusterActor> Instance<A> {
             None => Write::Delete,
         };
         context.write(write, urgency).await?;
-        self.activity.is_saved.store(true, Ordering::Relaxed);
+        self.activity.report(Report::Saved);
         Ok(())
     }
 
@@ -455,7 +440,7 @@ impl<A: ClusterActor> Instance<A> {
         {
             return self.save(Some(draft), urgency).await;
         }
-        self.activity.is_saved.store(true, Ordering::Relaxed);
+        self.activity.report(Report::Saved);
         Ok(())
     }
 
@@ -486,14 +471,14 @@ impl<A: ClusterActor> Instance<A> {
         };
         self.step().text(step).attest(&self.runner.context);
         // The hook may fail or hang. It may also shrink a state that is too large to store.
-        if self.activity.is_saved.load(Ordering::Relaxed) || self.can_be_stored() {
+        if self.activity.is_saved() || self.can_be_stored() {
             self.save_for_handover().await?;
         }
-        self.activity.steps.fetch_add(1, Ordering::Relaxed);
+        self.activity.report(Report::Stops);
         self.storage().awaited = 0;
         self.storage().has_caller = false;
         self.actor.stop(&mut self.runner.context).await?;
-        self.activity.is_saved.store(false, Ordering::Relaxed);
+        self.activity.report(Report::Changed);
         match self.runner.context.save {
             Save::Nothing => {}
             Save::Checkpoint => self.storage().converted = None,
@@ -518,8 +503,7 @@ impl<A: ClusterActor> Instance<A> {
     async fn save_for_handover(&mut self) -> ActorResult {
         self.save_if_changed(Urgency::Final).await?;
         if self.own.status().is_handed_over {
-            // Other actors may be waiting for their saves behind this one.
-            self.progress.fetch_add(1, Ordering::Relaxed);
+            self.activity.count_final_save();
         }
         Ok(())
     }

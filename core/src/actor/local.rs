@@ -11,8 +11,9 @@ use super::address::{ActorRef, Envelope, LocalState, reject};
 use super::context::ActorContext;
 use super::definition::Actor;
 use super::evidence::Step;
-use super::runner::Runner;
+use super::runner::{Keeper, Runner};
 use super::spawned::Registration;
+use crate::cluster::Origin;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Loss, Node, ProcessId};
@@ -194,7 +195,12 @@ async fn run<A: Actor>(
             return Ok(ExitReason::Normal);
         }
         let context = ActorContext::new(Some((context, shared.address())), None);
-        Runner::new(shared.local.actor_type, context, mailbox, None)
+        Runner::new(
+            shared.local.actor_type,
+            context,
+            mailbox,
+            Keeper::Mailbox(None),
+        )
     };
     let path = runner.context.path().clone();
     Box::pin(runner.watch(path, shared.mailbox.address())).await;
@@ -203,7 +209,7 @@ async fn run<A: Actor>(
     shared.instances.lock().unstarted = 0;
     drop(shared);
     runner.context.require_finish();
-    runner.backoff_reset.clone_from(&served);
+    runner.keeper = Keeper::Mailbox(served.clone());
     loop {
         let Some(mut request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;
@@ -221,10 +227,10 @@ async fn run<A: Actor>(
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
         request.reply.respond(&runner.context, result)?;
-        if let Some(served) = served.take_if(|_| request.is_external) {
+        if let Some(served) = served.take_if(|_| request.origin != Origin::Own) {
             served.set();
         }
     }
     actor.stop(&mut runner.context).await?;
-    Ok(runner.exit_reason())
+    Ok(runner.intake.exit_reason())
 }

@@ -63,12 +63,15 @@ mod context;
 mod definition;
 mod evidence;
 mod format;
+mod inheritance;
 mod instance;
+mod intake;
 mod local;
 mod model;
 mod overload;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
+mod request;
 mod runner;
 mod saver;
 mod slot;

@@ -77,7 +77,7 @@ impl Actors {
             return Err(ChildError::Invalid(problem.into()).into());
         }
         let directory = cluster.loaded_directory().await?;
-        let survey = directory.survey_of(actor_type);
+        let survey = cluster.survey_of(actor_type);
         let codec = survey.and_then(|survey| survey.codec.clone().downcast().ok());
         Ok(Self {
             directory,

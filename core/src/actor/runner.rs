@@ -1,166 +1,43 @@
-//! The inputs of an instance: its mailbox, its timers and its signals.
+//! The waiting of an instance for its mailbox, its timers and its signals. `intake.rs` and
+//! `overload.rs` decide what it takes.
 
-use std::any::type_name;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{self, Poll};
-
-use tracing::Span;
 
 use super::address::{Envelope, NoResult, Response, reject};
 use super::context::ActorContext;
-use super::definition::{Actor, ActorResult};
+use super::definition::Actor;
 use super::evidence;
+use super::inheritance::Inheritance;
+use super::intake::{Intake, Reaction, Read};
 use super::overload::Overload;
+use super::request::{Request, Responder};
 use super::watch::Watched;
-use crate::cluster::{Activity, Caller, Leftover, truncated};
+use crate::cluster::{Activity, Caller, Remains};
 use crate::label::Label;
-use crate::process::{Address, Context, ExitReason, Mailbox, Node, Reply, Signal};
-use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
-use crate::runtime::{Clock as _, Observer as _, Timestamp, panic_text};
+use crate::process::{Address, Context, ExitReason, Mailbox, Reply};
+use crate::runtime::{Clock as _, Observer as _, Timestamp};
 use crate::supervision::Served;
-use crate::telemetry;
 
-/// The number of inputs after which an actor yields.
-const BURST_MAX: u8 = 128;
-/// The number of messages to itself that an actor still handles when it stops.
-const LAST_OWN_MESSAGES_MAX: u16 = 2_048;
-
-/// A message, and the channel for its reply if it is a call.
-pub(super) struct Request<A: Actor> {
-    pub(super) message: A::Message,
-    pub(super) reply: Responder<A>,
-    /// Whether it is from the mailbox, and not a timer or a message to itself.
-    pub(super) is_external: bool,
-}
-
-impl<A: Actor> Request<A> {
-    const fn without_reply(message: A::Message, is_external: bool) -> Self {
-        let reply = Responder {
-            reply: None,
-            span: None,
-        };
-        Self {
-            message,
-            reply,
-            is_external,
-        }
-    }
-
-    const fn own(message: A::Message) -> Self {
-        Self::without_reply(message, false)
-    }
-}
-
-pub(super) struct Responder<A: Actor> {
-    reply: Option<Reply<Response<A>>>,
-    span: Option<Box<Span>>,
-}
-
-impl<A: Actor> Responder<A> {
-    pub(super) const fn has_caller(&self) -> bool {
-        self.reply.is_some()
-    }
-
-    /// Polls a handler in its span. If it panics, the caller receives the text.
-    pub(super) fn poll_handler<F: Future>(
-        &mut self,
-        handler: Pin<&mut F>,
-        task: &mut task::Context<'_>,
-    ) -> Poll<F::Output> {
-        let _entered = self.span.as_deref().map(Span::enter);
-        catch_unwind(AssertUnwindSafe(|| handler.poll(task))).unwrap_or_else(|panic| {
-            if let Some(reply) = self.reply.take() {
-                let reason = ExitReason::Panic(truncated(&panic_text(&*panic)));
-                reply.answer(Err(NoResult::Failed(Box::new(reason))));
-            }
-            resume_unwind(panic)
-        })
-    }
-
-    /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
-    pub(super) fn respond(
-        self,
-        context: &Context,
-        result: ActorResult<A::Reply>,
-    ) -> Result<(), ExitReason> {
-        match (result.map_err(ExitReason::from), self.reply) {
-            (Ok(value), Some(reply)) => reply.answer(Ok(value)),
-            (Ok(value), None) => {
-                if let Some(error) = error_in(&value) {
-                    report_dropped_error(context, type_name::<A>(), error);
-                }
-            }
-            (Err(reason), reply) => {
-                let text = reason.to_string();
-                let shown = if text.len() > 1_024 {
-                    ExitReason::failed(truncated(&text))
-                } else {
-                    reason.clone()
-                };
-                if let Some(reply) = reply {
-                    reply.answer(Err(NoResult::Failed(Box::new(shown))));
-                }
-                return Err(reason);
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Reports an `Err` in a reply that has no caller.
-#[cold]
-fn report_dropped_error(context: &Context, actor: &'static str, error: String) {
-    let runtime = context.runtime();
-    let count = context.node().reporter().count_dropped_reply(actor);
-    // One client can cause any number of these.
-    if count.is_power_of_two() {
-        telemetry::system::reply_dropped(runtime, context.path(), &error, count);
-    }
-    runtime.attest(|| Evidence::Actor(ActorEvidence::ErrorDropped { actor, error }));
-}
-
-/// The messages that an instance of a cluster actor leaves to the next one. They are rejected
-/// unless that takes them.
-pub(super) struct Inheritance<A: Actor> {
-    node: Node,
-    path: Label,
-    pub(super) envelopes: Vec<Envelope<A>>,
-    /// See [`Runner::repeats`].
-    pub(super) repeats: usize,
-}
-
-impl<A: Actor> Drop for Inheritance<A> {
-    fn drop(&mut self) {
-        let envelopes = self.envelopes.drain(..);
-        reject(Some(&self.node), || self.path.clone(), envelopes, 0);
-    }
+/// The owner of the messages that an instance leaves.
+pub(super) enum Keeper {
+    /// The mailbox of a local actor outlives it. Contains the flag that resets the backoff of a spawned
+    /// one, once it has started.
+    Mailbox(Option<Served>),
+    /// The node is stopping, so a local actor has no next instance.
+    None,
+    Host(Arc<Activity>),
 }
 
 pub(super) struct Runner<A: Actor> {
     actor_type: &'static str,
     pub(super) context: ActorContext<A>,
     pub(super) mailbox: Mailbox<Envelope<A>>,
-    /// Whether the mailbox ends with this instance.
-    owns_mailbox: bool,
-    /// Set for a cluster actor.
-    activity: Option<Arc<Activity>>,
-    /// The reason of an exit request, and the number of messages that were accepted before it.
-    exit: Option<Box<(ExitReason, usize)>>,
-    burst: u8,
-    last_own_messages: u16,
-    /// The time at which it had handled all messages of others.
-    emptied_at: Option<Timestamp>,
+    pub(super) keeper: Keeper,
+    pub(super) intake: Intake,
     overload: Option<Box<Overload>>,
-    /// The number of messages that were already queued at the last failure that counted.
-    pub(super) repeats: usize,
-    /// Whether it has begun to handle a message from its mailbox.
-    has_taken: bool,
     watched: Option<Watched>,
-    /// The flag that resets the backoff of a spawned actor.
-    pub(super) backoff_reset: Option<Served>,
 }
 
 impl<A: Actor> Runner<A> {
@@ -168,24 +45,17 @@ impl<A: Actor> Runner<A> {
         actor_type: &'static str,
         context: ActorContext<A>,
         mailbox: Mailbox<Envelope<A>>,
-        activity: Option<Arc<Activity>>,
+        keeper: Keeper,
     ) -> Self {
         evidence::started::<A>(&context);
         Self {
             actor_type,
             context,
             mailbox,
-            owns_mailbox: activity.is_some(),
-            activity,
-            exit: None,
-            burst: 0,
-            last_own_messages: 0,
-            emptied_at: None,
+            keeper,
+            intake: Intake::default(),
             overload: None,
-            repeats: 0,
-            has_taken: false,
             watched: None,
-            backoff_reset: None,
         }
     }
 
@@ -195,23 +65,16 @@ impl<A: Actor> Runner<A> {
         self.watched = Watched::new(process, (self.actor_type, name), own).await;
     }
 
-    /// Returns the reason with which the instance exits after its last message.
-    pub(super) fn exit_reason(&self) -> ExitReason {
-        self.exit
-            .as_ref()
-            .map_or(ExitReason::Normal, |exit| exit.0.clone())
-    }
-
     /// Returns the next message, `None` after the last one, or the reason why the actor must fail.
     pub(super) fn poll_next(
         &mut self,
         task: &mut task::Context<'_>,
     ) -> Poll<Result<Option<Request<A>>, ExitReason>> {
+        let may_continue = self.intake.begin_turn();
         if self.context.may_have_signal() {
             self.read_signals(task)?;
         }
-        self.burst += 1;
-        if self.burst > BURST_MAX {
+        if !may_continue {
             task.waker().wake_by_ref();
         } else if let Poll::Ready(request) = self.poll_messages(task) {
             if let Some(watched) = &self.watched {
@@ -219,7 +82,7 @@ impl<A: Actor> Runner<A> {
             }
             return Poll::Ready(Ok(request));
         }
-        self.burst = 0;
+        self.intake.yielded();
         // This registers the waker. A signal that has arrived just now may be a request to exit.
         if self.read_signals(task)? {
             task.waker().wake_by_ref();
@@ -233,94 +96,43 @@ impl<A: Actor> Runner<A> {
         while let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             has_read = true;
             let is_final = self.context.node().stopping().is_final();
-            match signal {
-                Signal::Exit { reason, linked, .. }
-                    if !linked || is_final && matches!(reason, ExitReason::Shutdown(_)) =>
-                {
-                    if is_final {
-                        // No later instance would handle further messages.
-                        self.owns_mailbox = true;
-                        self.mailbox.close();
-                        self.exit = None;
-                    }
-                    self.exit
-                        .get_or_insert_with(|| Box::new((reason, self.mailbox.len())));
+            let reason = match Reaction::to(signal, is_final) {
+                Reaction::Ignore => continue,
+                Reaction::Fail(reason) => return Err(reason),
+                Reaction::Exit(reason) => reason,
+            };
+            if is_final {
+                self.mailbox.close();
+                if let Keeper::Mailbox(_) = self.keeper {
+                    self.keeper = Keeper::None;
                 }
-                Signal::Exit {
-                    reason,
-                    linked: true,
-                    ..
-                } if reason != ExitReason::Normal => {
-                    return Err(reason);
-                }
-                Signal::ChildExited { process, reason } if reason.is_abnormal() => {
-                    return Err(format!("its child {process} failed: {reason}").into());
-                }
-                Signal::Exit { .. } | Signal::ChildExited { .. } | Signal::Down { .. } => {}
             }
+            self.intake
+                .request_exit(reason, self.mailbox.len(), is_final);
         }
         Ok(has_read)
     }
 
-    /// Takes a message to itself after the end of the mailbox, unless they must be cut off.
-    fn take_last_own_message(&mut self) -> Option<A::Message> {
-        let now = self.context.runtime().now();
-        let elapsed = now.since(*self.emptied_at.get_or_insert(now));
-        let limit = self.context.node().stopping().limit();
-        if self.last_own_messages == LAST_OWN_MESSAGES_MAX
-            || limit.is_some_and(|limit| elapsed > limit)
-        {
-            return None;
-        }
-        self.last_own_messages += 1;
-        self.context.take_own_message()
-    }
-
     fn poll_messages(&mut self, task: &mut task::Context<'_>) -> Poll<Option<Request<A>>> {
-        // Timers and the mailbox take turns, so that neither starves.
-        let prefers_timers =
-            self.burst % 2 == 1 && self.exit.is_none() && self.emptied_at.is_none();
+        let prefers_timers = self.intake.prefers_timers();
         if prefers_timers && let Poll::Ready(message) = self.context.poll_timers(task) {
             return Poll::Ready(Some(Request::own(message)));
         }
-        if self.overload.is_some() && self.exit.is_none() {
+        if self.overload.is_some() && !self.intake.is_exiting() {
             self.shed();
         }
         loop {
             if std::mem::take(&mut self.context.is_stopping) {
                 self.mailbox.close();
             }
-            let received = match self.exit.as_deref_mut() {
-                Some((_, 0)) => Poll::Ready(None),
-                Some((_, remaining)) => {
-                    *remaining -= 1;
-                    Poll::Ready(self.mailbox.try_receive())
-                }
-                None => self.mailbox.poll_receive(task),
+            let received = match self.intake.next_read() {
+                Read::Wait => self.mailbox.poll_receive(task),
+                Read::Remaining => Poll::Ready(self.mailbox.try_receive()),
+                Read::Ended => Poll::Ready(None),
             };
-            let is_repeat = self.repeats > 0 && matches!(received, Poll::Ready(Some(_)));
-            self.repeats -= usize::from(is_repeat);
-            let mut deadline = Timestamp::MAX;
-            let request = match received {
-                Poll::Ready(Some(Envelope::Call(message, reply, caller))) => {
-                    let Some(reply) = self.admit(reply, &caller) else {
-                        continue;
-                    };
-                    deadline = caller.deadline;
-                    Request {
-                        message,
-                        reply,
-                        is_external: true,
-                    }
-                }
-                Poll::Ready(Some(Envelope::Send(message))) => Request::without_reply(message, true),
-                Poll::Ready(Some(Envelope::Stop)) => {
-                    self.context.is_stopping = true;
-                    continue;
-                }
-                Poll::Ready(None) => {
-                    return Poll::Ready(self.take_last_own_message().map(Request::own));
-                }
+            let envelope = match received {
+                Poll::Ready(Some(envelope)) => envelope,
+                Poll::Ready(None) => return Poll::Ready(self.take_last_own_message()),
                 Poll::Pending => {
                     self.wait();
                     if prefers_timers {
@@ -329,15 +141,42 @@ impl<A: Actor> Runner<A> {
                     return self.context.poll_timers(task).map(Request::own).map(Some);
                 }
             };
-            self.has_taken = true;
+            let origin = self.intake.received();
+            let (request, deadline) = match envelope {
+                Envelope::Call(message, reply, caller) => {
+                    let Some(reply) = self.admit(reply, &caller) else {
+                        continue;
+                    };
+                    let request = Request {
+                        message,
+                        reply,
+                        origin,
+                    };
+                    (request, caller.deadline)
+                }
+                Envelope::Send(message) => {
+                    (Request::without_reply(message, origin), Timestamp::MAX)
+                }
+                Envelope::Stop => {
+                    self.context.is_stopping = true;
+                    continue;
+                }
+            };
+            self.intake.take(origin);
             if let Some(overload) = &mut self.overload {
                 overload.taken(self.context.runtime().now(), deadline);
             }
-            if let Some(activity) = &self.activity {
-                activity.is_repeat.store(is_repeat, Ordering::Relaxed);
-            }
             return Poll::Ready(Some(request));
         }
+    }
+
+    fn take_last_own_message(&mut self) -> Option<Request<A>> {
+        let now = self.context.runtime().now();
+        let stop_limit = self.context.node().stopping().limit();
+        let admits = self.intake.admits_own_message(now, stop_limit);
+        admits
+            .then(|| self.context.take_own_message())?
+            .map(Request::own)
     }
 
     /// Records that the mailbox has no message, or yields.
@@ -355,9 +194,10 @@ impl<A: Actor> Runner<A> {
     /// Returns the responder for a call, or rejects the call if it has expired or would be late.
     fn admit(&mut self, reply: Reply<Response<A>>, caller: &Caller) -> Option<Responder<A>> {
         // A local caller stops waiting at its deadline, which is cheaper to check than the clock.
-        if self.activity.is_some() || self.overload.is_some() || !reply.is_awaited() {
+        if matches!(self.keeper, Keeper::Host(_)) || self.overload.is_some() || !reply.is_awaited()
+        {
             let now = self.context.runtime().now();
-            let overload = self.overload.as_mut().filter(|_| self.exit.is_none());
+            let overload = self.overload.as_mut().filter(|_| !self.intake.is_exiting());
             if now >= caller.deadline
                 || overload.is_some_and(|it| it.rejects(now, caller, self.mailbox.is_empty()))
             {
@@ -370,8 +210,7 @@ impl<A: Actor> Runner<A> {
             let tracer = &self.context.node().reporter().tracer;
             Box::new(tracer.handle(self.actor_type, self.context.key(), trace))
         });
-        let reply = Some(reply);
-        Some(Responder { reply, span })
+        Some(Responder::new(reply, span))
     }
 
     /// Rejects the queued calls whose replies would be late.
@@ -396,7 +235,7 @@ impl<A: Actor> Runner<A> {
         });
         overload.reviewed(now, &forecast);
         runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());
-        self.repeats = self.repeats.saturating_sub(late.len());
+        self.intake.skip(late.len());
         for envelope in late {
             if let Envelope::Call(_, reply, _) = envelope {
                 overload.rejected(now);
@@ -412,56 +251,56 @@ impl<A: Actor> Runner<A> {
             .any(|envelope| matches!(envelope, Envelope::Call(.., caller) if now < caller.deadline))
     }
 
-    /// Leaves the messages of a cluster actor's closed mailbox to its host.
-    fn bequeath(&mut self, activity: &Activity) {
+    /// Closes the mailbox, and returns its messages.
+    fn drain(&mut self) -> Vec<Envelope<A>> {
+        self.mailbox.close();
+        Vec::from_iter(std::iter::from_fn(|| self.mailbox.try_receive()))
+    }
+
+    /// Fails these calls, and reports the other messages together with those to itself. Returns the
+    /// number of lost messages.
+    fn reject(&mut self, envelopes: Vec<Envelope<A>>) -> usize {
+        let own = std::iter::from_fn(|| self.context.take_own_message()).count();
+        let actor = || self.context.path().clone();
+        reject(Some(self.context.node()), actor, envelopes.into_iter(), own)
+    }
+
+    fn leave_to_host(&mut self, activity: &Activity) {
+        self.mailbox.close();
         let is_awaited = self.has_waiting_caller();
-        activity.is_awaited.store(is_awaited, Ordering::Relaxed);
-        activity.has_taken.store(self.has_taken, Ordering::Relaxed);
-        let envelopes = Vec::from_iter(std::iter::from_fn(|| self.mailbox.try_receive()));
-        if envelopes.is_empty() {
-            return;
-        }
-        let is_send = |envelope: &Envelope<A>| matches!(envelope, Envelope::Send(_));
-        let has_sends = envelopes.iter().any(is_send);
-        let repeats = if activity.is_repeat.load(Ordering::Relaxed) {
-            self.repeats.min(envelopes.len())
-        } else {
-            envelopes.len()
+        let envelopes = self.drain();
+        let remains = Remains {
+            has_messages: !envelopes.is_empty(),
+            has_sends: envelopes.iter().any(|it| matches!(it, Envelope::Send(_))),
+            is_awaited,
+            has_dropped: self.reject(Vec::new()) > 0,
         };
-        let messages = Box::new(Inheritance {
-            node: self.context.node().clone(),
-            path: self.context.path().clone(),
-            envelopes,
-            repeats,
+        let messages = remains.has_messages.then(|| {
+            Box::new(Inheritance {
+                node: self.context.node().clone(),
+                path: self.context.path().clone(),
+                repeats: self.intake.repeats_among(envelopes.len()),
+                envelopes,
+            }) as _
         });
-        *activity.leftover.lock() = Some(Leftover {
-            messages,
-            has_sends,
-        });
+        activity.leave(remains, messages);
     }
 }
 
+/// A panic or a kill runs only destructors, so this passes the remaining messages to their keeper.
 impl<A: Actor> Drop for Runner<A> {
     fn drop(&mut self) {
-        let own = std::iter::from_fn(|| self.context.take_own_message()).count();
-        // Calls would expire during a growing backoff, and so never get to reset it.
-        if let Some(reset) = &self.backoff_reset
-            && self.has_taken
-            && self.has_waiting_caller()
-        {
-            reset.set();
-        }
-        if self.owns_mailbox {
-            self.mailbox.close();
-        }
-        if let Some(activity) = self.activity.clone() {
-            self.bequeath(&activity);
-        }
-        let left = std::iter::from_fn(|| self.owns_mailbox.then(|| self.mailbox.try_receive())?);
-        let actor = || self.context.path().clone();
-        let dropped = reject(Some(self.context.node()), actor, left, own);
-        if let Some(activity) = &self.activity {
-            activity.has_dropped.store(dropped > 0, Ordering::Relaxed);
+        match std::mem::replace(&mut self.keeper, Keeper::None) {
+            Keeper::Host(activity) => self.leave_to_host(&activity),
+            Keeper::None => {
+                let envelopes = self.drain();
+                self.reject(envelopes);
+            }
+            Keeper::Mailbox(served) => {
+                let resets = |_: &_| self.intake.resets_backoff(|| self.has_waiting_caller());
+                served.filter(resets).inspect(Served::set);
+                self.reject(Vec::new());
+            }
         }
     }
 }

@@ -213,7 +213,24 @@ async fn write_to_store(batch: Vec<(Put, ReplySender<Outcome>)>) {
 }
 
 async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
-    let mut outcomes = transact(puts).await;
+    let puts = Vec::from_iter(puts);
+    let mut outcomes = transact(&puts).await;
+    // The others must not wait for a later batch, which may have stale members again. In a
+    // drain, each actor's record changes once after its start.
+    let is_blameless = |put: &Put, outcome: &Outcome| {
+        matches!(outcome, Outcome::Conflict(revision, record)
+            if *revision == put.replaces && put.fence.is_current(record.as_ref()))
+    };
+    let members = puts.iter().zip(&mut outcomes);
+    let (blameless, slots): (Vec<&Put>, Vec<_>) = members
+        .filter(|(put, outcome)| is_blameless(put, outcome))
+        .unzip();
+    if !blameless.is_empty() {
+        for (slot, outcome) in slots.into_iter().zip(transact(&blameless).await) {
+            *slot = outcome;
+        }
+        return outcomes;
+    }
     if let [Outcome::Rejected(_), _, ..] = outcomes[..] {
         outcomes.clear();
         for put in puts.chunks(1) {
@@ -224,7 +241,7 @@ async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
 }
 
 /// Writes at least one key in one transaction.
-async fn transact(puts: &[Put]) -> Vec<Outcome> {
+async fn transact(puts: &[&Put]) -> Vec<Outcome> {
     let mut transaction = Transaction::default();
     for put in puts {
         let unchanged = Compare::mod_revision(&put.key, put.replaces);
@@ -247,7 +264,8 @@ async fn transact(puts: &[Put]) -> Vec<Outcome> {
     };
     match done {
         Ok(done) if done.succeeded => {
-            let revision = |put: &Put| put.value.as_ref().map_or(Revision::NONE, |_| done.revision);
+            let revision =
+                |put: &&Put| put.value.as_ref().map_or(Revision::NONE, |_| done.revision);
             puts.iter().map(revision).map(Outcome::Saved).collect()
         }
         Ok(done) => {

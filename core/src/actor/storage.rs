@@ -3,14 +3,13 @@
 use std::error::Error;
 use std::fmt::Display;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::context::ActorContext;
 use super::definition::{ActorResult, ClusterActor};
 use super::evidence::Step;
 use super::format::{self, Draft, Layout, Readers};
 use super::slot::{Slot, SlotError, Urgency};
-use crate::cluster::{Activity, STATE_LEN_MAX};
+use crate::cluster::{Activity, Report, STATE_LEN_MAX};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -128,11 +127,11 @@ pub(super) enum Write {
 }
 
 /// A guard during which the host does not mistake the actor for a hung one.
-struct Saving<'a>(&'a AtomicBool);
+struct Saving<'a>(&'a Activity);
 
 impl Drop for Saving<'_> {
     fn drop(&mut self) {
-        self.0.store(false, Ordering::Relaxed);
+        self.0.report(Report::SaveEnded);
     }
 }
 
@@ -202,10 +201,9 @@ impl<A: ClusterActor> ActorContext<A> {
     pub(super) async fn write(&mut self, write: Write, urgency: Urgency) -> ActorResult {
         let activity = self.storage().activity.clone();
         if self.storage().awaited <= PROGRESS_MAX {
-            activity.steps.fetch_add(1, Ordering::Relaxed);
-            activity.is_saving.store(true, Ordering::Relaxed);
+            activity.report(Report::Saves);
         }
-        let _saving = Saving(&activity.is_saving);
+        let _saving = Saving(&activity);
         let result = match write {
             Write::Unchanged => self.storage().slot.confirm().await.map(|()| None),
             Write::Put {

@@ -164,7 +164,7 @@ pub enum ChildError {
     /// There is no such child, or it is stopping.
     #[error("the child {0} does not exist")]
     NotFound(Key),
-    /// The node cannot run the child. The child is unchanged.
+    /// The node cannot run the child, which runs on another.
     #[error(
         "{0} cannot run the child: it is down, drained or unreachable, lacks the child's type, or \
          cannot decode its state"
@@ -191,6 +191,18 @@ pub enum ChildError {
     /// [`list`](crate::actor::CheckpointStore::list).
     #[error("cannot visit the actors' states: implement `CheckpointStore::list`")]
     ListUnsupported,
+    /// The child has failed to start on the node to which it was moved. The move is undone, and the
+    /// child tries the other nodes.
+    #[error("{child} cannot start on {node}, and returns to another node: {reason}")]
+    #[non_exhaustive]
+    CannotStart {
+        /// The child.
+        child: Key,
+        /// The node.
+        node: NodeId,
+        /// The error of the start.
+        reason: Label,
+    },
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

@@ -10,18 +10,20 @@ use serde::Serialize;
 use super::address::ClusterAddress;
 use super::deadline::Deadline;
 use super::error::{ChildError, Rejection, RemoteError};
+use super::liveness::Probe;
 use super::message::Message;
 use super::messaging::{Counts, Endpoint, Hub, Lane, Task, TaskType, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{
-    self, ChildType, ClusterChild, Departure, Directory, HostSettings, Requests, StateReport,
+    self, ChildType, ClusterChild, Directory, HostSettings, Requests, Restarted, SharedVoter,
+    StateReport,
 };
 use super::wire;
-use crate::collections::SortedSet;
+use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
-use crate::registry::{Registration, Registry, RegistryError};
+use crate::registry::{ClusterLiveness, Registration, Registry, RegistryError};
 use crate::runtime::NodeId;
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use crate::types::Key;
@@ -85,6 +87,10 @@ pub(super) struct Shared {
     pub(super) registry: Option<Registry>,
     /// The cluster children, if the node has a store.
     pub(super) directory: Option<Arc<Directory>>,
+    /// The types that this node can run.
+    pub(super) child_types: SortedMap<Label, ChildType>,
+    /// The node refers to its extensions weakly.
+    _liveness: Arc<ClusterLiveness>,
 }
 
 /// A node's access to the processes of all nodes. Cheap to clone.
@@ -141,11 +147,19 @@ impl Cluster {
         registry: Option<Registry>,
         coordinator: Option<Coordinator>,
     ) -> Self {
-        let directory = |coordinator| Directory::new(coordinator, spec.child_types.clone());
+        let types = spec.child_types.iter();
+        let child_types = SortedMap::from_iter(types.map(|it| (it.name().clone(), it.clone())));
+        let names = child_types.keys().cloned().collect();
+        let directory = |coordinator| Directory::new(coordinator, names);
+        let hub = Hub::new(node.clone());
+        let liveness = Arc::new(ClusterLiveness(Box::new(Probe(hub.clone()))));
+        node.set_extension(Arc::<ClusterLiveness>::downgrade(&liveness));
         Self(Arc::new(Shared {
-            hub: Hub::new(node.clone()),
+            hub,
             registry,
             directory: coordinator.map(directory),
+            child_types,
+            _liveness: liveness,
         }))
     }
 
@@ -155,7 +169,7 @@ impl Cluster {
         &self,
         spec: ClusterSpec,
         (session_ttl, stop_limit): (Duration, Duration),
-        departure: Option<Departure>,
+        voter: Option<SharedVoter>,
         owner: Arc<dyn Any + Send + Sync>,
     ) -> ChildSpec {
         let mut tree =
@@ -164,9 +178,8 @@ impl Cluster {
         let stops_itself =
             |spec: ChildSpec| spec.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         if let Some(directory) = self.0.directory.clone() {
-            let body = move |context| {
-                supervisor::run_directory(context, directory.clone(), departure.clone())
-            };
+            let body =
+                move |context| supervisor::run_directory(context, directory.clone(), voter.clone());
             tree = tree.child(stops_itself(ChildSpec::worker("directory", body)));
         }
         let hub = self.0.hub.clone();
@@ -315,13 +328,15 @@ impl Cluster {
         state: S,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        let state = supervisor::initial_state(self.directory()?, &key, &state)?;
+        self.directory()?;
+        let state = supervisor::initial_state(self.0.child_types.get(&key.scope), &key, &state)?;
         self.request(limit, |requests| requests.start_child(&key, state))
             .await
     }
 
     /// Stops a child and deletes its state. Returns once it has exited, or at once if there
-    /// is no such child. The child first handles the messages in its mailbox.
+    /// is no such child. The child first handles the messages in its mailbox. One that makes no
+    /// progress is killed before `limit` ends, if that exceeds 5 seconds and half of `stop_limit`.
     ///
     /// # Errors
     ///
@@ -360,7 +375,7 @@ impl Cluster {
 
     /// Restarts a child with its state, and resets its restart count. A running child first hands
     /// over, and one that is given up starts at once. This undoes [`move_child`](Self::move_child).
-    /// Returns once a node has taken the child.
+    /// Returns once a node has taken the child. A hung one is killed as by [`stop_child`](Self::stop_child).
     ///
     /// # Errors
     ///
@@ -376,16 +391,27 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        self.request(limit, |requests| requests.restart_child(&key, None))
+        self.restart(&key, None, limit).await.map(drop)
+    }
+
+    /// Restarts or moves a child, and returns whether its instance has lost work.
+    pub(crate) async fn restart(
+        &self,
+        key: &Key,
+        node: Option<NodeId>,
+        limit: Duration,
+    ) -> Result<Restarted, ChildError> {
+        self.request(limit, |requests| requests.restart_child(key, node))
             .await
     }
 
     /// Like [`restart_child`](Self::restart_child), but places the child on `node` from now on,
-    /// whenever that is available.
+    /// whenever that is available. Returns once the child has started there.
     ///
     /// # Errors
     ///
-    /// Also returns [`ChildError::UnavailableNode`] if the node cannot run the child.
+    /// Also returns [`ChildError::UnavailableNode`] if the node cannot run the child, and
+    /// [`ChildError::CannotStart`] if the start fails there. The child then runs on another node.
     ///
     /// # Cancel safety
     ///
@@ -398,16 +424,15 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        self.request(limit, |requests| requests.restart_child(&key, Some(node)))
-            .await
+        self.restart(&key, Some(node), limit).await.map(drop)
     }
 
-    /// Makes a node hand over its children and actors, and returns once it has none. Until
-    /// [`undrain`](Self::undrain), also after a restart, it runs only those that no other node can.
+    /// Makes a node hand over its children and actors, and returns once each has started elsewhere.
+    /// Until [`undrain`](Self::undrain), also after a restart, it runs only those that no other node can.
     ///
     /// # Errors
     ///
-    /// Returns [`ChildError::NoOtherNode`] if the node must keep a child, and
+    /// Returns [`ChildError::NoOtherNode`] if the node must keep a child or take one back, and
     /// [`ChildError::HandoverFailed`] if a child has lost work. After these or a timeout, the node
     /// stays drained.
     ///
@@ -474,7 +499,7 @@ impl Cluster {
         limit: Duration,
     ) -> Result<StateReport, ChildError> {
         let directory = self.0.directory.as_ref().ok_or(ChildError::NoStore)?;
-        let child_type = directory.child_types.get(actor_type);
+        let child_type = self.0.child_types.get(actor_type);
         let Some(survey) = child_type.and_then(|child_type| child_type.survey.as_ref()) else {
             let known = self.actor_types();
             let problem =
@@ -496,11 +521,7 @@ impl Cluster {
     }
 
     pub(crate) fn actor_types(&self) -> Vec<Label> {
-        let types = self
-            .0
-            .directory
-            .iter()
-            .flat_map(|directory| directory.child_types.values());
+        let types = self.0.child_types.values();
         let actors = types.filter(|child_type| child_type.survey.is_some());
         actors.map(ChildType::name).cloned().collect()
     }
@@ -534,8 +555,14 @@ impl Cluster {
 
     /// Returns `true` if this node has child types.
     pub(crate) fn runs_children(&self) -> bool {
-        let directory = self.0.directory.as_ref();
-        directory.is_some_and(|directory| !directory.child_types.is_empty())
+        !self.0.child_types.is_empty()
+    }
+
+    /// Lets this node receive children from others, because its application has started.
+    pub(crate) fn set_started(&self) {
+        if let Some(directory) = &self.0.directory {
+            directory.set_started();
+        }
     }
 
     /// Hands over the children of this stopping node.

@@ -55,6 +55,7 @@
 //! | `message.rs`, `wire.rs`, `remote_reply.rs` | message types, their bodies, and the reply channels in them |
 //! | `encoding/` | the self-describing encoding of messages and states |
 //! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
+//! | `liveness.rs` | the probe of a name's holder, for the registry |
 //! | `messaging/` | links, flow control and delivery between nodes |
 //! | `supervisor/` | the cluster supervisor |
 
@@ -64,6 +65,7 @@ pub(crate) mod encoding;
 mod error;
 mod handle;
 mod jobs;
+mod liveness;
 mod message;
 mod messaging;
 mod monitor;
@@ -81,12 +83,14 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
+#[cfg(feature = "raft")]
+pub(crate) use supervisor::Voter;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Body, Departure, Deployment, Directory, Ending, Fence, Leftover, STATE_LEN_MAX,
-    STOP_GRACE, StartArgs, Survey, batch_len_max,
+    Activity, Body, Deployment, Directory, Ending, Fence, Origin, Remains, Report, STATE_LEN_MAX,
+    STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]
-pub(crate) use supervisor::{Hold, RetireError};
+pub(crate) use supervisor::{Hold, Restarted, RetireError};

@@ -8,7 +8,7 @@ use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
 use crate::actor::Replacement;
-use crate::cluster::{ChildError, ChildLocation, StateReport};
+use crate::cluster::{ChildError, ChildLocation, Restarted, StateReport};
 use crate::coordination::Overview;
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -372,14 +372,17 @@ impl Handler<'_> {
         self.find_child(child_type, name).await?;
         let cluster = self.cluster()?;
         let child = format!("{child_type}/{name}");
-        if let Some(node) = node {
-            let moving = cluster.move_child(child_type, name, node, self.remaining());
-            moving.await?;
-            Ok(Outcome::new(format!("moved {child} to {node}")))
-        } else {
-            let restarting = cluster.restart_child(child_type, name, self.remaining());
-            restarting.await?;
-            Ok(Outcome::new(format!("restarted {child}")))
+        let done = match node {
+            Some(node) => format!("moved {child} to {node}"),
+            None => format!("restarted {child}"),
+        };
+        let key = crate::types::Key::new(child_type, name);
+        match cluster.restart(&key, node, self.remaining()).await? {
+            Restarted::Cleanly => Ok(Outcome::new(done)),
+            Restarted::WithLoss => Err(FailureKind::Failed.because(format!(
+                "{done}, but its previous instance has lost changes or messages: see the incidents \
+                 of its node"
+            ))),
         }
     }
 

@@ -132,6 +132,7 @@ impl From<ChildError> for Failure {
             ChildError::AlreadyStarted(_)
             | ChildError::NoOtherNode(_)
             | ChildError::HandoverFailed(_)
+            | ChildError::CannotStart { .. }
             | ChildError::States(_)
             | ChildError::ListUnsupported
             | ChildError::Undrained(_) => FailureKind::Failed,

@@ -64,8 +64,9 @@ pub(crate) enum Completion {
 
 /// The steps of a stop that do not follow the supervision trees.
 pub(crate) trait StopHook: Send + Sync {
-    /// Runs before a top-level process is stopped. It must bound its own duration.
-    fn before_stop(&self, root: ProcessId, limit: Duration) -> BoxFuture<'_, ()>;
+    /// Runs before a top-level process is stopped. It must bound its own duration. Returns the
+    /// timeout for that process.
+    fn before_stop(&self, root: ProcessId, limit: Duration) -> BoxFuture<'_, Duration>;
 }
 
 #[derive(Default)]
@@ -77,6 +78,8 @@ struct State {
     /// The children that `loss.states` counts. Each may fail several times.
     lost_states: SortedSet<Label>,
     is_final: bool,
+    /// Whether any caller has had to kill a top-level process.
+    has_timed_out: bool,
     hook: Option<Weak<dyn StopHook>>,
     extensions: usize,
     /// Whether an extension has ended since the last timeout.
@@ -182,14 +185,14 @@ impl Node {
                 }
                 Extent::Trees(roots) => roots,
             };
-            let mut completion = Completion::InTime;
             for root in roots.into_iter().rev() {
+                let mut limit = limit;
                 if let Some(hook) = &hook {
                     let mut guard = ExitOnDrop {
                         node: &self,
                         root: self.current_process().map(|_| root),
                     };
-                    hook.before_stop(root, limit).await;
+                    limit = hook.before_stop(root, limit).await;
                     guard.root = None;
                 }
                 stop.0.lock().is_final = true;
@@ -199,20 +202,22 @@ impl Node {
                     self.exit(root, &ExitReason::SHUTDOWN);
                     return (Completion::Deferred, stop.0.lock().loss);
                 }
-                if !self.stop_root(root, limit).await {
-                    completion = Completion::TimedOut;
-                }
+                self.stop_root(root, limit).await;
             }
             if is_permanent {
                 self.set_stopped();
             }
-            (completion, stop.0.lock().loss)
+            let state = stop.0.lock();
+            match state.has_timed_out {
+                true => (Completion::TimedOut, state.loss),
+                false => (Completion::InTime, state.loss),
+            }
         })
     }
 
-    /// Stops a top-level process. Kills it and returns `false` if it exceeds `limit`, unless a
+    /// Stops a top-level process. Kills it if it exceeds `limit`, unless a
     /// handover is in progress.
-    async fn stop_root(&self, root: ProcessId, limit: Duration) -> bool {
+    async fn stop_root(&self, root: ProcessId, limit: Duration) {
         let mut exited = self.watch(root, Watcher::Stop);
         self.exit(root, &ExitReason::SHUTDOWN);
         let mut wait = limit;
@@ -220,12 +225,12 @@ impl Node {
             // A limit of zero must not make an extension spin.
             wait = limit.max(Duration::from_millis(100));
             if !self.stopping().is_extended() {
+                self.stopping().0.lock().has_timed_out = true;
                 self.kill(root);
                 exited.await;
-                return false;
+                return;
             }
         }
-        true
     }
 }
 
@@ -240,6 +245,7 @@ impl Drop for Resume<'_> {
             state.loss = Loss::NONE;
             state.lost_states.clear();
             state.is_final = false;
+            state.has_timed_out = false;
         }
     }
 }

@@ -139,6 +139,7 @@ pub use facade::{
     RegistryOperation, RegistrySubscription, StartRegistryError, SwitchError, SwitchOptions,
     Switched, Via, ViaCallError, ViaError,
 };
+pub(crate) use facade::{ClusterLiveness, Liveness};
 pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
 

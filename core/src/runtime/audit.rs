@@ -38,6 +38,8 @@ pub enum Evidence {
 /// Evidence about the user's actors. `actor` is the name of a Rust type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ActorEvidence {
+    /// The cluster supervisor of a node has changed its mode. Emitted only for a report.
+    Mode(String),
     /// An instance has started.
     Started {
         /// The actor.
@@ -356,6 +358,14 @@ impl AnyRuntime {
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
+    }
+
+    /// Attests a change of the cluster supervisor's mode, for a failure report.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn attest_mode(&self, text: std::fmt::Arguments<'_>) {
+        if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
+            self.attest(|| Evidence::Actor(ActorEvidence::Mode(text.to_string())));
+        }
     }
 
     /// Attests that the next incident concerns a cluster child.

@@ -12,7 +12,7 @@ use super::config::SystemConfig;
 use super::error::SystemError;
 use super::lifecycle::{self, tree_result};
 use crate::actor::{self, Actor, ActorRef, ClusterActor, Spawned};
-use crate::cluster::{Cluster, ClusterSpec, Departure, Message};
+use crate::cluster::{Cluster, ClusterSpec, Message, SharedVoter};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
@@ -33,6 +33,10 @@ use crate::types::NodeId;
 /// The name of the supervisor of spawned actors.
 const ACTORS: &str = "actors";
 
+/// The least time that the components have to stop. Each bounds its own wait for other nodes, so a
+/// short `stop_limit` would only make a stop without a quorum unclean.
+const COMPONENTS_STOP_MIN: Duration = Duration::from_secs(10);
+
 pub(super) struct Shared {
     node: Node,
     config: SystemConfig,
@@ -48,7 +52,7 @@ pub(super) struct Shared {
 }
 
 impl StopHook for Shared {
-    fn before_stop(&self, root: ProcessId, limit: Duration) -> BoxFuture<'_, ()> {
+    fn before_stop(&self, root: ProcessId, limit: Duration) -> BoxFuture<'_, Duration> {
         let close_again = async || {
             if let Some(cluster) = &self.cluster {
                 cluster.close_again().await;
@@ -58,12 +62,25 @@ impl StopHook for Shared {
             if let Some(cluster) = &self.cluster {
                 cluster.close().await;
             }
-            if root == self.components.supervisor.id() {
-                close_again().await;
-                self.spawned.stop(&self.node, limit).await;
-                close_again().await;
+            if root != self.components.supervisor.id() {
+                return limit;
             }
+            close_again().await;
+            self.spawned.stop(&self.node, limit).await;
+            close_again().await;
+            limit.max(COMPONENTS_STOP_MIN)
         })
+    }
+}
+
+#[cfg(feature = "raft")]
+impl crate::cluster::Voter for RaftStore {
+    fn depart(&self, limit: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(self.depart(limit))
+    }
+
+    fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(self.has_lasting_quorum(limit))
     }
 }
 
@@ -133,7 +150,7 @@ impl System {
         let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
         let child = self
             .cluster()?
-            .child_spec(spec, limits, self.departure(), self.0.clone());
+            .child_spec(spec, limits, self.voter(), self.0.clone());
         let started = self.0.components.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
         self.0.components.sources.set_cluster(self.cluster()?);
@@ -141,16 +158,12 @@ impl System {
     }
 
     #[cfg(feature = "raft")]
-    fn departure(&self) -> Option<Departure> {
-        let raft = self.0.components.raft.clone()?;
-        Some(Arc::new(move |limit| {
-            let raft = raft.clone();
-            Box::pin(async move { raft.depart(limit).await })
-        }))
+    fn voter(&self) -> Option<SharedVoter> {
+        Some(Arc::new(self.0.components.raft.clone()?))
     }
 
     #[cfg(not(feature = "raft"))]
-    const fn departure(&self) -> Option<Departure> {
+    const fn voter(&self) -> Option<SharedVoter> {
         None
     }
 
@@ -485,7 +498,8 @@ impl<R: Runtime> Context<R> {
     }
 
     /// Registers this process under a name in its system's registry. The name is released
-    /// when the process exits.
+    /// when the process exits. A cluster child may first wait for the name of its earlier
+    /// instance; see [`Registry::register`].
     ///
     /// # Errors
     ///

@@ -120,11 +120,20 @@ impl Parts {
         let started = match either(starting, system.failed_start()).await {
             Either::Left(started) => {
                 self.application = None;
-                started.map(drop)
+                // A worker has stopped the system before the last one had started.
+                let is_stopped =
+                    |error: &_| is_interruption(error) && node.stopping().limit().is_some();
+                started
+                    .err()
+                    .filter(|error| !is_stopped(error))
+                    .map_or(Ok(()), Err)
             }
             Either::Right(error) => Err(error),
         };
         started.map_err(|error| SystemError::start("application", error))?;
+        if let Ok(cluster) = system.cluster() {
+            cluster.set_started();
+        }
         system.log_start(node.runtime().now().since(started_at));
         Ok(system)
     }
@@ -148,11 +157,11 @@ impl Parts {
     async fn stop(&mut self, extent: Extent, limit: Duration) -> Ending {
         let starting = self.application.take();
         let start = pin!(async {
-            match starting?.await {
-                // The stop has interrupted it.
-                Ok(_) | Err(StartError::Exited(ExitReason::Shutdown(None))) => None,
-                Err(error) => Some(SystemError::start("application", error)),
-            }
+            let error = starting?
+                .await
+                .err()
+                .filter(|error| !is_interruption(error))?;
+            Some(SystemError::start("application", error))
         });
         let (start, mut ending) = join(start, stop(&self.node, extent, limit)).await;
         ending.start = start;
@@ -169,6 +178,11 @@ impl Drop for Parts {
             self.node.kill(components.id());
         }
     }
+}
+
+/// Returns `true` if a start has ended only because of a stop.
+const fn is_interruption(error: &StartError) -> bool {
+    matches!(error, StartError::Exited(ExitReason::Shutdown(None)))
 }
 
 /// Stops a node, or the trees of a system whose start has failed.
@@ -289,13 +303,15 @@ mod tests {
                     processes: holds(4),
                 },
             };
-            let actual = ending.result().err().map(|error| match error {
-                SystemError::Start { .. } => "start",
-                SystemError::GaveUp { tree: SYSTEM, .. } => "gave up",
-                SystemError::StateLost { .. } => "lost",
-                SystemError::UncleanStop => "unclean",
-                other => panic!("{other}"),
-            });
+            let result = ending.result();
+            let actual = match &result {
+                Err(SystemError::Start { .. }) => Some("start"),
+                Err(SystemError::GaveUp { tree: SYSTEM, .. }) => Some("gave up"),
+                Err(SystemError::StateLost { .. }) => Some("lost"),
+                Err(SystemError::UncleanStop) => Some("unclean"),
+                Err(_) => Some("another error"),
+                Ok(()) => None,
+            };
             let expected = ranks.get(facts.trailing_zeros() as usize).copied();
             assert_eq!(actual, expected, "{facts:06b}");
         }

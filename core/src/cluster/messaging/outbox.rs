@@ -497,6 +497,10 @@ impl Outbox {
         self.0.lock().host = Some(host);
     }
 
+    pub(crate) fn host(&self) -> Option<ProcessId> {
+        self.0.lock().host
+    }
+
     pub(crate) fn set_urgency(&self, process: ProcessId, urgency: Option<Urgency>) {
         let stopping = &mut self.0.lock().stopping;
         match urgency {
@@ -505,11 +509,12 @@ impl Outbox {
         };
     }
 
-    /// Returns `true` if a process is waiting until a mailbox accepts its message.
-    pub(crate) fn is_awaited_by(&self, process: ProcessId) -> bool {
+    /// Returns the name whose mailbox has yet to accept a message that a process waits for.
+    pub(crate) fn blocked_on(&self, process: ProcessId) -> Option<Key> {
         let state = self.0.lock();
         let mut entries = state.queues.values().flat_map(Queue::entries);
-        entries.any(|entry| entry.sender == Some(process) && entry.caller.is_some())
+        let entry = entries.find(|entry| entry.sender == Some(process) && entry.caller.is_some());
+        entry.map(|entry| entry.letter.key())
     }
 
     /// Returns `true` if a message for this name is from a cluster child, or has no caller.

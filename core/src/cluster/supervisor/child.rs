@@ -3,13 +3,14 @@
 use std::any::{Any, TypeId, type_name};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::activity::{Activity, Report};
 use super::directory::Directory;
+use super::exit::{Ending, Kind};
 use super::plan::Policy;
 use super::states::{Fence, Survey, encode_loadable};
 use crate::cluster::handle::Cluster;
@@ -19,7 +20,6 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};
 use crate::store::Value;
-use crate::sync::Mutex;
 use crate::types::{FencingToken, Key};
 
 /// One instance of a cluster child, with messages of type `M` and a state of type `S`.
@@ -58,56 +58,9 @@ pub(crate) struct StartArgs {
     pub(crate) directory: Arc<Directory>,
     pub(crate) fence: Fence,
     pub(crate) was_interrupted: bool,
-    /// A count for the whole host, which a body increases when it has stored its final state.
-    pub(crate) progress: Arc<AtomicU64>,
     pub(crate) activity: Arc<Activity>,
     pub(super) state: Value,
     pub(super) mailbox: (usize, FullPolicy),
-}
-
-/// The facts that a body which stores its own state shares with its host.
-#[derive(Default)]
-pub(crate) struct Activity {
-    /// Whether it has yet to complete its start.
-    pub(crate) is_starting: AtomicBool,
-    /// Whether its state is known to be stored.
-    pub(crate) is_saved: AtomicBool,
-    /// Whether it is in a handler before which that was the case.
-    pub(crate) was_saved: AtomicBool,
-    /// Whether it only waits for a save.
-    pub(crate) is_saving: AtomicBool,
-    /// The number of handlers and hooks that it has begun.
-    pub(crate) steps: AtomicU64,
-    /// Whether it has dropped messages that it had accepted.
-    pub(crate) has_dropped: AtomicBool,
-    /// Whether it has handled a message from its mailbox.
-    pub(crate) has_served: AtomicBool,
-    /// Whether it is handling a message that was already queued at the last failure that counted.
-    pub(crate) is_repeat: AtomicBool,
-    /// Whether it has exited after it took a message from its mailbox.
-    pub(crate) has_taken: AtomicBool,
-    /// Whether it has exited with a queued call that had not expired, or messages on their way.
-    pub(crate) is_awaited: AtomicBool,
-    /// The messages from its predecessor until it takes them, and its own once it has exited.
-    pub(crate) leftover: Mutex<Option<Leftover>>,
-    /// Whether it may decline the host's request for a handover, by cancelling it in its mailbox.
-    pub(crate) may_decline: AtomicBool,
-}
-
-/// The messages that an instance has not handled.
-pub(crate) struct Leftover {
-    /// Dropping them fails the calls, and reports the others.
-    pub(crate) messages: Box<dyn Any + Send>,
-    /// Whether any has no caller.
-    pub(crate) has_sends: bool,
-}
-
-/// The result of a body that has not failed.
-pub(crate) enum Ending {
-    /// Contains the encoded state, or the reason why that cannot be stored.
-    Returned(Result<Value, Label>),
-    /// This node cannot decode the stored state. The body has accepted no message.
-    Undecodable(Label),
 }
 
 /// A running body.
@@ -160,6 +113,7 @@ impl ChildType {
         E: Into<ExitReason>,
     {
         let body = Arc::new(body);
+        let is_passive = TypeId::of::<(M, S)>() == TypeId::of::<((), ())>();
         let start = move |context: Context, args: StartArgs| -> (Address<M>, Body) {
             let (address, mailbox) = context.mailbox::<M>(args.mailbox.0, args.mailbox.1);
             let state = match message::decode(&args.state) {
@@ -170,6 +124,11 @@ impl ChildType {
                     return (address, Box::pin(async { Ok(ending) }));
                 }
             };
+            if !is_passive {
+                // Only the body knows whether it changes its state.
+                args.activity.report(Report::Changed);
+            }
+            args.activity.report(Report::Started);
             let child = Child {
                 name: args.name,
                 token: args.token,
@@ -189,7 +148,7 @@ impl ChildType {
                 |state| state.downcast_ref::<S>().map(encode_loadable),
                 type_name::<S>(),
             )),
-            is_passive: TypeId::of::<(M, S)>() == TypeId::of::<((), ())>(),
+            is_passive,
             ..Self::on_demand(name.into()).with_start(start)
         }
     }
@@ -302,6 +261,20 @@ impl ChildType {
 
     pub(in crate::cluster) const fn name(&self) -> &Label {
         &self.name
+    }
+
+    pub(super) const fn kind(&self) -> Kind {
+        Kind {
+            is_on_demand: self.state_type.is_none(),
+            is_passive: self.is_passive,
+            is_singleton: self.singleton.is_some(),
+        }
+    }
+
+    /// Returns the state with which a child is created, if it is the singleton of this type.
+    pub(super) fn initial_state(&self, key: &Key) -> Option<&Value> {
+        let state = self.singleton.as_ref()?.as_ref().ok();
+        state.filter(|_| key.name == key.scope)
     }
 
     pub(super) fn singleton_key(&self) -> Option<Key> {

@@ -7,33 +7,18 @@
 //!
 //! A suspended host takes the same rounds, but starts only the children that other children need.
 
-use std::task::Waker;
 use std::time::Duration;
 
 use super::directory::Directory;
-use super::view::View;
+use super::view::{Closing, View};
 use crate::cluster::messaging::Hub;
-use crate::collections::SortedSet;
 use crate::runtime::Clock as _;
-use crate::types::Key;
 
 /// The number of consecutive rounds after which children that keep each other busy are left to the
 /// exit of the host.
 const ROUNDS_MAX: usize = 8;
 /// The time within which waiting senders reach a child that has started.
 const DELIVERY_TIME: Duration = Duration::from_millis(100);
-
-#[derive(Default)]
-pub(super) struct Closing {
-    /// The current round, or zero before the first.
-    pub(super) round: u32,
-    /// The last round that the host has completed.
-    pub(super) completed: u32,
-    /// The children that senders on this node wait for, and that no other node can run.
-    pub(super) wanted: SortedSet<Key>,
-    /// Whether the host has started one of them in the current round.
-    pub(super) has_restarted: bool,
-}
 
 impl Directory {
     /// Runs the first round, or waits for the current one.
@@ -60,6 +45,8 @@ impl Directory {
     /// Waits for a suspension, and runs its rounds, unless the stop of this node does.
     pub(super) async fn close_when_suspended(&self, hub: &Hub) {
         self.until(|view| view.is_suspended).await;
+        let runtime = self.runtime();
+        runtime.attest_mode(format_args!("the host finds the cluster suspended"));
         if !self.is_stopping() {
             self.close().await;
             self.close_again(hub).await;
@@ -79,13 +66,10 @@ impl Directory {
     }
 
     fn begin_round(&self) {
-        let host = {
-            let mut view = self.view.lock();
+        self.change(|view| {
             view.closing.round += 1;
             view.closing.has_restarted = false;
-            view.take_host_waker()
-        };
-        host.into_iter().for_each(Waker::wake);
+        });
     }
 
     /// Returns when the round is complete, or the host has given up its lease.

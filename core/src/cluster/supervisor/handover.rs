@@ -13,6 +13,8 @@ pub(crate) const STOP_GRACE: Duration = Duration::from_secs(1);
 /// The default timeout of a call to an actor, which also exceeds that of a checkpoint.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 const DRAIN_LIMIT: Duration = Duration::from_secs(300);
+/// The least time after which a request has an instance killed.
+const REQUEST_MIN: Duration = Duration::from_secs(5);
 
 /// The reason for a handover.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,34 +22,49 @@ pub(super) enum Reason {
     /// The node or the whole cluster stops.
     Stop,
     Drain,
+    /// A caller waits for it. Contains the caller's timeout.
+    Request(Duration),
     Other,
 }
 
 impl Reason {
-    /// Returns the time for which an instance may make no progress.
-    pub(super) fn limit(self, stop_limit: Duration) -> Duration {
-        stop_limit.max(match self {
-            Self::Stop => Duration::ZERO,
-            Self::Drain => DRAIN_LIMIT,
-            Self::Other => CALL_LIMIT,
-        })
+    /// Returns the time for which an instance may make no progress. `is_blocked` is `true` if no
+    /// mailbox has yet accepted a message that the instance is sending.
+    fn limit(self, stop_limit: Duration, is_saving: bool, is_blocked: bool) -> Duration {
+        let default = stop_limit.max(CALL_LIMIT);
+        let least = REQUEST_MIN.max(stop_limit / 2);
+        match self {
+            Self::Stop if is_saving || is_blocked => default,
+            Self::Stop => stop_limit,
+            // Unless the node must stop, only its own timeout ends a save.
+            _ if is_saving => Duration::MAX,
+            Self::Drain => stop_limit.max(DRAIN_LIMIT),
+            // With a shorter timeout the call fails anyway, so a kill would gain nothing.
+            Self::Request(timeout) if timeout > least => {
+                let kill_after = least.max(timeout - timeout / 10);
+                default.min(kill_after.saturating_sub(OPEN + STOP_GRACE))
+            }
+            Self::Request(_) | Self::Other => default,
+        }
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
     /// The mailbox stays open until the instance is idle, so that the processes that it waits for
     /// can still reach it.
-    Open,
+    Open {
+        is_optional: bool,
+    },
+    /// An optional request has expired. The instance may have accepted it just before.
+    Withdrawn,
     Closed,
     /// Its calls fail instead of waiting for receivers, which may never run again.
     Aborting,
-    /// Contains the limit that it has exceeded.
-    Killed(Duration),
 }
 
 /// The counts that change when an instance makes progress.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
     pub(super) queued: usize,
     pub(super) steps: u64,
@@ -56,48 +73,72 @@ pub(super) struct Progress {
 }
 
 /// A request that an instance returns its state.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Handover {
-    /// Whether the request is withdrawn if the instance does not become idle.
-    pub(super) is_optional: bool,
     pub(super) stage: Stage,
     /// The time of the next call to [`advance`](Self::advance).
     pub(super) check_at: Timestamp,
     progress: Option<Progress>,
     progress_at: Timestamp,
+    /// The timeout of the latest caller, and the time of the first check that saw it.
+    request: Option<(Duration, Timestamp)>,
+    /// Whether a drain has caused it. An undrain must not shorten the time of a slow handler.
+    is_of_drain: bool,
 }
 
 impl Handover {
     pub(super) fn new(now: Timestamp, is_optional: bool) -> Self {
         Self {
-            is_optional,
-            stage: Stage::Open,
+            stage: Stage::Open { is_optional },
             check_at: now + OPEN,
             progress: None,
             progress_at: now,
+            request: None,
+            is_of_drain: false,
         }
     }
 
-    /// Enters the next stage. `awaits_receiver` returns whether no mailbox has yet accepted a
-    /// message that the instance is sending.
+    pub(super) const fn is_optional(&self) -> bool {
+        matches!(
+            self.stage,
+            Stage::Open { is_optional: true } | Stage::Withdrawn
+        )
+    }
+
+    /// Enters the next stage. Returns the limit that the instance has exceeded, if it must be killed.
+    /// `is_blocked` is called only when it matters, because it visits the whole outbox.
     pub(super) fn advance(
         &mut self,
         now: Timestamp,
         progress: Progress,
-        mut limit: Duration,
-        awaits_receiver: impl FnOnce() -> bool,
-    ) {
+        (mut reason, stop_limit): (Reason, Duration),
+        is_blocked: impl FnOnce() -> bool,
+    ) -> Option<Duration> {
         if self.progress.replace(progress) != Some(progress) {
             self.progress_at = now;
             self.stage = Stage::Closed;
         }
-        let stalled = now.since(self.progress_at);
-        if stalled >= limit && (progress.saves.is_some() || awaits_receiver()) {
-            limit = limit.max(CALL_LIMIT);
+        if let Reason::Request(timeout) = reason {
+            self.request.take_if(|(earlier, _)| *earlier != timeout);
+            // After later progress, a kill would come too late for the caller, and only lose work.
+            if self.progress_at > self.request.get_or_insert((timeout, now)).1 + timeout / 20 {
+                reason = Reason::Other;
+            }
         }
+        self.is_of_drain |= reason == Reason::Drain;
+        if self.is_of_drain && reason == Reason::Other {
+            reason = Reason::Drain;
+        }
+        let stalled = now.since(self.progress_at);
+        let limit = |is_blocked| reason.limit(stop_limit, progress.saves.is_some(), is_blocked);
+        let limit = limit(reason == Reason::Stop && stalled >= limit(false) && is_blocked());
         (self.stage, self.check_at) = match self.stage {
-            Stage::Open | Stage::Closed if stalled < limit => (Stage::Closed, now + CHECK_INTERVAL),
-            Stage::Open | Stage::Closed => (Stage::Aborting, now + STOP_GRACE),
-            Stage::Aborting | Stage::Killed(_) => (Stage::Killed(limit), Timestamp::MAX),
+            Stage::Aborting => return Some(limit),
+            _ if stalled < limit => (Stage::Closed, now + CHECK_INTERVAL),
+            Stage::Open { .. } | Stage::Withdrawn | Stage::Closed => {
+                (Stage::Aborting, now + STOP_GRACE)
+            }
         };
+        None
     }
 }

@@ -6,20 +6,25 @@
 //! each host changes the records that concern it with batched compare-and-set
 //! transactions.
 //!
+//! Each file uses only those that are listed before it. The first group performs no I/O.
+//!
 //! | file | contents |
 //! |---|---|
-//! | `child.rs` | child types, and the handle that a child's body receives |
-//! | `record.rs` | the stored format |
-//! | `states.rs` | the encoding of a child's state, and the support for children that store their own |
-//! | `view.rs`, `directory.rs` | a node's view of the store, and the process that updates it |
-//! | `requests.rs` | starting, stopping and moving a child, and draining a node |
-//! | `repair.rs` | the records of actors that an operator repairs or retires |
-//! | `activation.rs` | the creation of children that a message starts |
-//! | `handover.rs`, `closing.rs` | the timeline of one handover, and the handovers of a stopping node |
-//! | `suspension.rs` | the handover of all children before the store loses its quorum |
-//! | `plan.rs`, `placement.rs` | the pure decisions about one child, and about its node |
-//! | `tenure.rs` | the process of a host, and its successive leases |
-//! | `host.rs`, `instances.rs`, `moves.rs`, `writes.rs`, `unseen.rs` | a host under one lease |
+//! | `record.rs`, `records.rs` | the stored format, and the newest known record of each child |
+//! | `placement.rs`, `plan.rs` | the policy: a child's node, and its next record |
+//! | `activity.rs`, `exit.rs` | what a body reports to its host, and what its exit has lost |
+//! | `handover.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the pace of many, and the links to other hosts |
+//! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
+//! | `view.rs` | a node's knowledge of the store |
+//! | | |
+//! | `directory.rs` | that view, as the node's processes share it |
+//! | `activation.rs`, `refresh.rs` | the creation of actors, and the reads that replace a lagging watch |
+//! | `closing.rs`, `suspension.rs` | the handovers before a node stops, and before the store loses its quorum |
+//! | `follow.rs` | the process that updates the view |
+//! | `states.rs`, `child.rs` | the states and the types of children |
+//! | `requests.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
+//! | `writes.rs`, `instances.rs`, `children.rs` | the effects of the slots: transactions and processes |
+//! | `host.rs`, `tenure.rs` | the driver of a host under one lease, and its successive leases |
 //!
 //! Every host computes the same placement from its view, so each rebalances or drains by handing
 //! over its own children, at a bounded rate. Children are located through that view, not through
@@ -27,38 +32,52 @@
 //! successor.
 
 mod activation;
+mod activity;
 mod child;
+mod children;
 mod closing;
+mod contacts;
 mod directory;
+mod exit;
+mod follow;
 mod handover;
 mod host;
 mod instances;
+mod mode;
 mod moves;
 mod placement;
 mod plan;
 mod record;
+mod records;
+mod refresh;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
 mod requests;
+mod slot;
 mod states;
 mod suspension;
 mod tenure;
-mod unseen;
 mod view;
 mod writes;
 
-pub(crate) use child::{Activity, Body, Ending, Leftover, StartArgs};
+pub(crate) use activity::{Activity, Origin, Remains, Report};
+pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
-pub(crate) use directory::{Directory, run_directory};
+pub(crate) use directory::{Directory, batch_len_max};
+pub(crate) use exit::Ending;
+pub(super) use follow::run_directory;
 pub(crate) use handover::STOP_GRACE;
+pub(super) use instances::HostSettings;
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use repair::{Hold, RetireError};
+pub(crate) use requests::Restarted;
 pub(super) use requests::{Requests, initial_state};
 pub use states::StateReport;
 #[cfg(test)]
 pub(crate) use states::encode_loadable;
 pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey};
-pub(crate) use suspension::Departure;
-pub(super) use tenure::{HostSettings, run_host};
+pub(crate) use suspension::SharedVoter;
+#[cfg(feature = "raft")]
+pub(crate) use suspension::Voter;
+pub(super) use tenure::run_host;
 pub use view::{ChildLocation, ClusterChild};
-pub(crate) use writes::batch_len_max;

@@ -21,9 +21,11 @@ struct Offer {
     child_types: Vec<Label>,
     /// Whether it is drained or isolated, and so runs only the children that no other node can.
     is_avoided: bool,
+    is_starting: bool,
 }
 
 /// A host's key in the store.
+#[derive(Clone)]
 pub(super) struct StoredHost {
     pub(super) created: Revision,
     pub(super) modified: Revision,
@@ -32,10 +34,11 @@ pub(super) struct StoredHost {
 }
 
 /// The hosts and the drained nodes in a view of the store.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Hosts {
     records: SortedMap<LeaseId, StoredHost>,
-    drained: BTreeSet<NodeId>,
+    /// The drained nodes, each with the revision of its latest drain.
+    drained: SortedMap<NodeId, Revision>,
     offers: SortedMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
 }
@@ -51,13 +54,20 @@ impl Hosts {
     }
 
     /// Like [`set`](Self::set), for the mark of a drained node.
-    pub(super) fn set_drained(&mut self, node: NodeId, is_drained: bool) -> bool {
-        if is_drained {
-            self.drained.insert(node);
-        } else {
-            self.drained.remove(&node);
-        }
-        self.update_offers()
+    pub(super) fn set_drained(&mut self, node: NodeId, at: Option<Revision>) -> bool {
+        match at {
+            Some(at) => self.drained.insert(node, at),
+            None => self.drained.remove(&node),
+        };
+        // Even a repeated drain moves the children that have returned to the node.
+        self.update_offers() || at.is_some()
+    }
+
+    /// Returns `true` if every child has the same node with both.
+    pub(super) fn places_like(&self, other: &Self) -> bool {
+        self.offers == other.offers
+            && self.drained == other.drained
+            && self.leases().eq(other.leases())
     }
 
     fn update_offers(&mut self) -> bool {
@@ -72,19 +82,27 @@ impl Hosts {
         let unreachable = unreachable.map(|(node, (_, host))| (*node, &host.extension.unreachable));
         let is_available = |node: &NodeId| {
             let (_, host) = newest[node];
-            !self.drained.contains(node) && !host.child_types.is_empty()
+            !self.drained.contains_key(node) && !host.child_types.is_empty()
         };
         self.isolated = isolated(&unreachable.collect(), is_available);
+        // An earlier release would place children on a starting host that declines them.
+        let is_mixed = self.has_earlier_release();
         let offers = newest.into_iter().map(|(node, (lease, host))| {
             let offer = Offer {
                 lease,
                 child_types: host.child_types.clone(),
-                is_avoided: self.drained.contains(&node) || self.isolated.contains(&node),
+                is_avoided: self.drained.contains_key(&node) || self.isolated.contains(&node),
+                is_starting: host.extension.is_starting && !is_mixed,
             };
             (node, offer)
         });
         let before = std::mem::replace(&mut self.offers, offers.collect());
         before != self.offers
+    }
+
+    /// Returns `true` if a host has release 0.1.4 or earlier, which drops the last fields of records.
+    pub(super) fn has_earlier_release(&self) -> bool {
+        self.records().any(|host| !host.extension.reads_compact)
     }
 
     pub(super) fn is_alive(&self, lease: LeaseId) -> bool {
@@ -113,8 +131,13 @@ impl Hosts {
         self.offers.get(&node).map(|offer| offer.lease)
     }
 
-    pub(super) const fn drained(&self) -> &BTreeSet<NodeId> {
-        &self.drained
+    pub(super) fn drained(&self) -> impl Iterator<Item = NodeId> {
+        self.drained.keys().copied()
+    }
+
+    /// Returns the revision of a node's latest drain, if it is drained.
+    pub(super) fn drained_at(&self, node: NodeId) -> Option<Revision> {
+        self.drained.get(&node).copied()
     }
 
     pub(super) fn is_isolated(&self, node: NodeId) -> bool {
@@ -133,27 +156,70 @@ impl Hosts {
             .filter_map(|host| host.record.as_ref())
     }
 
-    /// Returns the nodes that should run a child, in ascending order.
-    pub(super) fn candidates(&self, child_type: &Label, refused: &[LeaseId]) -> Vec<NodeId> {
-        let able = self.offers.iter().filter(|(_, offer)| {
+    fn offers_for<'a>(
+        &'a self,
+        child_type: &'a Label,
+        refused: &'a [LeaseId],
+    ) -> impl Iterator<Item = (&'a NodeId, &'a Offer)> + Clone {
+        self.offers.iter().filter(|(_, offer)| {
             offer.child_types.contains(child_type) && !refused.contains(&offer.lease)
-        });
-        let must_use_avoided = able.clone().all(|(_, offer)| offer.is_avoided);
-        let candidates = able.filter(|(_, offer)| must_use_avoided || !offer.is_avoided);
+        })
+    }
+
+    /// Returns the nodes on which a child may keep running, in ascending order.
+    pub(super) fn candidates(&self, child_type: &Label, refused: &[LeaseId]) -> Vec<NodeId> {
+        let offers = self.offers_for(child_type, refused);
+        let must_use_avoided = offers.clone().all(|(_, offer)| offer.is_avoided);
+        let candidates = offers.filter(|(_, offer)| must_use_avoided || !offer.is_avoided);
         candidates.map(|(node, _)| *node).collect()
     }
 
-    /// Returns the candidates on which a child has not failed to start, or else all of them.
-    pub(super) fn preferred(&self, candidates: &[NodeId], record: &Record) -> Vec<NodeId> {
-        let mut preferred = candidates.to_vec();
-        preferred.retain(|node| {
-            self.lease_of(*node)
-                .is_none_or(|lease| !record.extension.avoided.contains(&lease))
+    /// Returns the hosts that a child can try: the candidates, and the drained nodes. Its senders
+    /// could not reach it on an isolated one.
+    pub(super) fn able<'a>(
+        &'a self,
+        child_type: &'a Label,
+        refused: &'a [LeaseId],
+    ) -> impl Iterator<Item = (NodeId, LeaseId)> + Clone {
+        let offers = self.offers_for(child_type, refused);
+        let must_use_avoided = offers.clone().all(|(_, offer)| offer.is_avoided);
+        let able = offers.filter(move |(node, _)| must_use_avoided || !self.is_isolated(**node));
+        able.map(|(node, offer)| (*node, offer.lease))
+    }
+
+    /// Returns the best of those hosts, in ascending order. A host is worse if the child has failed
+    /// to start there, and the more recently the worse, so that they take turns. Otherwise it is
+    /// worse if it is still starting, or else if it is drained.
+    pub(super) fn preferred(
+        &self,
+        child_type: &Label,
+        refused: &[LeaseId],
+        avoided: &[LeaseId],
+    ) -> Vec<NodeId> {
+        let ranked = self.able(child_type, refused).map(|(node, lease)| {
+            let failed = avoided.iter().position(|avoided| *avoided == lease);
+            let offer = &self.offers[&node];
+            ((failed, offer.is_starting, offer.is_avoided), node)
         });
-        if preferred.is_empty() {
-            return candidates.to_vec();
+        let best = ranked.clone().map(|(rank, _)| rank).min();
+        let best = ranked.filter(|(rank, _)| Some(*rank) == best);
+        best.map(|(_, node)| node).collect()
+    }
+
+    /// Returns the nodes among which a child is placed.
+    pub(super) fn choices(&self, child_type: &Label, record: &Record) -> Vec<NodeId> {
+        let extension = &record.extension;
+        let is_available = |node: &NodeId| {
+            self.candidates(child_type, &extension.refused)
+                .contains(node)
+                && self
+                    .lease_of(*node)
+                    .is_some_and(|it| !extension.avoided.contains(&it))
+        };
+        match extension.pinned.filter(is_available) {
+            Some(pinned) => vec![pinned],
+            None => self.preferred(child_type, &extension.refused, &extension.avoided),
         }
-        preferred
     }
 }
 
@@ -211,6 +277,7 @@ pub(super) mod tests {
                 child_types: vec!["a".into()],
                 extension: HostExtension {
                     reads_compact: true,
+                    is_starting: false,
                     survived: Vec::new(),
                     without_database: None,
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),
@@ -244,7 +311,7 @@ pub(super) mod tests {
     #[test]
     fn drained_node_runs_only_the_children_that_no_other_can() {
         let mut hosts = hosts(&[(1, &[]), (2, &[])]);
-        assert!(hosts.set_drained(NodeId(1), true));
+        assert!(hosts.set_drained(NodeId(1), Some(Revision(1))));
         assert_eq!(candidates(&hosts, &[]), [2]);
         assert_eq!(candidates(&hosts, &[LeaseId(2)]), [1]);
     }
@@ -253,7 +320,7 @@ pub(super) mod tests {
     fn drained_host_yields_to_one_that_it_cannot_reach() {
         let mut hosts = hosts(&[(1, &[2]), (2, &[1])]);
         assert_eq!(candidates(&hosts, &[]), [1]);
-        hosts.set_drained(NodeId(1), true);
+        hosts.set_drained(NodeId(1), Some(Revision(1)));
         assert_eq!(candidates(&hosts, &[]), [2]);
         assert!(!hosts.is_isolated(NodeId(2)));
     }
@@ -261,7 +328,7 @@ pub(super) mod tests {
     #[test]
     fn drained_host_does_not_yield_to_an_isolated_one() {
         let mut hosts = hosts(&[(1, &[2]), (2, &[1, 3]), (3, &[2])]);
-        hosts.set_drained(NodeId(1), true);
+        hosts.set_drained(NodeId(1), Some(Revision(1)));
         assert_eq!(candidates(&hosts, &[]), [3]);
         assert!(!hosts.is_isolated(NodeId(1)));
     }

@@ -111,29 +111,35 @@ fn random(key: &Key, record: &Record) -> f64 {
 }
 
 /// The way in which an instance ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Termination {
     /// It returned on its own.
     Finished,
-    /// It was stopped. Contains its state if it returned one.
+    /// It has handed over. Contains its state, unless it is passive.
     Stopped(Option<Value>),
+    /// It was killed in its handover, or has returned a state that cannot be stored.
+    Interrupted,
     Failed(Label),
     /// This node cannot decode its state.
     Undecodable(Label),
 }
 
 /// How far an instance has got.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Run {
     /// Whether it has completed its start.
     pub(super) has_run: bool,
-    /// See [`Activity::has_served`](super::Activity::has_served).
+    /// Whether it lived for so long that its callers should not wait for another such start.
+    pub(super) is_slow: bool,
+    /// Whether it was killed because its start took too long. The next attempt gets more time.
+    pub(super) is_overdue: bool,
+    /// Whether it has handled a message from its mailbox.
     pub(super) has_served: bool,
-    /// See [`Activity::is_repeat`](super::Activity::is_repeat).
+    /// Whether it failed at a message that was already queued at the last failure that counted.
     pub(super) is_repeat: bool,
     /// Whether it took a message from its mailbox. Only that bounds restarts which do not count.
     pub(super) has_taken: bool,
-    /// See [`Activity::is_awaited`](super::Activity::is_awaited).
+    /// Whether it left a call that had not expired, or messages were on their way to it.
     pub(super) is_awaited: bool,
 }
 
@@ -147,6 +153,8 @@ impl Run {
 /// The inputs of the decision, other than the child's record.
 pub(super) struct Conditions<'a> {
     pub(super) own: LeaseId,
+    pub(super) node: NodeId,
+    pub(super) child_type: &'a Label,
     pub(super) hosts: &'a Hosts,
     /// The number of children in the cluster.
     pub(super) children: usize,
@@ -162,8 +170,8 @@ pub(super) struct Conditions<'a> {
     pub(super) run: Run,
     /// Whether a failed instance has left messages that the next one on this host can handle.
     pub(super) has_leftover: bool,
-    /// The nodes that should run the child.
-    pub(super) candidates: &'a [NodeId],
+    /// Whether one of them has no caller, and so is lost if the child leaves.
+    pub(super) has_sends: bool,
     /// Whether that instance has run for its whole restart period.
     pub(super) is_stable: bool,
     pub(super) termination: Option<&'a Termination>,
@@ -216,6 +224,7 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
             Step::Claim(assigned(record, Some(conditions.own)))
         }
         Phase::Stopping if is_running => Step::Stop,
+        Phase::Stopping if !conditions.is_started && must_flush(record, conditions) => Step::Flush,
         Phase::Stopping => Step::Delete,
         Phase::Active if is_own => supervise(record.clone(), conditions),
         Phase::Active => {
@@ -228,6 +237,12 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
     }
 }
 
+/// Returns `true` if an instance must handle inherited messages before the child leaves this host.
+fn must_flush(record: &Record, conditions: &Conditions<'_>) -> bool {
+    // No instance must start under an operator's repair, which lists all hosts as refusing.
+    conditions.has_leftover && !record.extension.refused.contains(&conditions.own)
+}
+
 /// Decides about an active child that this host owns.
 fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     let must_move =
@@ -235,22 +250,41 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     let ends_probation = conditions.is_stable && record.is_on_probation();
     if ends_probation {
         record.end_probation();
+        record
+            .extension
+            .avoided
+            .retain(|host| *host != conditions.own);
     }
-    // No instance must start under an operator's repair, which lists all hosts as refusing.
-    let must_flush = conditions.has_leftover && !record.extension.refused.contains(&conditions.own);
+    // A recalled instance is the one that must leave, and not the one that a caller waits for.
+    let has_arrived = conditions.run.has_run
+        && !record.extension.is_recalled
+        && !std::mem::take(&mut record.extension.left).is_empty();
+    if has_arrived {
+        record.extension.problem = None;
+    }
+    if conditions.run.has_run {
+        record.extension.overdue_starts = 0;
+    }
+    let must_flush = must_flush(&record, conditions);
     let mut stays = false;
     match conditions.termination {
         None if conditions.is_started && must_move => return Step::Move,
-        None if conditions.is_started && ends_probation => return Step::Put(record),
+        None if conditions.is_started && (ends_probation || has_arrived) => {
+            return Step::Put(record);
+        }
         None if conditions.is_started => return Step::Wait,
         None if !must_move => return Step::Start,
         None if must_flush => return Step::Flush,
         None => {}
         Some(Termination::Finished) => return Step::Delete,
         Some(Termination::Stopped(state)) => {
-            record.extension.was_interrupted = state.is_none();
+            record.extension.was_interrupted = false;
             record.extension.problem = None;
             record.state = state.clone().unwrap_or(record.state);
+        }
+        Some(Termination::Interrupted) => {
+            record.extension.was_interrupted = true;
+            record.extension.problem = None;
         }
         Some(Termination::Undecodable(problem)) => {
             let refused = &mut record.extension.refused;
@@ -258,10 +292,17 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             refused.push(conditions.own);
             let problem = format!("no node can decode its state: {problem}");
             record.extension.problem = Some(truncated(&problem));
+            end_failed_arrival(&mut record, conditions);
         }
         Some(Termination::Failed(reason)) => {
+            let has_run = conditions.run.has_run;
+            if !has_run {
+                record.extension.overdue_starts += u32::from(conditions.run.is_overdue);
+                avoid_host(&mut record, conditions);
+                end_failed_arrival(&mut record, conditions);
+            }
             count_failure(&mut record, reason, conditions);
-            let leaves = !conditions.run.has_run && avoid_host(&mut record, conditions);
+            let leaves = !has_run && tries_another_host(&record, conditions);
             // A node that is leaving has no time for a backoff.
             let may_flush = conditions.run.has_taken || !conditions.is_leaving;
             // Another start on this host would end the recall.
@@ -269,7 +310,49 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             stays = !leaves && (!must_move || must_flush && may_flush);
         }
     }
+    if !stays && conditions.hosts.drained_at(conditions.node).is_some() {
+        leave_drained_node(&mut record, conditions);
+    }
     Step::Put(assigned(record, stays.then_some(conditions.own)))
+}
+
+/// Returns the other hosts that the child can try.
+fn other_hosts<'a>(
+    record: &'a Record,
+    conditions: &'a Conditions<'_>,
+) -> impl Iterator<Item = LeaseId> {
+    let able = conditions
+        .hosts
+        .able(conditions.child_type, &record.extension.refused);
+    able.map(|(_, host)| host)
+        .filter(|host| *host != conditions.own)
+}
+
+fn has_untried_host(record: &Record, conditions: &Conditions<'_>) -> bool {
+    other_hosts(record, conditions).any(|host| !record.extension.avoided.contains(&host))
+}
+
+/// Makes the drain wait until the child has started elsewhere, unless it cannot start here either.
+fn leave_drained_node(record: &mut Record, conditions: &Conditions<'_>) {
+    if record.extension.problem.is_some() || record.phase != Phase::Active {
+        return;
+    }
+    // Those hosts may have been repaired. Otherwise it would prefer a drained node to them.
+    record.extension.avoided.clear();
+    if !record.extension.left.contains(&conditions.node) {
+        record.extension.left.push(conditions.node);
+    }
+}
+
+/// Undoes a move to this node, and releases this node's drain from a child that cannot start here.
+fn end_failed_arrival(record: &mut Record, conditions: &Conditions<'_>) {
+    let extension = &mut record.extension;
+    if !extension.left.is_empty() && !extension.is_recalled {
+        extension
+            .pinned
+            .take_if(|pinned| *pinned == conditions.node);
+        extension.left.retain(|node| *node != conditions.node);
+    }
 }
 
 /// Records a failure of the child's own, and gives the child up if it exceeds the limit.
@@ -285,36 +368,41 @@ fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_
     if run.is_excused() {
         return;
     }
-    if record.restarts >= conditions.policy.intensity {
-        record.phase = Phase::GivenUp(reason.clone());
+    // Whatever its limit, an actor tries to start on every host, and a caller gets its restart.
+    let has_attempt = record.extension.is_recalled
+        || !run.has_run && (run.is_overdue || has_untried_host(record, conditions));
+    if record.restarts < conditions.policy.intensity || has_attempt {
+        record.restarts = record.restarts.saturating_add(1);
     } else {
-        record.restarts += 1;
+        record.phase = Phase::GivenUp(reason.clone());
     }
 }
 
-/// Records that an actor cannot start on this host. Returns `true` if it should try another now.
-fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) -> bool {
-    let hosts = conditions.hosts;
+/// Records that an actor cannot start on this host.
+fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) {
     let avoided = &mut record.extension.avoided;
-    avoided.retain(|host| hosts.is_alive(*host) && *host != conditions.own);
+    avoided.retain(|host| conditions.hosts.is_alive(*host) && *host != conditions.own);
     avoided.push(conditions.own);
-    let mut leases = conditions
-        .candidates
-        .iter()
-        .map(|node| hosts.lease_of(*node));
-    if leases.all(|lease| lease.is_some_and(|lease| avoided.contains(&lease))) {
-        // The hosts take turns.
-        avoided.remove(0);
-    }
-    let stays_max = STAYS_MAX.min(conditions.policy.intensity.saturating_sub(1));
-    let keeps_messages = conditions.has_leftover && record.restarts <= stays_max;
-    let has_choice = conditions.candidates.len() > 1 && record.extension.pinned.is_none();
-    (has_choice || conditions.is_misplaced) && !keeps_messages
+}
+
+/// Returns `true` if an actor that has failed to start should leave this host now.
+fn tries_another_host(record: &Record, conditions: &Conditions<'_>) -> bool {
+    let may_stay = if conditions.run.is_overdue {
+        record.extension.overdue_starts <= STAYS_MAX
+    } else {
+        record.restarts <= STAYS_MAX.min(conditions.policy.intensity.saturating_sub(1))
+    };
+    // Its callers can retry, but the other messages would be lost.
+    let is_worth_waiting =
+        conditions.has_sends || conditions.has_leftover && !conditions.run.is_slow;
+    let keeps_messages = is_worth_waiting && may_stay;
+    other_hosts(record, conditions).next().is_some() && !keeps_messages
 }
 
 /// Records that the child's host is gone, and gives the child up if it seems to be the cause.
 fn count_lost_node(record: &mut Record, owner: LeaseId, conditions: &Conditions<'_>) {
     record.extension.was_interrupted = true;
+    record.extension.lost_start = Some(record.starts);
     let lost = &mut record.extension.lost;
     lost.push(owner);
     lost.retain(|host| !conditions.hosts.has_survived(*host));
@@ -332,17 +420,24 @@ fn assigned(mut record: Record, owner: Option<LeaseId>) -> Record {
     record.owner = owner.filter(|_| record.phase == Phase::Active);
     record.starts += u64::from(record.owner.is_some());
     record.extension.is_recalled = false;
+    record.extension.timeout_ms = None;
     record
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use super::super::placement::tests::hosts;
     use super::*;
+
+    static CHILD_TYPE: LazyLock<Label> = LazyLock::new(|| "a".into());
 
     fn idle(hosts: &Hosts) -> Conditions<'_> {
         Conditions {
             own: LeaseId(1),
+            node: NodeId(1),
+            child_type: &CHILD_TYPE,
             hosts,
             children: 1,
             policy: &Policy::DEFAULT,
@@ -355,7 +450,7 @@ mod tests {
                 ..Run::default()
             },
             has_leftover: false,
-            candidates: &[],
+            has_sends: false,
             is_stable: false,
             termination: None,
         }

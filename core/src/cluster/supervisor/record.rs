@@ -5,13 +5,14 @@
 //! do not know it ignore it, and drop it when they write the value.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::runtime::NodeId;
-use crate::store::{self, LeaseId, Operation, Value};
+use crate::store::{self, Entry, KeyRange, LeaseId, Operation, Revision, Value};
 use crate::types::Key;
 
 const VERSION: u8 = 1;
@@ -22,15 +23,15 @@ pub(super) const CHILDREN: &str = "steadfast-cluster/children/";
 pub(super) const HOSTS: &str = "steadfast-cluster/hosts/";
 /// The prefix of the ID of a drained node. The value is empty.
 const DRAINED: &str = "steadfast-cluster/drained/";
-/// The prefix of the ID of a node that has lost a state or a message while it was drained or
-/// suspended. The value is the key of the child's record, or empty for a queued message.
+/// The prefix of the ID of a node that has lost a state or a message since its last drain began.
+/// The value is the key of the child's record, or empty for a queued message.
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";
 /// The prefix of an actor type that has states in a `CheckpointStore`. The value is empty.
 pub(super) const EXTERNAL: &str = "steadfast-cluster/external/";
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) enum Phase {
     Active,
     /// The owner must stop the child and delete the record.
@@ -43,7 +44,7 @@ pub(super) enum Phase {
 }
 
 /// A child.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) phase: Phase,
     /// The lease of the host that runs the child, or last ran it before it was lost.
@@ -59,7 +60,7 @@ pub(super) struct Record {
     pub(super) extension: RecordExtension,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct RecordExtension {
     /// The number of attempts after a give-up since the child last ran for its restart period.
     pub(super) retries: u32,
@@ -73,10 +74,43 @@ pub(super) struct RecordExtension {
     pub(super) is_recalled: bool,
     /// The node that runs it whenever that is available.
     pub(super) pinned: Option<NodeId>,
-    /// The hosts on which it has failed to start, which it avoids while there are others.
+    /// The hosts on which it has failed to start, oldest first. It avoids them while there are others.
     pub(super) avoided: Vec<LeaseId>,
     /// The reason why its last instance did not start.
     pub(super) problem: Option<Label>,
+    /// The number of the last start that has lost work.
+    pub(super) lost_start: Option<u64>,
+    /// The nodes whose drain, or whose `move_child`, waits until an instance has started.
+    pub(super) left: Vec<NodeId>,
+    /// The timeout of the caller that has recalled or stopped it, in milliseconds.
+    pub(super) timeout_ms: Option<u32>,
+    /// The number of starts that were killed for taking too long, since one has completed.
+    pub(super) overdue_starts: u32,
+}
+
+/// Identifies one start of a child: the revision that created its record, and its number.
+pub(super) type StartId = (Revision, u64);
+
+/// A record and its revisions.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct StoredRecord {
+    pub(super) record: Record,
+    pub(super) created: Revision,
+    pub(super) modified: Revision,
+}
+
+impl StoredRecord {
+    pub(super) fn read(entry: &Entry) -> Self {
+        Self {
+            record: Record::read(&entry.value),
+            created: entry.create_revision,
+            modified: entry.mod_revision,
+        }
+    }
+
+    pub(super) const fn start(&self) -> StartId {
+        (self.created, self.record.starts)
+    }
 }
 
 impl Record {
@@ -93,7 +127,7 @@ impl Record {
     }
 
     pub(super) fn read(value: &[u8]) -> Self {
-        // Release 0.1.3 omits the last two fields of the extension.
+        // Earlier releases omit the last fields of the extension.
         match decode(value).or_else(|| decode_padded(value)) {
             Some((record, extension)) => Self {
                 extension,
@@ -113,6 +147,25 @@ impl Record {
     /// Returns `true` if it has failed or lost a node since it last ran for its restart period.
     pub(super) const fn is_on_probation(&self) -> bool {
         self.restarts > 0 || self.extension.retries > 0 || !self.extension.lost.is_empty()
+    }
+
+    /// Returns `true` if it must change once an instance has completed its start.
+    pub(super) const fn awaits_start(&self) -> bool {
+        self.is_on_probation() || !self.extension.left.is_empty()
+    }
+
+    /// Returns `true` if a caller waits for its instance to exit.
+    pub(super) fn is_requested(&self) -> bool {
+        self.extension.is_recalled || self.phase == Phase::Stopping
+    }
+
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.extension.timeout_ms?.into()))
+    }
+
+    /// Sets the timeout of the caller that waits for its instance to exit.
+    pub(super) fn set_timeout(&mut self, timeout: Duration) {
+        self.extension.timeout_ms = timeout.as_millis().try_into().ok();
     }
 
     /// Forgets its failures and lost nodes.
@@ -146,6 +199,8 @@ pub(super) struct HostExtension {
     pub(super) without_database: Option<Vec<Label>>,
     /// Whether it reads version 3 of those states.
     pub(super) reads_compact: bool,
+    /// Whether its application has yet to start. It receives children only if no other host can.
+    pub(super) is_starting: bool,
 }
 
 impl HostRecord {
@@ -185,7 +240,7 @@ fn decode_padded<T: DeserializeOwned, E: DeserializeOwned>(value: &[u8]) -> Opti
     let (record, rest) = postcard::take_from_bytes(value.strip_prefix(&[VERSION])?).ok()?;
     Some((
         record,
-        postcard::from_bytes(&[rest, &[0, 0]].concat()).ok()?,
+        postcard::from_bytes(&[rest, &[0; 8]].concat()).ok()?,
     ))
 }
 
@@ -197,6 +252,16 @@ pub(super) fn parse_child_key(key: &[u8]) -> Option<Key> {
     let key = str::from_utf8(key).ok()?.strip_prefix(CHILDREN)?;
     let (child_type, name) = key.split_once('/')?;
     Some(Key::new(child_type, name))
+}
+
+/// Returns the range of the other keys, which all follow those of the children.
+pub(super) fn all_but_children() -> KeyRange {
+    KeyRange::prefix(ROOT).after(&"steadfast-cluster/children0".into())
+}
+
+pub(super) fn parse_external_key(key: &[u8]) -> Option<Label> {
+    let name = key.strip_prefix(EXTERNAL.as_bytes())?;
+    Some(String::from_utf8_lossy(name).into_owned().into())
 }
 
 pub(super) fn host_key(lease: LeaseId) -> store::Key {
@@ -269,19 +334,29 @@ mod tests {
             pinned: Some(NodeId(5)),
             avoided: vec![LeaseId(6)],
             problem: Some("x".into()),
+            lost_start: Some(7),
+            left: vec![NodeId(8)],
+            timeout_ms: Some(9),
+            overdue_starts: 10,
         };
         let record = Record {
             extension,
             ..plain.clone()
         };
         let bytes = [
-            1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5, 1, 6, 1, 1, b'x',
+            1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5, 1, 6, 1, 1, b'x', 1, 7, 1, 8, 1, 9,
+            10,
         ];
         assert_eq!(*record.encode(), bytes);
         assert_eq!(Record::read(&bytes), record);
         assert_eq!(postcard::from_bytes(&bytes[1..]), Ok(plain));
         let released = Record::read(&bytes[..17]).extension;
         assert_eq!((released.pinned, released.problem), (Some(NodeId(5)), None));
+        let released = Record::read(&bytes[..22]).extension;
+        assert_eq!(
+            (released.problem, released.left),
+            (Some("x".into()), vec![])
+        );
         let host = HostRecord::read(&[1, 3, 0, 1, 7, 1, 2]).unwrap();
         assert_eq!(host.extension.survived, [LeaseId(7)]);
         assert_eq!(host.extension.unreachable, [NodeId(2)].into());
@@ -290,6 +365,6 @@ mod tests {
         assert_eq!(host.extension.without_database, Some(vec!["a".into()]));
         assert!(!host.extension.reads_compact);
         let host = HostRecord::read(&[1, 3, 0, 0, 0, 1, 0, 1]).unwrap();
-        assert!(host.extension.reads_compact);
+        assert!(host.extension.reads_compact && !host.extension.is_starting);
     }
 }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::directory::Directory;
-use super::record::{self, Record};
+use super::record::{self, Record, StoredRecord};
 use super::requests::{Requests, revived};
-use super::states::Fence;
-use super::view::{ClusterChild, StoredRecord, View};
+use super::states::{Fence, Survey};
+use super::view::{ClusterChild, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
@@ -90,7 +90,7 @@ impl Hold {
     pub(crate) async fn credentials(&self, directory: &Directory) -> (FencingToken, Fence) {
         let revision = self.stored.modified;
         directory
-            .until(|view| view.revision >= Some(revision))
+            .until(|view| view.records.revision >= Some(revision))
             .await;
         let fence = Fence::of_instance(&self.key, &self.stored);
         (FencingToken(revision), fence)
@@ -128,17 +128,24 @@ impl Hold {
             stored.record.owner == Some(owner) && stored.record.extension.is_recalled
         };
         let is_vacated = |view: &View| {
-            !view.hosts.is_alive(owner) || !view.children.get(&self.key).is_some_and(is_recalled)
+            !view.hosts.is_alive(owner)
+                || !view.records.watched.get(&self.key).is_some_and(is_recalled)
         };
         directory.until(is_vacated).await;
     }
 }
 
 impl Cluster {
+    pub(crate) fn survey_of(&self, actor_type: &Label) -> Option<&Survey> {
+        self.0.child_types.get(actor_type)?.survey.as_ref()
+    }
+
     /// Returns the directory once its view is loaded. The caller must enforce the timeout.
     pub(crate) async fn loaded_directory(&self) -> Result<Arc<Directory>, ChildError> {
         let directory = self.0.directory.clone().ok_or(ChildError::NoStore)?;
-        directory.until(|view| view.revision.is_some()).await;
+        directory
+            .until(|view| view.records.revision.is_some())
+            .await;
         Ok(directory)
     }
 }
@@ -151,19 +158,15 @@ impl View {
         after: &str,
     ) -> impl Iterator<Item = (&Key, &StoredRecord)> {
         let start = Bound::Excluded(Key::new(child_type, after));
-        let records = self.children.range((start, Bound::Unbounded));
+        let records = self.records.watched.range((start, Bound::Unbounded));
         records.take_while(move |(key, _)| key.scope == *child_type)
     }
 }
 
 impl Directory {
-    pub(crate) fn survey_of(&self, actor_type: &Label) -> Option<&super::Survey> {
-        self.child_types.get(actor_type)?.survey.as_ref()
-    }
-
     pub(crate) fn describe(&self, key: &Key) -> Option<ClusterChild> {
         let view = self.view.lock();
-        Some(view.describe(key, &view.children.get(key)?.record))
+        Some(view.describe(key, &view.records.watched.get(key)?.record))
     }
 
     /// Returns the first names of a type's records that follow `after`.
@@ -178,7 +181,7 @@ impl Directory {
         &self,
         actor_type: &Label,
     ) -> Result<(usize, Revision), RetireError> {
-        if self.child_types.contains_key(actor_type) {
+        if self.type_names.contains(actor_type) {
             return Err(RetireError::InUse(self.runtime().node()));
         }
         let view = self.view.lock();
@@ -200,7 +203,7 @@ impl Directory {
             }
             count += 1;
         }
-        Ok((count, view.revision.unwrap_or(Revision::NONE)))
+        Ok((count, view.watched_at()))
     }
 
     /// Deletes the records of a type that no node has, together with `states`. Returns the number

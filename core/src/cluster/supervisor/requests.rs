@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::child::ChildType;
 use super::directory::{Directory, RETRY_DELAY};
-use super::record::{self, HostRecord, Phase, Record};
+use super::placement::Hosts;
+use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::states::encode_state;
-use super::view::{ChildLocation, ClusterChild, StoredRecord, View};
+use super::view::{ChildLocation, ClusterChild, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::runtime::{Clock as _, NodeId};
@@ -19,7 +21,7 @@ use crate::types::Key;
 
 /// Validates a new child and encodes its state.
 pub(crate) fn initial_state<S: Serialize + 'static>(
-    directory: &Directory,
+    child_type: Option<&ChildType>,
     key: &Key,
     state: &S,
 ) -> Result<Value, ChildError> {
@@ -28,11 +30,7 @@ pub(crate) fn initial_state<S: Serialize + 'static>(
     if let Err(error) = key.check() {
         return invalid(error.to_string());
     }
-    match directory
-        .child_types
-        .get(name)
-        .map(|known| known.state_type)
-    {
+    match child_type.map(|known| known.state_type) {
         Some(None) => invalid(format!(
             "{name:?} is an actor type: a message starts an actor"
         )),
@@ -47,6 +45,14 @@ pub(crate) fn initial_state<S: Serialize + 'static>(
         },
         None => encode_state(state).map_err(ChildError::Invalid),
     }
+}
+
+/// The result of a restart or a move.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Restarted {
+    Cleanly,
+    /// The instance that it has ended has lost work.
+    WithLoss,
 }
 
 /// The operations of one caller. It must enforce the timeout.
@@ -65,7 +71,7 @@ impl<'a> Requests<'a> {
     async fn catch_up(&self, revision: Revision) {
         let directory = self.directory;
         directory
-            .until(|view| view.revision >= Some(revision))
+            .until(|view| view.records.revision >= Some(revision))
             .await;
     }
 
@@ -111,7 +117,7 @@ impl<'a> Requests<'a> {
 
     pub(crate) async fn start_child(self, key: &Key, state: Value) -> Result<(), ChildError> {
         let directory = self.directory;
-        if !directory.child_types.contains_key(&key.scope) {
+        if !directory.type_names.contains(&key.scope) {
             let hosts = self.store.read(Read::new(KeyRange::prefix(record::HOSTS)));
             let hosts = hosts.await?.entries.into_iter();
             let mut hosts = hosts.filter_map(|entry| HostRecord::read(&entry.value));
@@ -132,8 +138,12 @@ impl<'a> Requests<'a> {
             if !matches!(stored.record.phase, Phase::GivenUp(_)) {
                 // The child may just have been revived.
                 let is_current = |view: &View| {
-                    let phase = view.children.get(key).map(|stored| &stored.record.phase);
-                    view.revision >= Some(stored.modified)
+                    let phase = view
+                        .records
+                        .watched
+                        .get(key)
+                        .map(|stored| &stored.record.phase);
+                    view.records.revision >= Some(stored.modified)
                         || !matches!(phase, Some(Phase::GivenUp(_)))
                 };
                 directory.until(is_current).await;
@@ -152,6 +162,7 @@ impl<'a> Requests<'a> {
         let limit = self.store.limit();
         let mut deadline = Deadline::new(self.directory.runtime(), limit);
         let mut created = None;
+        let mut has_asked = false;
         while let Some(stored) = self.read(key).await?
             && *created.get_or_insert(stored.created) == stored.created
         {
@@ -162,10 +173,12 @@ impl<'a> Requests<'a> {
             if !is_owned {
                 self.directory.attest(key, stored.modified, false);
                 self.replace(key, &stored, None).await?;
-            } else if stored.record.phase != Phase::Stopping {
+            } else if !has_asked || stored.record.phase != Phase::Stopping {
+                // An earlier caller may have set a timeout that is too long for this one.
                 let mut record = stored.record.clone();
                 record.phase = Phase::Stopping;
-                self.replace(key, &stored, Some(&record)).await?;
+                record.set_timeout(limit);
+                has_asked = self.replace(key, &stored, Some(&record)).await?.is_some();
             } else if !deadline.back_off().await {
                 return Err(ChildError::TimedOut(limit));
             }
@@ -183,36 +196,61 @@ impl<'a> Requests<'a> {
         ))
     }
 
-    /// Starts a new instance with the child's state, on `node` if there is one.
+    /// Starts a new instance with the child's state. Given a node, it waits until that instance has
+    /// started there.
     pub(crate) async fn restart_child(
         self,
         key: &Key,
         node: Option<NodeId>,
-    ) -> Result<(), ChildError> {
-        let (start, revision) = loop {
+    ) -> Result<Restarted, ChildError> {
+        let (before, revision, target, had_owner) = loop {
             let stored = self.read(key).await?;
             let stored = stored.filter(|stored| stored.record.phase != Phase::Stopping);
             let stored = stored.ok_or_else(|| ChildError::NotFound(key.clone()))?;
+            let hosts = self.directory.view.lock().hosts.clone();
+            let owner = stored.record.owner.and_then(|owner| hosts.record(owner));
             let mut record = revived(&stored);
             if let Some(node) = node {
-                let hosts = &self.directory.view.lock().hosts;
-                let candidates = hosts.candidates(&key.scope, &record.extension.refused);
-                if !candidates.contains(&node) {
+                if !hosts.candidates(&key.scope, &[]).contains(&node) {
                     return Err(ChildError::UnavailableNode(node));
                 }
+                let source = owner.map_or(node, |owner| owner.node);
+                let left = &mut record.extension.left;
+                left.extend(Some(source).filter(|source| !left.contains(source)));
+                record.extension.avoided.clear();
             }
             record.extension.pinned = node;
             record.extension.is_recalled = record.owner.is_some();
+            record.set_timeout(self.store.limit());
             if let Some(revision) = self.replace(key, &stored, Some(&record)).await? {
-                break (stored.start(), revision);
+                let target = node.and_then(|node| Some((node, hosts.lease_of(node)?)));
+                break (stored, revision, target, owner.is_some());
             }
         };
-        let has_restarted = |view: &View| {
-            let stored = view.children.get(key);
-            view.revision >= Some(revision) && stored.is_none_or(|stored| stored.start() != start)
+        let outcome = || {
+            let view = self.directory.view.lock();
+            let stored = view.records.watched.get(key);
+            let stored = stored.filter(|stored| stored.created == before.created);
+            let stored = match stored {
+                _ if view.watched_at() < revision => return None,
+                // An actor has been passivated, or a caller has stopped the child.
+                None => return Some(Ok(Restarted::Cleanly)),
+                Some(stored) if stored.start() == before.start() => return None,
+                Some(stored) => stored,
+            };
+            if let Some(target) = target
+                && let Err(error) = arrival(&view, key, &stored.record, target)?
+            {
+                return Some(Err(error));
+            }
+            let has_lost = has_lost_since(&stored.record, &before.record, &view.hosts);
+            Some(Ok(if has_lost && had_owner {
+                Restarted::WithLoss
+            } else {
+                Restarted::Cleanly
+            }))
         };
-        self.directory.until(has_restarted).await;
-        Ok(())
+        self.directory.changed.wait_for(outcome).await
     }
 
     pub(crate) async fn drain(self, node: NodeId) -> Result<(), ChildError> {
@@ -231,7 +269,7 @@ impl<'a> Requests<'a> {
         let mut remaining = Vec::new();
         // Each check visits all children, which is too slow for every change of the view.
         loop {
-            let is_vacated = self.is_vacated(node)?;
+            let is_vacated = self.is_vacated(node, marked.revision)?;
             if let Some(child) = self.find_unmarked_loss(node, &mut remaining) {
                 let mark = Transaction::of([record::loss_mark(node, &child)]);
                 self.store
@@ -252,13 +290,13 @@ impl<'a> Requests<'a> {
     /// has crashed or is of an earlier release. Replaces them with those that the node still has.
     fn find_unmarked_loss(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
         let view = self.directory.view.lock();
-        let here = view.children.iter().filter_map(|(key, stored)| {
+        let here = view.records.watched.iter().filter_map(|(key, stored)| {
             let owner = stored.record.owner?;
             (view.hosts.record(owner)?.node == node).then(|| (key.clone(), owner))
         });
         let before = std::mem::replace(children, here.collect());
         before.into_iter().find_map(|(key, owner)| {
-            let record = &view.children.get(&key)?.record;
+            let record = &view.records.watched.get(&key)?.record;
             let host = view.hosts.record(owner);
             let is_lost = if record.owner == Some(owner) {
                 host.is_none()
@@ -270,21 +308,41 @@ impl<'a> Requests<'a> {
         })
     }
 
-    fn is_vacated(&self, node: NodeId) -> Result<bool, ChildError> {
+    /// Returns `true` once the children of a node that was drained at `drained_at` have started on
+    /// other nodes.
+    fn is_vacated(&self, node: NodeId, drained_at: Revision) -> Result<bool, ChildError> {
         let view = self.directory.view.lock();
-        if !view.hosts.drained().contains(&node) {
-            return Err(ChildError::Undrained(node));
-        }
-        let mut children = view.children.iter();
-        let here = ChildLocation::Node(node);
-        let Some((key, stored)) = children.find(|(_, child)| view.location(&child.record) == here)
-        else {
+        let hosts = &view.hosts;
+        hosts.drained_at(node).ok_or(ChildError::Undrained(node))?;
+        let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
+        let is_awaited = |record: &Record| record.extension.left.contains(&node);
+        // No host will start a child whose type was removed.
+        let is_retired = |key: &Key| hosts.able(&key.scope, &[]).next().is_none();
+        let mut children = view.records.watched.iter();
+        let found = children
+            .find(|(key, it)| is_here(&it.record) || is_awaited(&it.record) && !is_retired(key));
+        let Some((key, stored)) = found else {
             return Ok(true);
         };
-        let candidates = view
-            .hosts
-            .candidates(&key.scope, &stored.record.extension.refused);
-        if candidates.contains(&node) {
+        let record = &stored.record;
+        let extension = &record.extension;
+        let mut able = hosts.able(&key.scope, &extension.refused);
+        let is_stuck = if is_here(record) {
+            let has_returned =
+                stored.modified > drained_at && !is_awaited(record) && extension.problem.is_none();
+            hosts
+                .candidates(&key.scope, &extension.refused)
+                .contains(&node)
+                || has_returned
+                    && !extension.avoided.is_empty()
+                    && able.all(|(other, lease)| {
+                        hosts.drained_at(other).is_some() || extension.avoided.contains(&lease)
+                    })
+        } else {
+            // It has failed everywhere else, and the node can no longer take it back.
+            extension.problem.is_some() && able.all(|(_, lease)| extension.avoided.contains(&lease))
+        };
+        if is_stuck {
             return Err(ChildError::NoOtherNode(key.clone()));
         }
         Ok(false)
@@ -299,6 +357,37 @@ impl<'a> Requests<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns `true` if the instance that ran at `before` has lost work.
+fn has_lost_since(record: &Record, before: &Record, hosts: &Hosts) -> bool {
+    let had_failed = before.extension.was_interrupted && before.restarts > 0;
+    record.extension.lost_start > before.extension.lost_start
+        || hosts.has_earlier_release() && record.extension.was_interrupted && !had_failed
+}
+
+/// Returns the result of a move to a node that had this lease, once it is decided.
+fn arrival(
+    view: &View,
+    key: &Key,
+    record: &Record,
+    (node, lease): (NodeId, LeaseId),
+) -> Option<Result<(), ChildError>> {
+    let extension = &record.extension;
+    let has_failed =
+        |lease| extension.avoided.contains(&lease) || extension.refused.contains(&lease);
+    if has_failed(lease) || view.hosts.lease_of(node).is_some_and(has_failed) {
+        let unknown = || "see the node's incidents".into();
+        return Some(Err(ChildError::CannotStart {
+            child: key.clone(),
+            node,
+            reason: extension.problem.clone().unwrap_or_else(unknown),
+        }));
+    }
+    if matches!(view.location(record), ChildLocation::Node(at) if at != node) {
+        return Some(Err(ChildError::UnavailableNode(node)));
+    }
+    extension.left.is_empty().then_some(Ok(()))
 }
 
 /// Returns the record with its state, but without its history of failures.

@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
-use super::record;
-use super::view::StoredRecord;
+use super::record::{self, StoredRecord};
 use crate::cluster::encoding::{Readers, Shape};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
@@ -97,6 +96,11 @@ impl Fence {
         Compare::mod_revision(&self.key, self.revision)
     }
 
+    /// Returns `true` if [`compare`](Self::compare) holds for this record.
+    pub(crate) fn is_current(&self, record: Option<&Entry>) -> bool {
+        record.map_or(Revision::NONE, |record| record.mod_revision) == self.revision
+    }
+
     /// Adopts the current record, which also changes while an instance runs. Returns `false` if the
     /// fence no longer holds.
     pub(crate) fn refresh(&mut self, record: Option<&Entry>) -> bool {
@@ -161,17 +165,15 @@ impl Deployment {
     /// Returns the facts in a node's view, which includes every write of an instance's predecessors.
     pub(crate) fn of(directory: &Directory, actor_type: &Label) -> Self {
         let view = directory.view.lock();
+        let (_, hosts) = view.newest_hosts();
         let lists = || {
-            view.hosts
+            hosts
                 .records()
                 .map(|host| host.extension.without_database.as_ref())
         };
         Self {
             has_old_host: lists().any(|types| types.is_none()),
-            has_host_without_compact: view
-                .hosts
-                .records()
-                .any(|host| !host.extension.reads_compact),
+            has_host_without_compact: hosts.has_earlier_release(),
             has_host_without_database: lists().flatten().any(|types| types.contains(actor_type)),
             is_external: view.external.contains(actor_type),
         }

@@ -2,32 +2,53 @@
 //!
 //! Once too many voters have stopped, no host can store a state. The voter whose stop ends the
 //! quorum therefore writes a key that makes all hosts hand over their children, and waits for them.
-//! The key's lease can only expire once there is a quorum again, and the hosts then resume.
+//! These rules were checked with an exhaustive model of three voters:
+//!
+//! 1. That voter writes the key even if it sees no other host, because one may be joining.
+//! 2. A host's first write requires that the key is missing.
+//! 3. A voter that starts, or has finished its wait, deletes the key if a majority stays.
+//! 4. It does so only if the key is unchanged since before its probe. A voter that has departed
+//!    since then has written it again.
+//!
+//! If no voter deletes the key, its lease expires once there is a quorum again.
 
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::directory::Directory;
-use super::record::{LOST, SUSPENDED};
+use super::record::{self, LOST, SUSPENDED};
 use crate::failure::Severity;
 use crate::process::Loss;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
-use crate::store::{Consistency, KeyRange, Operation, Read, Reserve, Transaction};
+use crate::store::{
+    Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction,
+};
+use crate::types::Key;
 
-/// The time for which the hosts stay suspended if the quorum remains after all.
+/// The time for which the hosts stay suspended if no voter finds that the quorum remains.
 const TTL: Duration = Duration::from_secs(3);
 /// The time within which the voters that stay must respond.
 const PROBE_LIMIT: Duration = Duration::from_secs(2);
+/// The time for a step that no child depends on. Without a quorum, it only delays the stop.
+const BRIEF: Duration = Duration::from_millis(250);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(750);
 /// The time after which a voter stops even if other hosts still hold their leases.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 /// The time for which its view may stall meanwhile.
 const OUTAGE_MAX: Duration = Duration::from_secs(5);
 
-/// Announces that this node's member of the store is about to stop, and returns `true` if the
-/// store then has no quorum. A voter that does not respond within the timeout counts as stopped.
-pub(crate) type Departure = Arc<dyn Fn(Duration) -> BoxFuture<'static, bool> + Send + Sync>;
+/// This node's member of a store whose voters are the cluster's nodes. A voter that does not respond
+/// within the timeout counts as stopped.
+pub(crate) trait Voter: Send + Sync {
+    /// Announces that this node is about to stop, and returns `true` if that ends the quorum.
+    fn depart(&self, limit: Duration) -> BoxFuture<'_, bool>;
+
+    /// Returns `true` if this node votes, and a majority of the voters are not about to stop.
+    fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool>;
+}
+
+pub(crate) type SharedVoter = Arc<dyn Voter>;
 
 #[derive(Debug, thiserror::Error)]
 enum SuspensionError {
@@ -43,78 +64,123 @@ enum SuspensionError {
     Lost(usize),
 }
 
+fn store_error(error: impl Error + Send + Sync + 'static) -> SuspensionError {
+    SuspensionError::Store(Box::new(error))
+}
+
+/// Ends the suspension that a node finds at its start, which usually has restored the quorum.
+pub(super) async fn resume_at_start(directory: &Directory, voter: &dyn Voter) {
+    directory
+        .until(|view| view.records.revision.is_some())
+        .await;
+    if directory.view.lock().is_suspended {
+        resume(directory, voter, PROBE_LIMIT).await;
+    }
+}
+
+/// Deletes the key if the quorum remains. After an error, its lease ends the suspension.
+async fn resume(directory: &Directory, voter: &dyn Voter, limit: Duration) {
+    let store = directory.store().within(limit);
+    let Ok(Some(key)) = store.get(SUSPENDED).await else {
+        return;
+    };
+    if voter.has_lasting_quorum(limit).await {
+        let delete = Transaction::when([Compare::mod_revision(SUSPENDED, key.mod_revision)]);
+        let done = store.transact(delete.then([Operation::delete(SUSPENDED)]));
+        let has_resumed = done.await.is_ok_and(|done| done.succeeded);
+        let runtime = directory.runtime();
+        runtime.sometimes("steadfast.cluster.suspension_is_ended", has_resumed);
+    }
+}
+
 /// Returns once this node can stop.
-pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure) {
-    let _extension = directory.coordinator.node().stopping().extend();
+pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
+    let node = directory.node();
+    let _extension = node.stopping().extend();
     let runtime = directory.runtime();
-    let is_last = has_other_hosts(directory) && departure(PROBE_LIMIT).await;
+    let has_others = || !other_hosts(directory).is_empty();
+    let may_have_hosts = {
+        let view = directory.view.lock();
+        !directory.type_names.is_empty() || view.is_suspended || !view.records.watched.is_empty()
+    };
+    let limit = if has_others() { PROBE_LIMIT } else { BRIEF };
+    // A node that was removed is no voter, although its replica may not show that.
+    let is_last = (may_have_hosts || has_others())
+        && !directory.view.lock().is_cut_off
+        && voter.depart(limit).await;
     runtime.sometimes("steadfast.cluster.stop_ends_the_quorum", is_last);
-    if !is_last || !has_other_hosts(directory) {
+    if !is_last {
         return;
     }
-    let others = {
-        let hosts = &directory.view.lock().hosts;
-        let is_other = |lease: &_| {
-            hosts
-                .record(*lease)
-                .is_some_and(|host| host.node != runtime.node())
-        };
-        Vec::from_iter(hosts.leases().filter(is_other))
+    runtime.attest_mode(format_args!(
+        "the node suspends all hosts, because its stop ends the quorum"
+    ));
+    let others = other_hosts(directory);
+    let mut lost = match suspend(directory, if has_others() { TTL } else { BRIEF }).await {
+        Ok(marked) => {
+            timeout(runtime, BRIEF, resume(directory, voter, BRIEF))
+                .await
+                .unwrap_or(());
+            marked
+        }
+        // The quorum has usually ended already, and no host is left to wait for.
+        Err(SuspensionError::Store(_)) if !has_others() => Vec::new(),
+        Err(error) => {
+            node.failure(error).report(Severity::Warning);
+            Vec::new()
+        }
     };
-    let node = directory.node();
-    let marked = suspend(directory).await.unwrap_or_else(|error| {
-        node.failure(error).report(Severity::Warning);
-        0
-    });
     // A host that has crashed, or was never suspended, still owns its children.
-    let lost = {
-        let view = directory.view.lock();
-        let owners = view
-            .children
-            .values()
-            .filter_map(|stored| stored.record.owner);
-        marked + owners.filter(|owner| others.contains(owner)).count()
-    };
-    if lost > 0 {
-        let loss = Loss {
-            states: lost,
-            ..Loss::NONE
-        };
-        node.lose(&"the children of other nodes", loss);
-        node.failure(SuspensionError::Lost(lost))
+    let view = directory.view.lock();
+    let children = view.records.watched.iter();
+    let left = children.filter(|(_, it)| it.record.owner.is_some_and(|it| others.contains(&it)));
+    lost.extend(left.map(|(key, _)| Some(key.clone())));
+    drop(view);
+    for child in &lost {
+        match child {
+            Some(child) => node.lose(&child.path(), Loss::STATE),
+            None => node.lose(&"the outbox of another node", Loss::messages(1)),
+        }
+    }
+    if !lost.is_empty() {
+        node.failure(SuspensionError::Lost(lost.len()))
             .report(Severity::Warning);
     }
 }
 
-fn has_other_hosts(directory: &Directory) -> bool {
+fn other_hosts(directory: &Directory) -> Vec<LeaseId> {
     let own = directory.runtime().node();
-    let view = directory.view.lock();
-    // A node that was removed is no voter, although its replica may not show that.
-    !view.is_cut_off && view.hosts.nodes().any(|node| node != own)
+    let hosts = directory.view.lock().hosts.clone();
+    let is_other = |lease: &_| hosts.record(*lease).is_some_and(|host| host.node != own);
+    hosts.leases().filter(is_other).collect()
 }
 
-/// Waits for as long as another host has its lease. Each bounds its own handover. Returns the
-/// number of nodes that have lost work.
-async fn suspend(directory: &Directory) -> Result<usize, SuspensionError> {
+/// Waits for as long as another host has its lease. Each bounds its own handover. Returns one child
+/// of each node that has lost work meanwhile, or `None` for its queued messages.
+async fn suspend(
+    directory: &Directory,
+    limit: Duration,
+) -> Result<Vec<Option<Key>>, SuspensionError> {
     let runtime = directory.runtime();
-    let store = directory.store().within(TTL);
-    let lease = store.grant(TTL).await;
-    let lease = lease
-        .map_err(|error| SuspensionError::Store(error.into()))?
-        .lease;
+    let store = directory.store().within(limit);
+    let lease = store.grant(TTL).await.map_err(store_error)?.lease;
     let write = || {
         let put = Transaction::of([Operation::put_leased(SUSPENDED, "", lease)]);
         store.transact_with_reserve(Reserve::Records, put)
     };
-    let put = write().await;
-    let put = put.map_err(|error| SuspensionError::Store(error.into()))?;
+    let put = write().await.map_err(store_error)?;
     let started_at = runtime.now();
     let mut advanced_at = started_at;
-    let mut seen = None;
+    let mut seen = Revision::NONE;
     let own = runtime.node();
-    let gone = || directory.until(|view| view.hosts.nodes().all(|node| node == own));
+    // A host that has joined just before the write is in the view by then.
+    let gone = || {
+        directory.until(|view| {
+            view.watched_at() >= put.revision && view.hosts.nodes().all(|node| node == own)
+        })
+    };
     while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
-        let revision = directory.view.lock().revision;
+        let revision = directory.view.lock().watched_at();
         if std::mem::replace(&mut seen, revision) != revision {
             advanced_at = runtime.now();
         } else if runtime.now() >= advanced_at + OUTAGE_MAX {
@@ -130,12 +196,37 @@ async fn suspend(directory: &Directory) -> Result<usize, SuspensionError> {
     }
     // Other voters may have stopped by now, and the view shows that this replica is current.
     let marks = Read::new(KeyRange::prefix(LOST)).consistency(Consistency::Local);
-    let marks = store.read(marks).await;
-    let marks = marks
-        .map_err(|error| SuspensionError::Store(error.into()))?
-        .entries;
+    let marks = store.read(marks).await.map_err(store_error)?.entries;
+    let marks = marks.iter().filter(|mark| mark.mod_revision > put.revision);
     Ok(marks
-        .iter()
-        .filter(|mark| mark.mod_revision > put.revision)
-        .count())
+        .map(|mark| record::parse_child_key(&mark.value))
+        .collect())
+}
+
+impl Directory {
+    /// Lets the voter that waits for this suspended host know that messages remain in its outbox.
+    pub(super) async fn mark_queued_casts(&self) {
+        let key = record::lost_key(self.runtime().node());
+        let mut earlier = (Revision::NONE, "".into());
+        // An earlier mark may name a child whose loss a drain must still return. If the second
+        // attempt fails too, another mark was written during the suspension.
+        for _ in 0..2 {
+            let mark = Transaction::when([Compare::mod_revision(&key, earlier.0)])
+                .then([Operation::put(&key, earlier.1)])
+                .otherwise([Operation::read(&key)]);
+            let done = match self
+                .store()
+                .transact_with_reserve(Reserve::Records, mark)
+                .await
+            {
+                Ok(done) if done.succeeded => return,
+                Ok(done) => done,
+                Err(error) => return self.node().failure(error).report(Severity::Warning),
+            };
+            earlier = match done.readings().find_map(|reading| reading.entries.first()) {
+                Some(mark) => (mark.mod_revision, mark.value.clone()),
+                None => (Revision::NONE, "".into()),
+            };
+        }
+    }
 }

@@ -4,37 +4,23 @@
 use std::error::Error;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::child::ChildType;
-use super::directory::{Directory, RETRY_DELAY};
-use super::host::{Cause, Host};
+use super::directory::RETRY_DELAY;
+use super::host::Host;
+use super::instances::HostSettings;
+use super::mode::Cause;
 use super::record::{self, HostExtension, HostRecord};
-use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::Hub;
 use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
 use crate::runtime::{Clock as _, Identity as _};
-use crate::store::{Consistency, KeyRange, LeaseId, Read, Reserve, Transaction};
+use crate::store::{Compare, Consistency, KeyRange, LeaseId, Read, Reserve, Revision, Transaction};
 use crate::sync::{Either, either, first};
 
 /// The number of its earlier leases that a host publishes.
 const SURVIVED_MAX: usize = 16;
-
-pub(crate) struct HostSettings {
-    pub(crate) cluster: Cluster,
-    pub(crate) directory: Arc<Directory>,
-    pub(crate) session_ttl: Duration,
-    pub(crate) stop_limit: Duration,
-}
-
-impl HostSettings {
-    pub(super) fn hub(&self) -> &Arc<Hub> {
-        &self.cluster.0.hub
-    }
-}
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot obtain a lease for cluster children; retrying")]
@@ -46,9 +32,9 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
     let reports = FailureEvidence::ReportsChildren(context.id());
     context.runtime().attest_failure(reports);
     settings.hub().outbox.set_host(context.id());
-    let child_types = directory.child_types.values().map(ChildType::name);
-    let without_database = directory
-        .child_types
+    let types = &settings.cluster.0.child_types;
+    let child_types = types.values().map(ChildType::name);
+    let without_database = types
         .values()
         .filter(|child_type| child_type.survey.is_some() && !child_type.has_database);
     let mut record = HostRecord {
@@ -71,34 +57,39 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
     loop {
         directory.reopen();
         let joined = Box::pin(join(&settings, &record, lagged));
-        let session = match either(context.exit_requested(), joined).await {
+        let (session, offer) = match either(context.exit_requested(), joined).await {
             Either::Left(reason) => return reason,
-            Either::Right(session) => session,
+            Either::Right(joined) => joined,
         };
         let lease = session.id();
         let lag = Box::pin(replica_falls_behind(&settings, lease));
-        lagged = match Host::run(&context, &settings, session, record.clone(), lag).await {
-            Some(Cause::Exit(reason)) => return reason,
-            Some(Cause::Lagging) => Some(lease),
-            Some(Cause::Suspended | Cause::Closing) | None => None,
-        };
+        let left = Host::run(&context, &settings, session, offer, lag).await;
+        if let Some(reason) = left.exit {
+            return reason;
+        }
+        lagged = (left.cause == Some(Cause::Lag)).then_some(lease);
         let survived = &mut record.extension.survived;
         survived.insert(0, lease);
         survived.truncate(SURVIVED_MAX);
     }
 }
 
-/// Opens a session and publishes this node as a host, retrying until both succeed. If the view has
-/// lagged under a lease, it must first show the end of that lease.
-async fn join(settings: &HostSettings, host: &HostRecord, lagged: Option<LeaseId>) -> Session {
+/// Opens a session and publishes this node as a host, retrying until both succeed. Returns the
+/// revision and the record of its key. If the watch has lagged under a lease, it must first show the
+/// end of that lease.
+async fn join(
+    settings: &HostSettings,
+    host: &HostRecord,
+    lagged: Option<LeaseId>,
+) -> (Session, (Revision, HostRecord)) {
     let directory = &settings.directory;
     let mut is_reported = false;
     loop {
         directory
             .until(|view| {
                 let is_lagging = lagged.is_some_and(|lease| view.hosts.is_alive(lease));
-                let is_current = view.revision.is_some() && !view.is_cut_off && !is_lagging;
-                is_current && !view.is_suspended
+                let is_behind = view.is_cut_off || view.behind_since.is_some() || is_lagging;
+                view.records.revision.is_some() && !is_behind && !view.is_suspended
             })
             .await;
         let attempt = async {
@@ -106,18 +97,22 @@ async fn join(settings: &HostSettings, host: &HostRecord, lagged: Option<LeaseId
             options.uses_reserve = true;
             let session = directory.coordinator.session(options).await?;
             let mut host = host.clone();
+            host.extension.is_starting = !directory.view.lock().has_started;
             if directory.view.lock().closing.round > 0 {
                 host.child_types.clear();
             }
-            let put = Transaction::of([host.publish(session.id())]);
-            directory
+            // The voter that has written that key may no longer wait for hosts.
+            let put = Transaction::when([Compare::missing(record::SUSPENDED)])
+                .then([host.publish(session.id())]);
+            let done = directory
                 .store()
                 .transact_with_reserve(Reserve::Records, put)
                 .await?;
-            Ok(session)
+            Ok(done.succeeded.then_some((session, (done.revision, host))))
         };
         match attempt.await {
-            Ok(session) => return session,
+            Ok(Some(joined)) => return joined,
+            Ok(None) => {}
             Err(_) if is_reported => {}
             Err(error) => {
                 let failure = settings.hub().node.failure(JoinFailed(error));

@@ -1,16 +1,20 @@
-//! The supervisor's keys at one revision of the store. Performs no I/O.
+//! A node's knowledge of the supervisor's keys, and what waits for it. Performs no I/O.
 
+use std::sync::Arc;
 use std::task::Waker;
 
-use super::closing::Closing;
 use super::placement::{Hosts, StoredHost};
-use super::record::{self, HostRecord, Phase, Record};
+use super::record::{self, HostRecord, Phase, Record, StoredRecord};
+use super::records::Records;
 use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
-use crate::runtime::NodeId;
+use crate::runtime::{NodeId, Timestamp};
 use crate::store::{Entry, Revision};
 use crate::types::Key;
+
+/// The number of children to activate or to fetch beyond which senders must retry.
+pub(super) const REQUESTS_MAX: usize = 4_096;
 
 /// A cluster child, as listed by [`Cluster::children`](crate::cluster::Cluster::children).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,29 +44,6 @@ pub enum ChildLocation {
     GivenUp(Label),
 }
 
-/// A record and its revisions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct StoredRecord {
-    pub(super) record: Record,
-    pub(super) created: Revision,
-    pub(super) modified: Revision,
-}
-
-impl StoredRecord {
-    pub(super) fn read(entry: &Entry) -> Self {
-        Self {
-            record: Record::read(&entry.value),
-            created: entry.create_revision,
-            modified: entry.mod_revision,
-        }
-    }
-
-    /// Identifies the current start of the child.
-    pub(super) const fn start(&self) -> (Revision, u64) {
-        (self.created, self.record.starts)
-    }
-}
-
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
 pub(super) struct PendingChanges {
@@ -72,48 +53,158 @@ pub(super) struct PendingChanges {
     pub(super) waker: Option<Waker>,
 }
 
+/// The rounds of a stop or a suspension; see `closing.rs`.
+#[derive(Default)]
+pub(super) struct Closing {
+    /// The current round, or zero before the first.
+    pub(super) round: u32,
+    /// The last round that the host has completed.
+    pub(super) completed: u32,
+    /// The children that senders on this node wait for, and that no other node can run.
+    pub(super) wanted: SortedSet<Key>,
+    /// Whether the host has started one of them in the current round.
+    pub(super) has_restarted: bool,
+}
+
+/// The newest knowledge about one child, at one instant.
+pub(super) struct Snapshot {
+    pub(super) stored: Option<StoredRecord>,
+    pub(super) hosts: Arc<Hosts>,
+    /// The revision as of which `hosts` holds.
+    pub(super) hosts_at: Revision,
+    /// The number of children in the cluster.
+    pub(super) children: usize,
+    /// See [`Closing::wanted`].
+    pub(super) is_wanted: bool,
+}
+
 #[derive(Default)]
 pub(super) struct View {
-    pub(super) children: SortedMap<Key, StoredRecord>,
-    pub(super) hosts: Hosts,
+    pub(super) records: Records,
+    /// The hosts at the watch's revision. A conclusion about all children needs these.
+    pub(super) hosts: Arc<Hosts>,
+    /// The hosts that a transaction has shown. They are void once the watch reaches its revision.
+    fetched_hosts: Option<(Revision, Arc<Hosts>)>,
     /// The actor types that have states in a `CheckpointStore`.
     pub(super) external: SortedSet<Label>,
     /// Whether all hosts must hand over their children; see `suspension.rs`.
     pub(super) is_suspended: bool,
     /// Whether the watch has failed for a lasting reason since the last change.
     pub(super) is_cut_off: bool,
-    /// The last revision that was applied, unless the view is not loaded.
-    pub(super) revision: Option<Revision>,
+    /// The time since which the watch has failed to deliver a known change; see `refresh.rs`.
+    pub(super) behind_since: Option<Timestamp>,
+    /// The children that senders have looked up since then.
+    pub(super) asked: SortedSet<Key>,
+    /// The actors that senders wait for, and that have no record.
+    pub(super) activations: SortedMap<Key, Waker>,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
     pub(super) closing: Closing,
+    /// Whether this node's application has started.
+    pub(super) has_started: bool,
 }
 
 impl View {
-    pub(super) fn take_host_waker(&mut self) -> Option<Waker> {
-        self.changed.as_mut()?.waker.take()
+    pub(super) fn watched_at(&self) -> Revision {
+        self.records.watched_at()
     }
 
-    /// Asks the host of a stopping node to start a child, if no other node can. Returns its waker.
-    pub(super) fn want(&mut self, key: &Key) -> Option<Waker> {
-        let changed = self.changed.as_mut().filter(|_| self.closing.round > 0)?;
-        let stored = self.children.get(key);
+    /// Returns the newest known hosts, and the revision as of which they hold.
+    pub(super) fn newest_hosts(&self) -> (Revision, &Arc<Hosts>) {
+        match &self.fetched_hosts {
+            Some((at, hosts)) if *at > self.watched_at() => (*at, hosts),
+            _ => (self.watched_at(), &self.hosts),
+        }
+    }
+
+    pub(super) fn snapshot(&self, key: &Key) -> Snapshot {
+        let (hosts_at, hosts) = self.newest_hosts();
+        Snapshot {
+            stored: self.records.get(key).cloned(),
+            hosts: hosts.clone(),
+            hosts_at,
+            children: self.records.watched.len(),
+            is_wanted: self.closing.wanted.contains(key),
+        }
+    }
+
+    /// Makes this node's host consider a child again.
+    pub(super) fn review(&mut self, key: &Key) {
+        if let Some(changed) = &mut self.changed {
+            changed.children.insert(key.clone());
+        }
+    }
+
+    /// See [`Records::learn`].
+    pub(super) fn learn(&mut self, key: &Key, at: Revision, stored: Option<StoredRecord>) -> bool {
+        let is_news = self.records.learn(key, at, stored);
+        if is_news {
+            self.review(key);
+        }
+        is_news
+    }
+
+    /// Adds the keys other than children, as a transaction has shown them.
+    pub(super) fn learn_hosts(&mut self, at: Revision, entries: &[Entry]) {
+        let (known_at, known) = self.newest_hosts();
+        if at <= known_at {
+            return;
+        }
+        let known = known.clone();
+        let mut hosts = Hosts::default();
+        for entry in entries {
+            apply_to_hosts(&mut hosts, &entry.key, Some(entry));
+            self.external.extend(record::parse_external_key(&entry.key));
+        }
+        if let Some(changed) = &mut self.changed {
+            changed.hosts |= !hosts.places_like(&known);
+            // The host does not take on a child whose record is newer than the hosts.
+            let waiting = self
+                .records
+                .ahead
+                .iter()
+                .filter(|(_, (at, _))| *at > known_at);
+            changed.children.extend(waiting.map(|(key, _)| key.clone()));
+        }
+        self.fetched_hosts = Some((at, Arc::new(hosts)));
+    }
+
+    /// Records that a sender needs a child. Returns `true` if the record must be fetched.
+    pub(super) fn ask(&mut self, key: &Key) -> bool {
+        self.behind_since.is_some()
+            && self.asked.len() < REQUESTS_MAX
+            && self.asked.insert(key.clone())
+    }
+
+    /// Asks the host of a stopping node to start a child, if no other node can. Returns `true` then.
+    pub(super) fn want(&mut self, key: &Key) -> bool {
+        let stored = self.records.get(key);
         let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
-        if !self.hosts.candidates(&key.scope, refused).is_empty() {
-            return None;
+        let is_wanted = self.changed.is_some()
+            && self.closing.round > 0
+            && self
+                .newest_hosts()
+                .1
+                .candidates(&key.scope, refused)
+                .is_empty();
+        if is_wanted {
+            self.closing.wanted.insert(key.clone());
+            self.review(key);
         }
-        self.closing.wanted.insert(key.clone());
-        changed.children.insert(key.clone());
-        changed.waker.take()
+        is_wanted
     }
 
+    /// Returns the location of a child whose record is from the watch.
     pub(super) fn location(&self, record: &Record) -> ChildLocation {
-        let host = record.owner.and_then(|owner| self.hosts.record(owner));
-        match (&record.phase, host) {
-            (Phase::GivenUp(reason), _) => ChildLocation::GivenUp(reason.clone()),
-            (_, Some(host)) => ChildLocation::Node(host.node),
-            (_, None) => ChildLocation::Pending,
-        }
+        location(record, &self.hosts)
+    }
+
+    /// Returns the newest known location of a child, if it exists.
+    pub(super) fn locate(&self, key: &Key) -> Option<ChildLocation> {
+        Some(location(
+            &self.records.get(key)?.record,
+            self.newest_hosts().1,
+        ))
     }
 
     pub(super) fn describe(&self, key: &Key, record: &Record) -> ClusterChild {
@@ -137,10 +228,10 @@ impl View {
 
     /// Returns the reason why an actor has no instance, if `cause` is a consequence of that.
     pub(super) fn explain(&self, key: &Key, cause: Rejection) -> Rejection {
-        let stored = self.children.get(key);
+        let stored = self.records.get(key);
         let problem = stored.and_then(|stored| self.problem(key, &stored.record));
-        let has_no_host =
-            self.revision.is_some() && self.hosts.candidates(&key.scope, &[]).is_empty();
+        let has_no_host = self.records.revision.is_some()
+            && self.newest_hosts().1.candidates(&key.scope, &[]).is_empty();
         match (cause, problem) {
             (Rejection::NotFound(_), _) if has_no_host => Rejection::NoHost(key.scope.clone()),
             (Rejection::NotFound(_) | Rejection::NoReceiver | Rejection::Full, Some(problem)) => {
@@ -151,47 +242,49 @@ impl View {
         }
     }
 
-    /// Applies a put, or a deletion if there is no entry. Returns the child that was put.
+    /// Applies a put of the watch, or a deletion if there is no entry. Returns the child that was put.
     pub(super) fn apply(
         &mut self,
         key: &[u8],
         entry: Option<&Entry>,
     ) -> Option<(Key, StoredRecord)> {
-        let Some(key) = record::parse_child_key(key) else {
-            let affects_children = self.apply_to_hosts(key, entry);
-            self.changed.as_mut()?.hosts |= affects_children;
-            return None;
-        };
-        if let Some(changed) = &mut self.changed {
-            changed.children.insert(key.clone());
+        if let Some(key) = record::parse_child_key(key) {
+            let stored = entry.map(StoredRecord::read);
+            self.review(&key);
+            self.records.apply(&key, stored.clone());
+            return Some(key).zip(stored);
         }
-        let Some(entry) = entry else {
-            self.children.remove(&key);
-            return None;
-        };
-        let stored = StoredRecord::read(entry);
-        self.children.insert(key.clone(), stored.clone());
-        Some((key, stored))
+        if key == record::SUSPENDED.as_bytes() {
+            self.is_suspended = entry.is_some();
+        }
+        self.external.extend(record::parse_external_key(key));
+        let affects_children = apply_to_hosts(Arc::make_mut(&mut self.hosts), key, entry);
+        self.changed.as_mut()?.hosts |= affects_children;
+        None
     }
+}
 
-    fn apply_to_hosts(&mut self, key: &[u8], entry: Option<&Entry>) -> bool {
-        if let Some(lease) = record::parse_host_key(key) {
-            let host = entry.map(|entry| StoredHost {
-                created: entry.create_revision,
-                modified: entry.mod_revision,
-                record: HostRecord::read(&entry.value),
-            });
-            self.hosts.set(lease, host)
-        } else if let Some(node) = record::parse_drained_key(key) {
-            self.hosts.set_drained(node, entry.is_some())
-        } else {
-            if key == record::SUSPENDED.as_bytes() {
-                self.is_suspended = entry.is_some();
-            } else if let Some(name) = key.strip_prefix(record::EXTERNAL.as_bytes()) {
-                self.external
-                    .insert(String::from_utf8_lossy(name).into_owned().into());
-            }
-            false
-        }
+fn location(record: &Record, hosts: &Hosts) -> ChildLocation {
+    let host = record.owner.and_then(|owner| hosts.record(owner));
+    match (&record.phase, host) {
+        (Phase::GivenUp(reason), _) => ChildLocation::GivenUp(reason.clone()),
+        (_, Some(host)) => ChildLocation::Node(host.node),
+        (_, None) => ChildLocation::Pending,
+    }
+}
+
+/// Applies a change of any key. Returns `true` if that may change the node of a child.
+fn apply_to_hosts(hosts: &mut Hosts, key: &[u8], entry: Option<&Entry>) -> bool {
+    if let Some(lease) = record::parse_host_key(key) {
+        let host = entry.map(|entry| StoredHost {
+            created: entry.create_revision,
+            modified: entry.mod_revision,
+            record: HostRecord::read(&entry.value),
+        });
+        hosts.set(lease, host)
+    } else if let Some(node) = record::parse_drained_key(key) {
+        hosts.set_drained(node, entry.map(|entry| entry.mod_revision))
+    } else {
+        false
     }
 }

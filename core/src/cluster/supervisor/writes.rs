@@ -1,104 +1,74 @@
-//! A host's batched compare-and-set transactions.
+//! A host's compare-and-set transactions: batches of records, and its own key.
+//!
+//! Each requires that the host's key exists, so none takes effect after the end of its lease.
 
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::directory::RETRY_DELAY;
-use super::record::{self, Record};
-use super::view::StoredRecord;
+use super::directory::{CONFLICT_DELAY, Directory, RETRY_DELAY, batch_len_max};
+use super::record::{self, HostRecord, StoredRecord};
+use super::slot::{Input, Write};
 use crate::cluster::jobs::Jobs;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
-use crate::process::Node;
-use crate::runtime::{NodeId, Observer as _, Timestamp};
+use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, Timestamp};
 use crate::store::{
-    Compare, LeaseId, Operation, Reserve, Revision, Store, TransactError, Transaction,
+    Compare, LeaseId, Operation, Reserve, Revision, TransactError, Transacted, Transaction,
 };
 use crate::types::Key;
 
 const IN_FLIGHT_MAX: usize = 8;
 /// The size of a batch's values at which it is sent.
 const BATCH_LEN: usize = 128 << 10;
-/// The time for the view to catch up after a transaction has lost a race.
-pub(super) const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot update the records of cluster children; retrying")]
 struct WriteFailed(#[source] TransactError);
 
-/// The result of a transaction, with a revision that the view must reach.
-enum Outcome {
-    Written(Revision),
-    /// A comparison failed, so a key has changed since the view that the batch was planned from.
-    /// Contains the current record of each key.
-    Conflict(Revision, Vec<Option<StoredRecord>>),
-    Failed(TransactError),
+/// The host's key is gone, so its lease has ended.
+pub(super) struct Fenced;
+
+type Outcome = Result<Transacted, TransactError>;
+
+/// The host's key in the store.
+struct Offer {
+    revision: Revision,
+    /// `None` while a write of it is in doubt.
+    record: Option<HostRecord>,
+    /// The record that is being written.
+    writing: Option<(HostRecord, BoxFuture<'static, Outcome>)>,
 }
 
-/// The result of the write of one record.
-pub(super) enum Written {
-    /// Contains whether it records the exit of an instance.
-    Confirmed { settles: bool },
-    /// It had no effect. Contains the current record.
-    Conflict(Option<StoredRecord>),
-    /// It may take effect late, which is harmless, because it is conditional.
-    Failed,
-}
-
-/// Returns the number of conditional writes that fit into a transaction, besides the comparisons of
-/// a host's key and of the reserve.
-pub(crate) fn batch_len_max(store: &Store) -> usize {
-    store.limits().transaction_len_max.saturating_sub(2).max(1)
-}
-
-struct Write {
-    key: Key,
-    /// The revision of the record that it replaces.
-    replaces: Revision,
-    settles: bool,
-}
-
-#[derive(Default)]
-struct Batch {
-    keys: Vec<Write>,
-    compares: Vec<Compare>,
-    operations: Vec<Operation>,
-    len: usize,
-    /// Whether it stores the state of an instance that has exited.
-    has_states: bool,
-    loss: Option<Operation>,
-}
-
-pub(super) struct Writes {
-    store: Store,
+pub(super) struct Writes<'a> {
+    directory: &'a Directory,
     lease: LeaseId,
-    batch: Batch,
-    in_flight: Jobs<(Vec<Write>, Outcome)>,
+    offer: Offer,
+    batch: Vec<(Key, Write)>,
+    /// The size of the batch's states.
+    batch_len: usize,
+    in_flight: Jobs<(Vec<(Key, Write)>, Outcome)>,
     sent: u64,
-    /// The number of records in flight.
-    writing: usize,
-    /// The revision that each written record replaces and whether that is confirmed, until the view
-    /// has caught up.
-    replaced: SortedMap<Key, (Revision, bool)>,
-    /// The revision of the view before the current batch was planned.
-    pub(super) seen: Revision,
-    /// The confirmed changes that the view may not have reached, oldest first.
-    unseen: Vec<(Revision, Timestamp)>,
     is_failing: bool,
 }
 
-impl Writes {
-    pub(super) fn new(store: Store, lease: LeaseId) -> Self {
+impl<'a> Writes<'a> {
+    /// Creates the writes of a host whose key has this revision and record.
+    pub(super) fn new(
+        directory: &'a Directory,
+        lease: LeaseId,
+        (revision, record): (Revision, HostRecord),
+    ) -> Self {
         Self {
-            store,
+            directory,
             lease,
-            batch: Batch::default(),
+            offer: Offer {
+                revision,
+                record: Some(record),
+                writing: None,
+            },
+            batch: Vec::new(),
+            batch_len: 0,
             in_flight: Jobs::new(),
             sent: 0,
-            writing: 0,
-            replaced: SortedMap::new(),
-            seen: Revision::NONE,
-            unseen: Vec::new(),
             is_failing: false,
         }
     }
@@ -109,178 +79,188 @@ impl Writes {
 
     /// Returns `true` if further writes would wait or fail.
     pub(super) fn is_congested(&self) -> bool {
-        !self.has_room() || self.is_failing && !self.is_idle()
+        !self.has_room() || self.is_failing && self.in_flight.len() > 0
     }
 
-    pub(super) fn is_idle(&self) -> bool {
-        self.writing == 0
+    /// Returns the revision of the host's key, if that is known to accept no child types.
+    pub(super) fn withdrawn_at(&self) -> Option<Revision> {
+        let record = self.offer.record.as_ref()?;
+        record.child_types.is_empty().then_some(self.offer.revision)
     }
 
-    /// Returns `true` if the view showed all writes at the last call of
-    /// [`lagging_since`](Self::lagging_since).
-    pub(super) fn are_all_seen(&self) -> bool {
-        self.in_flight.len() == 0 && self.unseen.is_empty()
-    }
-
-    /// Returns the time since which the view has been behind a confirmed change, if it is.
-    pub(super) fn lagging_since(&mut self) -> Option<Timestamp> {
-        self.unseen.retain(|(revision, _)| *revision > self.seen);
-        self.unseen.first().map(|(_, since)| *since)
-    }
-
-    /// Returns `true` if a write is replacing this revision of the record. A confirmed write counts
-    /// if the caller can wait for the view to show it.
-    pub(super) fn is_pending(&mut self, key: &Key, revision: Revision, can_wait: bool) -> bool {
-        let is_pending = self
-            .replaced
-            .get(key)
-            .is_some_and(|(replaced, is_confirmed)| {
-                *replaced == revision && (can_wait || !is_confirmed)
-            });
-        if !is_pending {
-            self.replaced.remove(key);
-        }
-        is_pending
-    }
-
-    /// Replaces or deletes a record, provided that it still has this revision and the host
-    /// still has its lease. `settles` is `true` if the write records the exit of an instance.
-    pub(super) fn write(
-        &mut self,
-        key: &Key,
-        revision: Revision,
-        record: Option<&Record>,
-        settles: bool,
-    ) {
-        let stored = record::child_key(key);
-        let batch = &mut self.batch;
-        self.replaced.insert(key.clone(), (revision, false));
-        self.writing += 1;
-        batch.keys.push(Write {
-            key: key.clone(),
-            replaces: revision,
-            settles,
-        });
-        batch
-            .compares
-            .push(Compare::mod_revision(&stored, revision));
-        batch.has_states |= settles && record.is_some_and(|record| !record.state.is_empty());
-        batch.len += record.map_or(0, |record| record.state.len());
-        batch.operations.push(match record {
-            Some(record) => Operation::put(stored, record.encode()),
-            None => Operation::delete(stored),
-        });
-        if batch.keys.len() >= batch_len_max(&self.store) || batch.len >= BATCH_LEN {
+    pub(super) fn write(&mut self, key: Key, write: Write) {
+        self.batch_len += write.record.as_ref().map_or(0, |record| record.state.len());
+        self.batch.push((key, write));
+        if self.batch.len() >= batch_len_max(self.directory.store()) || self.batch_len >= BATCH_LEN
+        {
             self.flush();
         }
     }
 
-    /// Records, atomically with the next write, that a child of this node has lost work.
-    pub(super) fn mark_loss(&mut self, node: NodeId, key: &Key) {
-        self.batch.loss = Some(record::loss_mark(node, key));
-    }
-
-    /// Adds an operation that needs no retry if it fails.
-    pub(super) fn send(&mut self, operation: Operation) {
-        self.batch.operations.push(operation);
-        self.flush();
-    }
-
     pub(super) fn flush(&mut self) {
-        if self.batch.operations.is_empty() {
+        if self.batch.is_empty() {
             return;
         }
-        let store = self.store.clone();
-        let mut batch = std::mem::take(&mut self.batch);
-        let host = Compare::exists(record::host_key(self.lease));
-        batch.compares.push(host);
-        batch.operations.extend(batch.loss.take());
-        let reserve = if batch.has_states {
-            Reserve::States
-        } else {
-            Reserve::Records
-        };
-        let seen = self.seen;
+        let batch = std::mem::take(&mut self.batch);
+        self.batch_len = 0;
+        let mut transaction = Transaction::default();
+        let mut reserve = Reserve::Records;
+        for (key, write) in &batch {
+            let key = record::child_key(key);
+            let record = write.record.as_ref();
+            if write.is_exit && record.is_some_and(|record| !record.state.is_empty()) {
+                reserve = Reserve::States;
+            }
+            transaction
+                .compares
+                .push(Compare::mod_revision(&key, write.over));
+            transaction.failure.push(Operation::read(&key));
+            transaction.success.push(match record {
+                Some(record) => Operation::put(key, record.encode()),
+                None => Operation::delete(key),
+            });
+        }
+        let host = record::host_key(self.lease);
+        transaction.compares.push(Compare::exists(&host));
+        transaction.failure.push(Operation::read(host));
+        let lost = batch.iter().find(|(_, write)| write.marks_loss);
+        let node = self.directory.runtime().node();
+        let mark = lost.map(|(key, _)| record::loss_mark(node, key));
+        transaction.success.extend(mark);
+        let store = self.directory.store().clone();
         let transact = async move {
-            let keys = batch.keys.iter().map(|write| record::child_key(&write.key));
-            let transaction = Transaction::when(batch.compares)
-                .then(batch.operations)
-                .otherwise(keys.map(Operation::read));
-            let outcome = match store.transact_with_reserve(reserve, transaction).await {
-                Ok(done) if done.succeeded => Outcome::Written(done.revision),
-                Ok(done) => {
-                    let entries = done.readings().map(|reading| reading.entries.first());
-                    let records = entries.map(|entry| entry.map(StoredRecord::read));
-                    Outcome::Conflict(seen.next(), records.collect())
-                }
-                Err(error) => Outcome::Failed(error),
-            };
-            (batch.keys, outcome)
+            let outcome = store.transact_with_reserve(reserve, transaction).await;
+            (batch, outcome)
         };
         self.sent += 1;
         self.in_flight.insert(self.sent, Box::pin(transact));
     }
 
-    /// Returns the writes that have ended, each with the delay after which its child must be
-    /// reconsidered even if the view does not change.
+    /// Returns the result of a transaction, unless it is in doubt. An outage is reported once.
+    fn settle(&mut self, outcome: Outcome) -> Option<Transacted> {
+        let was_failing = std::mem::replace(&mut self.is_failing, outcome.is_err());
+        let report = |error| {
+            let failure = self.directory.node().failure(WriteFailed(error));
+            failure.report(Severity::Warning);
+        };
+        match outcome {
+            Ok(done) => return Some(done),
+            Err(_) if was_failing => {}
+            Err(error) => report(error),
+        }
+        None
+    }
+
+    /// Adds what the batches that have returned show to the view, and returns their slots' inputs.
     pub(super) fn poll(
         &mut self,
-        node: &Node,
         now: Timestamp,
         task: &Waker,
-    ) -> Vec<(Key, Written, Option<Duration>)> {
-        let mut ended = Vec::new();
-        while let Some((_, (keys, outcome))) = self.in_flight.next(task) {
-            self.writing -= keys.len();
-            let has_failed = matches!(outcome, Outcome::Failed(_));
-            let is_conflict = matches!(outcome, Outcome::Conflict(..));
-            node.runtime()
-                .sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
-            let was_failing = std::mem::replace(&mut self.is_failing, has_failed);
-            let mut results = Vec::new();
-            match outcome {
-                Outcome::Written(revision) => {
-                    self.unseen.push((revision, now));
-                    results.extend(keys.iter().map(|write| Written::Confirmed {
-                        settles: write.settles,
-                    }));
-                }
-                Outcome::Conflict(revision, records) => {
-                    self.unseen.push((revision, now));
-                    results.extend(records.into_iter().map(Written::Conflict));
-                }
-                Outcome::Failed(_) if was_failing => {}
-                Outcome::Failed(error) => {
-                    node.failure(WriteFailed(error)).report(Severity::Warning);
-                }
-            }
-            results.resize_with(keys.len(), || Written::Failed);
-            for (
-                Write {
-                    key,
-                    replaces: revision,
-                    ..
-                },
-                written,
-            ) in keys.into_iter().zip(results)
-            {
-                let delay = match written {
-                    // A new record may be deleted again before the host has seen it.
-                    Written::Confirmed { .. } => {
-                        (revision == Revision::NONE).then_some(RETRY_DELAY)
-                    }
-                    Written::Conflict(_) => Some(CONFLICT_DELAY),
-                    Written::Failed => Some(RETRY_DELAY),
+    ) -> Result<Vec<(Key, Input)>, Fenced> {
+        let mut inputs = Vec::new();
+        while let Some((_, (batch, outcome))) = self.in_flight.next(task) {
+            let done = self.settle(outcome);
+            let is_conflict = done.as_ref().is_some_and(|done| !done.succeeded);
+            let runtime = self.directory.runtime();
+            runtime.sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
+            let delay = if is_conflict {
+                CONFLICT_DELAY
+            } else {
+                RETRY_DELAY
+            };
+            inputs.extend(batch.iter().map(|(key, write)| {
+                let input = Input::Written {
+                    over: write.over,
+                    is_in_doubt: done.is_none(),
+                    retry_at: now + delay,
                 };
-                if self.replaced.get(&key) == Some(&(revision, false)) {
-                    match delay {
-                        Some(_) => self.replaced.remove(&key),
-                        None => self.replaced.insert(key.clone(), (revision, true)),
-                    };
-                    ended.push((key, written, delay));
-                }
+                (key.clone(), input)
+            }));
+            if let Some(done) = done {
+                self.learn(batch, &done)?;
             }
         }
-        ended
+        Ok(inputs)
+    }
+
+    fn learn(&self, batch: Vec<(Key, Write)>, done: &Transacted) -> Result<(), Fenced> {
+        // A record that another host has taken must not pass for one that this host has released.
+        if done
+            .readings()
+            .last()
+            .is_some_and(|host| host.entries.is_empty())
+        {
+            return Err(Fenced);
+        }
+        let revision = done.revision;
+        let mut found = done
+            .readings()
+            .map(|it| it.entries.first().map(StoredRecord::read));
+        self.directory.change(|view| {
+            for (key, write) in batch {
+                let is_new = write.over == Revision::NONE;
+                let written = write.record.map(|record| StoredRecord {
+                    record,
+                    created: if is_new { revision } else { write.created },
+                    modified: revision,
+                });
+                view.learn(&key, revision, found.next().unwrap_or(written));
+            }
+        });
+        Ok(())
+    }
+
+    /// Brings the host's key closer to `record`. Returns `true` if a write has been confirmed.
+    ///
+    /// The write compares the key's revision. Otherwise an earlier one could arrive late, and offer
+    /// child types again after the host has withdrawn.
+    pub(super) fn publish(
+        &mut self,
+        record: &HostRecord,
+        task: &mut Context<'_>,
+    ) -> Result<bool, Fenced> {
+        let mut delay = Duration::ZERO;
+        let mut is_confirmed = false;
+        while self.offer.record.as_ref() != Some(record) {
+            let writing = self.offer.writing.take().filter(|(it, _)| it == record);
+            let writing = writing.unwrap_or_else(|| (record.clone(), self.put_host(record, delay)));
+            self.offer.record = None;
+            let Poll::Ready(outcome) = self.offer.writing.insert(writing).1.as_mut().poll(task)
+            else {
+                break;
+            };
+            self.offer.writing = None;
+            delay = RETRY_DELAY;
+            let Some(done) = self.settle(outcome) else {
+                continue;
+            };
+            (self.offer.revision, self.offer.record) = match done.readings().next() {
+                None => (done.revision, Some(record.clone())),
+                Some(found) => {
+                    let entry = found.entries.first().ok_or(Fenced)?;
+                    (entry.mod_revision, HostRecord::read(&entry.value))
+                }
+            };
+            let revision = self.offer.revision;
+            self.directory.change(|view| view.records.expect(revision));
+            delay = Duration::ZERO;
+            is_confirmed = true;
+        }
+        Ok(is_confirmed)
+    }
+
+    fn put_host(&self, record: &HostRecord, delay: Duration) -> BoxFuture<'static, Outcome> {
+        let key = record::host_key(self.lease);
+        let put = Transaction::when([Compare::mod_revision(&key, self.offer.revision)])
+            .then([record.publish(self.lease)])
+            .otherwise([Operation::read(key)]);
+        let store = self.directory.store().clone();
+        let runtime = self.directory.runtime().clone();
+        Box::pin(async move {
+            if !delay.is_zero() {
+                runtime.sleep(delay).await;
+            }
+            store.transact_with_reserve(Reserve::Records, put).await
+        })
     }
 }

@@ -223,7 +223,6 @@ async fn revoke(
             // The process is already exiting, so the signal's reason is ignored.
             drop(context.exit_requested().await);
         }
-        let _extension = context.node().stopping().extend();
         runtime.sleep(session.delay().min(LAST_REVOKE_MAX)).await;
         false
     };

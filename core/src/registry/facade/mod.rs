@@ -6,6 +6,7 @@
 //! | `start.rs`, `supervisors.rs` | starting a registry; its supervision tree |
 //! | `shared.rs`, `active_backend.rs` | state shared by handles; the gate that blocks writes during a switch |
 //! | `writes.rs`, `metrics.rs` | mutating operations and their metrics |
+//! | `successor.rs` | registrations that wait for the names of a cluster child's earlier instance |
 //! | `subscription.rs`, `key_lock.rs`, `wait.rs` | subscriptions and name locks, and waiting on them |
 //! | `via.rs`, `dispatch.rs` | sending to a name, and to a group |
 //! | `clear.rs` | clearing a scope |
@@ -21,6 +22,7 @@ mod registry;
 mod shared;
 mod start;
 mod subscription;
+mod successor;
 mod supervisors;
 mod switch;
 mod via;
@@ -34,6 +36,7 @@ pub use metrics::{OperationStats, RegistryOperation};
 pub use registry::Registry;
 pub use start::StartRegistryError;
 pub use subscription::RegistrySubscription;
+pub(crate) use successor::{ClusterLiveness, Liveness};
 pub use switch::{SwitchError, SwitchOptions, Switched};
 pub use via::{Via, ViaCallError, ViaError};
 pub use writes::RegisterAllError;

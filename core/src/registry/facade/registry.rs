@@ -11,6 +11,7 @@ use super::metrics::OperationStats;
 use super::shared::Shared;
 use super::start::{self, StartRegistryError};
 use super::subscription::RegistrySubscription;
+use super::successor;
 use super::supervisors::{self, SupervisionTree};
 use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
@@ -302,12 +303,18 @@ impl<R: Runtime> Registry<R> {
 
     /// Registers a process under a name, or adds one membership to a group.
     ///
+    /// If the process is a [cluster child](crate::cluster::ChildType) or descends from one, and the
+    /// name's holder has exited or is unreachable, this waits for the backend to release the name.
+    /// The wait does not count against this handle's timeout. It ends with `AlreadyRegistered`
+    /// after three times the backend's configured time to detect a lost node, and at least 30 s.
+    ///
     /// # Errors
     ///
     /// Returns the errors of [`Backend::register`], `InvalidKey`, `InvalidMetadata` or
     /// `DeadlineExceeded`.
     pub async fn register(&self, request: Registration) -> Result<Registered, RegistryError> {
-        self.shared.register(request, self.limit).finished().await
+        let registered = successor::register(&self.shared, &self.config, request, self.limit);
+        registered.finished().await
     }
 
     /// Applies [`register`](Self::register) to each request in order, atomically: either
@@ -321,7 +328,7 @@ impl<R: Runtime> Registry<R> {
         &self,
         requests: Vec<Registration>,
     ) -> Result<Vec<Registered>, RegisterAllError> {
-        let registered = self.shared.register_all(requests, self.limit);
+        let registered = successor::register_all(&self.shared, &self.config, requests, self.limit);
         registered.finished().await
     }
 

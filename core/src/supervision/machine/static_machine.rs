@@ -511,6 +511,12 @@ impl<F: Clone> StaticMachine<F> {
                 let error = StartError::ChildFailed { child, reason };
                 self.operation = Some(Operation::new(Purpose::StartFailed(error.clone())));
                 if self.outlasts_failed_start {
+                    // The mailbox of an actor that will never start closes with its spec.
+                    for key in Vec::from_iter(self.lifecycle.children.keys()) {
+                        if let Some(State::Stopped) = self.lifecycle.children.state(key) {
+                            self.lifecycle.discard(key, fx);
+                        }
+                    }
                     fx.push(Effect::StartFailed(error));
                 } else {
                     self.shut_down(ExitReason::SHUTDOWN, fx);

@@ -48,6 +48,18 @@ async fn failing_worker_is_restarted_until_the_intensity_is_exceeded() {
 }
 
 #[tokio::test]
+async fn run_succeeds_if_a_worker_that_traps_exits_awaits_the_stop() {
+    async fn job(context: Context) -> Result<(), SystemError> {
+        context.trap_exit(true);
+        context.sleep(Duration::from_millis(50)).await;
+        context.system()?.stop().await;
+        Ok(())
+    }
+    let builder = System::builder().worker("job", job);
+    builder.run_until(pending()).await.unwrap();
+}
+
+#[tokio::test]
 async fn name_is_registered_until_the_node_stops() {
     let builder = System::builder().names("shops").worker("shop", shop);
     let system = builder.start().await.unwrap();

@@ -15,7 +15,7 @@ use crate::runtime::{AnyRuntime, Clock as _, NodeId, RequestError, Runtime, time
 use crate::store::Unavailable;
 use crate::store::raft::client::leader_calls;
 use crate::store::raft::identity::ClusterId;
-use crate::store::raft::membership::ChangeMembersError;
+use crate::store::raft::membership::{ChangeMembersError, join};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{Problem, health};
@@ -151,9 +151,25 @@ impl<R: Runtime> RaftStore<R> {
             return false;
         };
         replica.shared.lock().is_departing = true;
-        if !replica.is_voter(replica.id()) {
+        let has_others = replica.membership().membership().nodes().count() > 1;
+        if !replica.is_voter(replica.id()) || !has_others || self.has_lasting_quorum(limit).await {
             return false;
         }
+        // The leader sends a removed node no more entries, so its membership may list it for good.
+        // Unless the leader confirms the removal, the node must assume that it votes.
+        let is_removed = async {
+            join::confirm_removal(&replica, 0).await || join::confirm_removal(&replica, 1).await
+        };
+        timeout(replica.runtime(), limit, is_removed).await != Ok(true)
+    }
+
+    /// Returns `true` if this node votes, and the voters that respond within `limit` and have not
+    /// departed are a quorum.
+    pub(crate) async fn has_lasting_quorum(&self, limit: Duration) -> bool {
+        let replica = self.engine().replica().ok();
+        let Some(replica) = replica.filter(|replica| replica.is_voter(replica.id())) else {
+            return false;
+        };
         let members = replica.membership();
         let members = members.membership();
         let runtime = replica.runtime();
@@ -181,11 +197,12 @@ impl<R: Runtime> RaftStore<R> {
             }
         }
         let mut staying = BTreeSet::new();
-        while let Some(voter) = probes.next().await {
-            staying.extend(voter);
-            if is_majority(members.get_joint_config(), &staying) {
+        staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
+        while !is_majority(members.get_joint_config(), &staying) {
+            let Some(voter) = probes.next().await else {
                 return false;
-            }
+            };
+            staying.extend(voter);
         }
         true
     }

@@ -72,7 +72,7 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
 
 /// Queries a member, and returns `true` if the leader confirms that this node has been removed.
 /// Successive values of `turn` select different members.
-pub(super) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
+pub(crate) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
     let mut status = request_join(replica, next_target(replica, turn)).await;
     if let Some(Err(RpcError::NotLeader(leader))) = status {
         status = request_join(replica, leader.filter(|leader| *leader != replica.id())).await;

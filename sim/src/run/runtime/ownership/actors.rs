@@ -10,7 +10,7 @@ use super::finding::{Problem, REPEATS_MIN, Site, report};
 use super::tasks::source;
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::{Shared, State};
-use crate::trace::annotation::ProgramEvent;
+use crate::trace::annotation::{Fields, Level, Log, ProgramEvent};
 
 /// The maximum length of a message or state in an annotation, in characters.
 const VALUE_MAX: usize = 400;
@@ -108,6 +108,15 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
         ActorEvidence::Stopped(number) => {
             actors.helpers.remove(&(node, *number));
         }
+        ActorEvidence::Mode(text) => annotate(state, now, node, || {
+            ProgramEvent::Log(Log {
+                level: Level::Info,
+                target: "steadfast::cluster".to_owned(),
+                line: None,
+                spans: Vec::new(),
+                fields: Fields(vec![("message".to_owned(), text.clone())]),
+            })
+        }),
         ActorEvidence::Step { actor, key, parts } => annotate(state, now, node, || {
             let path = site(actor).place;
             let parts: Vec<String> = parts

@@ -1,0 +1,114 @@
+//! A message that an actor handles, and the reply to it.
+
+use std::any::type_name;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::Pin;
+use std::task::{self, Poll};
+
+use tracing::Span;
+
+use super::address::{NoResult, Response};
+use super::definition::{Actor, ActorResult};
+use crate::cluster::{Origin, truncated};
+use crate::process::{Context, ExitReason, Reply};
+use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
+use crate::runtime::panic_text;
+use crate::telemetry;
+
+/// A message, and the channel for its reply if it is a call.
+pub(super) struct Request<A: Actor> {
+    pub(super) message: A::Message,
+    pub(super) reply: Responder<A>,
+    pub(super) origin: Origin,
+}
+
+impl<A: Actor> Request<A> {
+    pub(super) const fn without_reply(message: A::Message, origin: Origin) -> Self {
+        let reply = Responder {
+            reply: None,
+            span: None,
+        };
+        Self {
+            message,
+            reply,
+            origin,
+        }
+    }
+
+    pub(super) const fn own(message: A::Message) -> Self {
+        Self::without_reply(message, Origin::Own)
+    }
+}
+
+pub(super) struct Responder<A: Actor> {
+    reply: Option<Reply<Response<A>>>,
+    span: Option<Box<Span>>,
+}
+
+impl<A: Actor> Responder<A> {
+    pub(super) const fn new(reply: Reply<Response<A>>, span: Option<Box<Span>>) -> Self {
+        let reply = Some(reply);
+        Self { reply, span }
+    }
+
+    pub(super) const fn has_caller(&self) -> bool {
+        self.reply.is_some()
+    }
+
+    /// Polls a handler in its span. If it panics, the caller receives the text.
+    pub(super) fn poll_handler<F: Future>(
+        &mut self,
+        handler: Pin<&mut F>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<F::Output> {
+        let _entered = self.span.as_deref().map(Span::enter);
+        catch_unwind(AssertUnwindSafe(|| handler.poll(task))).unwrap_or_else(|panic| {
+            if let Some(reply) = self.reply.take() {
+                let reason = ExitReason::Panic(truncated(&panic_text(&*panic)));
+                reply.answer(Err(NoResult::Failed(Box::new(reason))));
+            }
+            resume_unwind(panic)
+        })
+    }
+
+    /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
+    pub(super) fn respond(
+        self,
+        context: &Context,
+        result: ActorResult<A::Reply>,
+    ) -> Result<(), ExitReason> {
+        match (result.map_err(ExitReason::from), self.reply) {
+            (Ok(value), Some(reply)) => reply.answer(Ok(value)),
+            (Ok(value), None) => {
+                if let Some(error) = error_in(&value) {
+                    report_dropped_error(context, type_name::<A>(), error);
+                }
+            }
+            (Err(reason), reply) => {
+                let text = reason.to_string();
+                let shown = if text.len() > 1_024 {
+                    ExitReason::failed(truncated(&text))
+                } else {
+                    reason.clone()
+                };
+                if let Some(reply) = reply {
+                    reply.answer(Err(NoResult::Failed(Box::new(shown))));
+                }
+                return Err(reason);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reports an `Err` in a reply that has no caller.
+#[cold]
+fn report_dropped_error(context: &Context, actor: &'static str, error: String) {
+    let runtime = context.runtime();
+    let count = context.node().reporter().count_dropped_reply(actor);
+    // One client can cause any number of these.
+    if count.is_power_of_two() {
+        telemetry::system::reply_dropped(runtime, context.path(), &error, count);
+    }
+    runtime.attest(|| Evidence::Actor(ActorEvidence::ErrorDropped { actor, error }));
+}

@@ -1,0 +1,231 @@
+//! The messages between a child's body and its host.
+//!
+//! The body reports what it does, and the host reads the sum of those reports when it must decide.
+//! A queue would wake the host for every message that an actor handles.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::runtime::Timestamp;
+use crate::sync::Mutex;
+
+/// The source of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A timer, or a message to itself.
+    Own,
+    Mailbox,
+    /// It was already in the mailbox at the last failure that counted.
+    Repeat,
+}
+
+/// A message from a body to its host.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Report {
+    /// It has loaded its state, and begins its `start` hook at this time.
+    Starts(Timestamp),
+    /// It has completed its start.
+    Started,
+    /// It begins a handler, which may change the state.
+    Handles(Origin),
+    /// That handler has succeeded, together with its checkpoint.
+    Handled,
+    /// It begins its `stop` hook.
+    Stops,
+    /// Its state may differ from the stored one.
+    Changed,
+    /// The store has its state.
+    Saved,
+    /// It waits only for a save, until the next `SaveEnded`.
+    Saves,
+    SaveEnded,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Starting,
+    Idle,
+    Handling {
+        origin: Origin,
+        /// Whether the store had the state before this handler.
+        was_saved: bool,
+    },
+    Stopping,
+}
+
+/// The sum of an instance's reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Status {
+    pub(super) stage: Stage,
+    /// The time at which its `start` hook began.
+    pub(super) hook_began_at: Option<Timestamp>,
+    is_saved: bool,
+    pub(super) is_saving: bool,
+    /// The number of handlers, hooks and saves that it has begun.
+    pub(super) steps: u64,
+    /// Whether it has handled a message from its mailbox.
+    pub(super) has_served: bool,
+    /// Whether it has begun to handle one.
+    pub(super) has_taken: bool,
+}
+
+impl Status {
+    pub(super) const NEW: Self = Self {
+        stage: Stage::Starting,
+        hook_began_at: None,
+        is_saved: true,
+        is_saving: false,
+        steps: 0,
+        has_served: false,
+        has_taken: false,
+    };
+
+    /// Returns `true` if it has accepted work that the store lacks. Its next start repeats whatever an
+    /// incomplete one has changed.
+    pub(super) fn has_change(&self) -> bool {
+        !self.is_saved && self.stage != Stage::Starting
+    }
+
+    pub(super) fn apply(&mut self, report: Report) {
+        match report {
+            Report::Starts(now) => {
+                self.hook_began_at = Some(now);
+                self.steps += 1;
+            }
+            Report::Started => self.stage = Stage::Idle,
+            Report::Handles(origin) => {
+                let was_saved = std::mem::take(&mut self.is_saved);
+                self.stage = Stage::Handling { origin, was_saved };
+                self.has_taken |= origin != Origin::Own;
+                self.steps += 1;
+            }
+            Report::Handled => {
+                // An earlier message from the mailbox has succeeded too, or there would be no other.
+                self.has_served = self.has_taken;
+                self.stage = Stage::Idle;
+            }
+            Report::Stops => {
+                self.stage = Stage::Stopping;
+                self.steps += 1;
+            }
+            Report::Changed => self.is_saved = false,
+            Report::Saved => self.is_saved = true,
+            Report::Saves => {
+                self.is_saving = true;
+                self.steps += 1;
+            }
+            Report::SaveEnded => self.is_saving = false,
+        }
+    }
+}
+
+/// The messages that an instance has not handled. Dropping them fails the calls, and reports the
+/// others as lost, so that no path can lose them in silence.
+pub(crate) type Messages = Box<dyn Any + Send>;
+
+/// A summary of the messages that an actor leaves at its exit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Remains {
+    /// Whether the next instance can take some.
+    pub(crate) has_messages: bool,
+    /// Whether one of those has no caller, and so would be lost.
+    pub(crate) has_sends: bool,
+    /// Whether one is a call that has not expired.
+    pub(crate) is_awaited: bool,
+    /// Whether the actor has dropped and reported messages to itself.
+    pub(crate) has_dropped: bool,
+}
+
+struct Shared {
+    status: Status,
+    /// Whether the host requests a handover that the body may decline.
+    may_decline: bool,
+    remains: Remains,
+    /// Those of its predecessor until the body takes them, and its own once it has exited.
+    messages: Option<Messages>,
+}
+
+/// The channel between one instance and its host.
+pub(crate) struct Activity {
+    shared: Mutex<Shared>,
+    /// Wakes the host at [`Report::Started`], if a write waits for that.
+    on_start: Option<Box<dyn Fn() + Send + Sync>>,
+    /// The number of final saves on the whole host.
+    final_saves: Arc<AtomicU64>,
+}
+
+impl Activity {
+    pub(super) fn new(
+        messages: Option<Messages>,
+        on_start: Option<Box<dyn Fn() + Send + Sync>>,
+        final_saves: Arc<AtomicU64>,
+    ) -> Arc<Self> {
+        let shared = Shared {
+            status: Status::NEW,
+            may_decline: false,
+            remains: Remains::default(),
+            messages,
+        };
+        Arc::new(Self {
+            shared: Mutex::new(shared),
+            on_start,
+            final_saves,
+        })
+    }
+
+    pub(crate) fn report(&self, report: Report) {
+        self.shared.lock().status.apply(report);
+        if let (Report::Started, Some(on_start)) = (report, &self.on_start) {
+            on_start();
+        }
+    }
+
+    pub(crate) fn is_saved(&self) -> bool {
+        self.status().is_saved
+    }
+
+    /// Counts as progress for the instances whose saves wait behind this one.
+    pub(crate) fn count_final_save(&self) {
+        self.final_saves.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn may_decline(&self) -> bool {
+        self.shared.lock().may_decline
+    }
+
+    /// Ends an optional request. Returns `false` if the host has made it mandatory meanwhile.
+    pub(crate) fn decline(&self) -> bool {
+        std::mem::take(&mut self.shared.lock().may_decline)
+    }
+
+    pub(crate) fn take_messages(&self) -> Option<Messages> {
+        self.shared.lock().messages.take()
+    }
+
+    /// Leaves the messages of an instance that exits to its host.
+    pub(crate) fn leave(&self, remains: Remains, messages: Option<Messages>) {
+        let mut shared = self.shared.lock();
+        shared.remains = remains;
+        let earlier = std::mem::replace(&mut shared.messages, messages);
+        // Dropping messages runs the user's code.
+        drop(shared);
+        drop(earlier);
+    }
+
+    pub(super) fn set_may_decline(&self, may_decline: bool) {
+        self.shared.lock().may_decline = may_decline;
+    }
+
+    pub(super) fn status(&self) -> Status {
+        self.shared.lock().status
+    }
+
+    pub(super) fn remains(&self) -> Remains {
+        self.shared.lock().remains
+    }
+
+    pub(super) fn final_saves(&self) -> u64 {
+        self.final_saves.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,416 @@
+//! The slots of one host. It feeds them their inputs, and performs their effects.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use super::activity::Messages;
+use super::child::ChildType;
+use super::exit::Problem;
+use super::instances::{Instance, Parent};
+use super::mode::Mode;
+use super::moves::{Moves, WAVE_LEN};
+use super::placement;
+use super::record::{Record, StoredRecord};
+use super::slot::{Effect, Env, Input, Slot};
+use super::view::Snapshot;
+use super::writes::Writes;
+use crate::cluster::messaging::{Outbox, Urgency};
+use crate::collections::{SortedMap, SortedSet};
+use crate::failure::Severity;
+use crate::process::{ExitReason, Loss, ProcessId};
+use crate::runtime::{Identity as _, NodeId, Observer as _, Timestamp, panic_text};
+use crate::store::Revision;
+use crate::telemetry::ChildChange;
+use crate::types::Key;
+
+/// The number of children after which the host yields.
+const CHILDREN_PER_TURN: usize = 512;
+/// The number of instances that are stopping at which further waves wait.
+const STOPPING_MAX: usize = 4 * WAVE_LEN;
+/// The time after which children that were too busy to move are tried again.
+const REBALANCE_RETRY: Duration = Duration::from_secs(15);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster child {0} {1}")]
+struct ChildProblem(Key, Problem);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the placement of {0} panicked or selected an unavailable node: {1}")]
+struct PlacementFailed(Key, String);
+
+/// A slot, and the resources that its effects act on.
+struct Entry {
+    slot: Slot,
+    instance: Option<Instance>,
+    /// The messages of a failed instance.
+    messages: Option<Messages>,
+    /// Its time in [`Children::timers`].
+    deadline: Timestamp,
+}
+
+pub(super) struct Children<'a> {
+    parent: Parent<'a>,
+    /// The revision at which the host's key was created.
+    joined_at: Revision,
+    pub(super) writes: Writes<'a>,
+    /// The slots that are not vacant.
+    entries: SortedMap<Key, Entry>,
+    processes: SortedMap<ProcessId, Key>,
+    /// The children to review as soon as there is room for a write, and those to review later.
+    pub(super) due: SortedSet<Key>,
+    timers: SortedSet<(Timestamp, Key)>,
+    moves: Moves,
+    rebalance_at: Timestamp,
+    /// The number of slots that are handing over.
+    stopping: usize,
+    /// The number of states that were lost with the lease.
+    pub(super) abandoned_states: usize,
+}
+
+impl<'a> Children<'a> {
+    pub(super) fn new(parent: Parent<'a>, joined_at: Revision, writes: Writes<'a>) -> Self {
+        Self {
+            parent,
+            joined_at,
+            writes,
+            entries: SortedMap::new(),
+            processes: SortedMap::new(),
+            due: SortedSet::new(),
+            timers: SortedSet::new(),
+            moves: Moves::default(),
+            rebalance_at: Timestamp::MAX,
+            stopping: 0,
+            abandoned_states: 0,
+        }
+    }
+
+    pub(super) fn slots(&self) -> impl Iterator<Item = &Slot> {
+        self.entries.values().map(|entry| &entry.slot)
+    }
+
+    pub(super) fn keys(&self) -> Vec<Key> {
+        self.entries.keys().cloned().collect()
+    }
+
+    pub(super) fn is_any_running(&self) -> bool {
+        !self.processes.is_empty()
+    }
+
+    /// Cancels the optional moves, and computes them again at this time.
+    pub(super) fn rebalance_at(&mut self, time: Timestamp) {
+        self.moves.cancel_optional();
+        self.rebalance_at = time;
+    }
+
+    /// Steps the slots that are due, and returns the time of the next call.
+    pub(super) fn advance(&mut self, mode: &mut Mode, now: Timestamp) -> Timestamp {
+        let runtime = self.parent.context.runtime();
+        if now >= self.rebalance_at {
+            self.rebalance_at(Timestamp::MAX);
+            self.suggest_moves();
+        }
+        let wave_len = runtime.threshold("cluster.host.wave", WAVE_LEN);
+        let is_backlogged = self.writes.is_congested() || self.stopping >= STOPPING_MAX;
+        for (key, is_optional) in self.moves.take(now, wave_len, is_backlogged) {
+            self.step(mode, now, &key, Input::Turn { is_optional });
+        }
+        let turn = runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN);
+        for _ in 0..turn {
+            if self.writes.has_room()
+                && let Some(key) = self.due.pop_first()
+            {
+                self.step(mode, now, &key, Input::Review);
+            }
+        }
+        // A step that is due again at once waits for the next turn, if this one is full.
+        for _ in 0..self.timers.len().min(2 * CHILDREN_PER_TURN) {
+            let Some((_, key)) = self.timers.first().filter(|(at, _)| *at <= now) else {
+                break;
+            };
+            self.step(mode, now, &key.clone(), Input::Review);
+        }
+        self.writes.flush();
+        if self.writes.has_room() && !self.due.is_empty() {
+            return now;
+        }
+        let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
+        next_timer.min(self.moves.deadline()).min(self.rebalance_at)
+    }
+
+    /// Feeds the exit of a process to its slot.
+    pub(super) fn exited(
+        &mut self,
+        mode: &mut Mode,
+        now: Timestamp,
+        process: ProcessId,
+        reason: ExitReason,
+    ) {
+        let hub = self.parent.settings.hub();
+        let key = self.processes.remove(&process);
+        let entry = key.as_ref().and_then(|key| self.entries.get_mut(key));
+        let found = entry.and_then(|entry| Some((entry.instance.take()?, entry)));
+        let (Some(key), Some((instance, entry))) = (key, found) else {
+            // It has panicked before it had a mailbox, and its slot has moved on.
+            let key = Key::new("process", process.to_string());
+            return self.report(&key, Problem::Failed(reason));
+        };
+        let reporter = hub.node.reporter();
+        reporter.count_cluster_child(ChildChange::Exited(&reason));
+        let (exit, messages) = instance.into_exit(hub, reason);
+        entry.messages = messages;
+        self.moves.forget(&key);
+        self.step(mode, now, &key, Input::Exited(exit));
+    }
+
+    /// Steps one slot with one snapshot of the view, and performs its effects.
+    pub(super) fn step(&mut self, mode: &mut Mode, now: Timestamp, key: &Key, input: Input) {
+        let settings = self.parent.settings;
+        let Some(child_type) = settings.cluster.0.child_types.get(&key.scope) else {
+            return;
+        };
+        let snapshot = settings.directory.view.lock().snapshot(key);
+        let own = self.parent.session.id();
+        if snapshot.hosts_at >= self.joined_at && !snapshot.hosts.is_alive(own) {
+            mode.abandon();
+        }
+        let mut vacant = Slot::VACANT;
+        let entry = self.entries.get_mut(key);
+        let (slot, instance) = match entry {
+            Some(entry) => (&mut entry.slot, entry.instance.as_ref()),
+            None => (&mut vacant, None),
+        };
+        let hub = settings.hub();
+        let parent = &self.parent;
+        let env = Env {
+            now,
+            key,
+            kind: child_type.kind(),
+            policy: &child_type.policy,
+            initial: child_type.initial_state(key),
+            stored: snapshot.stored.as_ref(),
+            hosts: &snapshot.hosts,
+            hosts_at: snapshot.hosts_at,
+            children: snapshot.children,
+            own,
+            node: hub.runtime().node(),
+            mode,
+            stop_limit: settings.stop_limit,
+            // During a suspension, only children keep each other running.
+            has_sender: snapshot.is_wanted
+                && (settings.directory.is_stopping() || Outbox::has_dependents(hub, key)),
+            may_write: self.writes.has_room(),
+            instance: instance.map(Instance::observe),
+            place: &|record, nodes| place(parent, child_type, key, record, nodes),
+            blocked_on: &|| hub.outbox.blocked_on(instance?.process()),
+        };
+        let mut effects = Vec::new();
+        self.stopping -= usize::from(slot.is_handing_over());
+        let deadline = slot.step(input, &env, &mut effects);
+        self.stopping += usize::from(slot.is_handing_over());
+        if !vacant.is_vacant() {
+            let entry = Entry {
+                slot: vacant,
+                instance: None,
+                messages: None,
+                deadline: Timestamp::MAX,
+            };
+            self.entries.insert(key.clone(), entry);
+        }
+        let mut failed_start = None;
+        for effect in effects {
+            if let (Effect::Start, Some(stored)) = (&effect, &snapshot.stored) {
+                failed_start = self.start(mode, child_type, key, stored);
+            } else {
+                self.perform(effect, mode, now, (key, child_type), &snapshot);
+            }
+        }
+        self.schedule(key, deadline);
+        if let Some(exit) = failed_start {
+            self.step(mode, now, key, exit);
+        }
+    }
+
+    /// Sets the time of a slot's next review, and removes the slot if it is vacant.
+    fn schedule(&mut self, key: &Key, deadline: Timestamp) {
+        let Some(entry) = self.entries.get_mut(key) else {
+            return;
+        };
+        let earlier = std::mem::replace(&mut entry.deadline, deadline);
+        if earlier != deadline && earlier != Timestamp::MAX {
+            self.timers.remove(&(earlier, key.clone()));
+        }
+        if earlier != deadline && deadline != Timestamp::MAX {
+            self.timers.insert((deadline, key.clone()));
+        }
+        if entry.slot.is_vacant() && deadline == Timestamp::MAX {
+            self.entries.remove(key);
+        }
+    }
+
+    /// Returns the slot's next input if the instance has failed at once.
+    fn start(
+        &mut self,
+        mode: &Mode,
+        child_type: &ChildType,
+        key: &Key,
+        stored: &StoredRecord,
+    ) -> Option<Input> {
+        if mode.round().is_some() {
+            let closing = &mut self.parent.settings.directory.view.lock().closing;
+            closing.wanted.remove(key);
+            closing.has_restarted = true;
+        }
+        let entry = self.entries.get_mut(key)?;
+        match Instance::start(
+            &self.parent,
+            child_type,
+            (key, stored),
+            entry.messages.take(),
+        ) {
+            Ok(instance) => {
+                self.processes.insert(instance.process(), key.clone());
+                entry.instance = Some(instance);
+                None
+            }
+            Err(exit) => Some(Input::Exited(*exit)),
+        }
+    }
+
+    fn perform(
+        &mut self,
+        effect: Effect,
+        mode: &mut Mode,
+        now: Timestamp,
+        (key, child_type): (&Key, &ChildType),
+        snapshot: &Snapshot,
+    ) {
+        let settings = self.parent.settings;
+        let hub = settings.hub();
+        // Each handover bounds its own duration, so the host waits for as long as one goes on.
+        if let Effect::Request { .. } | Effect::Close | Effect::Abort | Effect::Settled = effect {
+            mode.record_progress(now);
+        }
+        let instance = self.entries.get(key).and_then(|it| it.instance.as_ref());
+        match (effect, instance) {
+            (Effect::Request { is_optional }, Some(instance)) => {
+                instance.request_handover(hub, is_optional, child_type.is_passive);
+            }
+            (Effect::Insist, Some(instance)) => instance.insist(),
+            (Effect::Withdraw, Some(instance)) => instance.withdraw(),
+            (Effect::Declined, Some(instance)) => {
+                instance.set_urgency(hub, None);
+                self.rebalance_at = self.rebalance_at.min(now + REBALANCE_RETRY);
+            }
+            (Effect::Close, Some(instance)) => {
+                let is_busy = instance.observe().queued > 0;
+                let runtime = hub.runtime();
+                runtime.sometimes("steadfast.cluster.busy_child_is_closed", is_busy);
+                instance.close(hub, Urgency::Continue);
+            }
+            (Effect::Abort, Some(instance)) => instance.close(hub, Urgency::Fail),
+            (Effect::Kill, Some(instance)) => instance.kill(hub),
+            (Effect::QueueMove, _) => self.moves.require(key.clone()),
+            (Effect::Write(write), _) => self.writes.write(key.clone(), *write),
+            (Effect::AwaitRoom, _) => drop(self.due.insert(key.clone())),
+            (Effect::DropMessages, _) => {
+                drop(self.entries.get_mut(key).and_then(|it| it.messages.take()));
+            }
+            (Effect::Lose(loss), _) => {
+                self.abandoned_states += loss.states * usize::from(mode.is_over());
+                hub.node.lose(&key.path(), loss);
+            }
+            (Effect::Report(problem), _) => self.report(key, problem),
+            (Effect::Settled, _) => self.moves.record_progress(now),
+            (Effect::NotExpected, _) => {
+                let revision = snapshot.stored.as_ref().map(|stored| stored.modified);
+                let revision = revision.unwrap_or(Revision::NONE);
+                settings.directory.attest(key, revision, false);
+            }
+            (Effect::Restarted, _) => hub
+                .node
+                .reporter()
+                .count_cluster_child(ChildChange::Restarted),
+            (Effect::GivenUp, _) => hub
+                .node
+                .reporter()
+                .count_cluster_child(ChildChange::GivenUp),
+            // The instance has failed at once, and its exit is the next input.
+            (Effect::Start, _) | (_, None) => {}
+        }
+    }
+
+    fn report(&self, key: &Key, problem: Problem) {
+        let node = self.parent.context.node();
+        let severity = problem.severity();
+        node.runtime().attest_concern(key);
+        node.failure(ChildProblem(key.clone(), problem))
+            .report(severity);
+    }
+
+    /// Queues the running children that are placed on another node.
+    fn suggest_moves(&mut self) {
+        let settings = self.parent.settings;
+        let runtime = self.parent.context.runtime();
+        let mut has_moves = false;
+        for key in self.processes.values() {
+            let child_type = &settings.cluster.0.child_types[&key.scope];
+            let rate = child_type.rebalance_rate;
+            let snapshot = settings.directory.view.lock().snapshot(key);
+            let Some(StoredRecord { mut record, .. }) = snapshot.stored.filter(|_| rate > 0) else {
+                continue;
+            };
+            record.end_probation();
+            let nodes = snapshot.hosts.choices(&key.scope, &record);
+            let node = place(&self.parent, child_type, key, &record, &nodes);
+            if node.is_some_and(|node| node != runtime.node()) {
+                self.moves.suggest(key.clone(), rate);
+                has_moves = true;
+            }
+        }
+        runtime.sometimes("steadfast.cluster.children_are_rebalanced", has_moves);
+    }
+}
+
+/// Selects a child's node among `nodes`.
+fn place(
+    parent: &Parent<'_>,
+    child_type: &ChildType,
+    key: &Key,
+    record: &Record,
+    nodes: &[NodeId],
+) -> Option<NodeId> {
+    if let Some(pinned) = record.extension.pinned.filter(|node| nodes.contains(node)) {
+        return Some(pinned);
+    }
+    if let Some(place) = &child_type.placement
+        && !nodes.is_empty()
+    {
+        let problem = match catch_unwind(AssertUnwindSafe(|| place(&key.name, nodes))) {
+            Ok(node) if nodes.contains(&node) => return Some(node),
+            Ok(node) => node.to_string(),
+            Err(payload) => panic_text(&*payload),
+        };
+        let failure = parent
+            .context
+            .node()
+            .failure(PlacementFailed(key.clone(), problem));
+        failure.report(Severity::Warning);
+    }
+    placement::by_hash(key, record, nodes)
+}
+
+/// A host that is killed steps no slot again, so it accounts here for what they hold.
+impl Drop for Children<'_> {
+    fn drop(&mut self) {
+        let hub = self.parent.settings.hub();
+        for (key, entry) in &self.entries {
+            let instance = entry.instance.as_ref();
+            let is_unsaved =
+                instance.is_some_and(|instance| instance.observe().status.has_change());
+            if is_unsaved || entry.slot.holds_state() {
+                hub.node.lose(&key.path(), Loss::STATE);
+            }
+            instance.inspect(|instance| instance.unpublish(hub));
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The other hosts to which a host has no link. Performs no I/O.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::collections::SortedMap;
+use crate::runtime::{NodeId, Timestamp};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time without a link after which a host reports another as unreachable.
+const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct Contacts {
+    /// The time of the next call to [`check`](Self::check).
+    pub(super) check_at: Timestamp,
+    /// The last time at which each other host had a link to this one.
+    linked_at: SortedMap<NodeId, Timestamp>,
+    /// Whether the last check found other unreachable hosts than those that are published.
+    has_change: bool,
+}
+
+impl Contacts {
+    /// Updates the hosts that are published as `unreachable`, given whether each has a link now.
+    pub(super) fn check(
+        &mut self,
+        now: Timestamp,
+        session_ttl: Duration,
+        links: impl Iterator<Item = (NodeId, bool)>,
+        unreachable: &mut BTreeSet<NodeId>,
+    ) {
+        self.check_at = now + CHECK_INTERVAL;
+        let before = std::mem::take(&mut self.linked_at);
+        for (node, is_linked) in links {
+            let last = before.get(&node).filter(|_| !is_linked);
+            self.linked_at.insert(node, last.copied().unwrap_or(now));
+        }
+        let limit = session_ttl.max(UNREACHABLE_MIN);
+        let silent = self.linked_at.iter().filter(|(_, at)| now >= **at + limit);
+        let silent = silent.map(|(node, _)| *node).collect();
+        // A partition ends several links, but not at the same instant. Publishing only the first
+        // could isolate the host at its other end, so a change waits for the next check.
+        if std::mem::take(&mut self.has_change) {
+            *unreachable = silent;
+        } else {
+            self.has_change = *unreachable != silent;
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The process that keeps a node's view up to date.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use super::directory::{Directory, PAGE, RETRY_DELAY};
+use super::record::{self, Phase, StoredRecord};
+use super::suspension::{self, SharedVoter};
+use super::view::View;
+use super::{activation, refresh};
+use crate::failure::Severity;
+use crate::label::Label;
+use crate::process::{Context, ExitReason};
+use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::{Clock as _, Identity as _, Observer as _};
+use crate::store::{Change, KeyRange, Read, ReadError, Revision, Unavailable, WatchError};
+use crate::sync::{first, join};
+use crate::types::{Key, Member};
+
+/// The number of children up to which each state of the view is attested.
+const ATTESTED_MAX: usize = 64;
+
+#[derive(Debug, thiserror::Error)]
+enum DirectoryError {
+    #[error("cannot read the cluster's children")]
+    Read(#[from] ReadError),
+    #[error("cannot watch the cluster's children")]
+    Watch(#[from] WatchError),
+    #[error("the cluster child {0} exceeded its restart limit and is given up: {1}")]
+    GivenUp(Key, Label),
+    #[error("the record of the cluster child {0} has an unknown format; upgrade this node")]
+    Unreadable(Key),
+}
+
+impl Directory {
+    fn attest_view(&self, view: &View, is_loaded: bool) {
+        if view.records.watched.len() > ATTESTED_MAX {
+            return;
+        }
+        let runtime = self.runtime();
+        runtime.attest(|| {
+            let children = view.records.watched.iter();
+            let children = children.map(|(key, stored)| (key.to_string(), stored.modified.0));
+            let hosts = view
+                .hosts
+                .leases()
+                .map(|lease| (format!("host {lease}"), 0));
+            let contents = children.chain(hosts);
+            Evidence::Cluster(ClusterEvidence::View {
+                from: Member {
+                    node: runtime.node(),
+                    incarnation: runtime.incarnation(),
+                },
+                revision: view.watched_at().0,
+                is_loaded,
+                contents: contents.map(|(name, at)| (name.into(), at)).collect(),
+            })
+        });
+    }
+
+    /// Changes the view atomically, and reports the children that cannot run.
+    fn update(&self, is_load: bool, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
+        let put = self.change(|view| {
+            let was_omitted = view.records.watched.len() > ATTESTED_MAX;
+            let put = change(view);
+            view.is_cut_off = false;
+            self.attest_view(view, is_load || was_omitted);
+            put
+        });
+        for (key, stored) in put {
+            self.attest(&key, stored.modified, stored.record.phase == Phase::Active);
+            let error = match stored.record.phase {
+                Phase::Active | Phase::Stopping => continue,
+                // Its host reports each failure, and all nodes report the first give-up.
+                Phase::GivenUp(_) if stored.record.extension.retries > 0 => continue,
+                Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
+                Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
+            };
+            self.runtime().attest_concern(&key);
+            let failure = self.coordinator.node().failure(error);
+            failure.report(Severity::Error);
+        }
+    }
+
+    /// Replaces the view with the store's current contents, and returns their revision.
+    async fn load(&self) -> Result<Revision, ReadError> {
+        let all = KeyRange::prefix(record::ROOT);
+        let runtime = self.runtime();
+        let page_len = runtime.threshold("cluster.directory.page", PAGE);
+        let mut page = self
+            .store()
+            .read(Read::new(all.clone()).limit(page_len))
+            .await?;
+        let revision = page.revision;
+        let mut entries = Vec::new();
+        loop {
+            entries.append(&mut page.entries);
+            let (true, Some(last)) = (page.more, entries.last()) else {
+                break;
+            };
+            let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
+            page = self.store().read(read).await?;
+        }
+        self.update(true, |view| {
+            let before = std::mem::take(&mut view.records.watched);
+            runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
+            view.hosts = Arc::default();
+            view.is_suspended = false;
+            if let Some(changed) = &mut view.changed {
+                changed.hosts = true;
+                changed.children.extend(before.keys().cloned());
+                changed.children.extend(view.records.ahead.keys().cloned());
+            }
+            view.records.advance(revision);
+            let put = entries
+                .iter()
+                .filter_map(|entry| view.apply(&entry.key, Some(entry)));
+            put.filter(|(key, child)| before.get(key) != Some(child))
+                .collect()
+        });
+        Ok(revision)
+    }
+
+    /// Clears [`View::is_cut_off`] once a new watch has lasted, because there may be no change that
+    /// shows its recovery. Never returns.
+    async fn detect_recovery<T>(&self) -> T {
+        if self.view.lock().is_cut_off {
+            self.runtime().sleep(RETRY_DELAY).await;
+            self.view.lock().is_cut_off = false;
+            self.changed.notify_all();
+        }
+        std::future::pending().await
+    }
+
+    /// Applies the store's changes from `next` on, after loading the view if that is `None`.
+    async fn watch(&self, next: &mut Option<Revision>) -> Result<Infallible, DirectoryError> {
+        let from = match *next {
+            Some(revision) => revision,
+            None => *next.insert(Revision(self.load().await?.0 + 1)),
+        };
+        let all = KeyRange::prefix(record::ROOT);
+        let mut watch = self.store().watch_from(all, from).await?;
+        loop {
+            let changes = first(watch.next(), self.detect_recovery()).await?;
+            *next = Some(Revision(changes.revision.0 + 1));
+            self.update(false, |view| {
+                view.records.advance(changes.revision);
+                let put = changes.changes.iter().filter_map(|change| match change {
+                    Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),
+                    Change::Deleted { key, .. } => view.apply(key, None),
+                });
+                put.collect()
+            });
+        }
+    }
+}
+
+/// The body of the process that keeps the view up to date. It must trap exits.
+pub(crate) async fn run_directory(
+    context: Context,
+    directory: Arc<Directory>,
+    voter: Option<SharedVoter>,
+) -> ExitReason {
+    let stop = async {
+        let reason = context.exit_requested().await;
+        if let Some(voter) = &voter {
+            suspension::keep_quorum(&directory, &**voter).await;
+        }
+        reason
+    };
+    let resume = async {
+        if let Some(voter) = &voter {
+            suspension::resume_at_start(&directory, &**voter).await;
+        }
+        refresh::run(&directory).await
+    };
+    let work = async {
+        let requests = join(activation::run(&directory), resume);
+        let (never, _) = join(follow(&context, &directory), requests).await;
+        match never {}
+    };
+    first(Box::pin(stop), Box::pin(work)).await
+}
+
+async fn follow(context: &Context, directory: &Directory) -> Infallible {
+    let mut next = None;
+    let mut reported = None;
+    loop {
+        let Err(error) = directory.watch(&mut next).await;
+        if let DirectoryError::Watch(WatchError::Unavailable(Unavailable::Failed { .. })) = error {
+            directory.view.lock().is_cut_off = true;
+            directory.changed.notify_all();
+        }
+        if matches!(error, DirectoryError::Watch(WatchError::Compacted { .. })) {
+            next = None;
+        } else if reported.replace(next) != Some(next) {
+            // An outage is reported once.
+            context.node().failure(error).report(Severity::Warning);
+        }
+        context.sleep(RETRY_DELAY).await;
+    }
+}

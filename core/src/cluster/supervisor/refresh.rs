@@ -1,0 +1,141 @@
+//! The transactions that replace the watch while it is behind.
+//!
+//! Unlike a read, a transaction does not wait for this node's replica. Each one also reads the hosts,
+//! so a host never learns of a record without learning whether it still had its lease.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use super::directory::{Directory, PAGE, RETRY_DELAY, batch_len_max};
+use super::record::{self, StoredRecord};
+use super::view::View;
+use crate::failure::Severity;
+use crate::runtime::{Clock as _, Observer as _};
+use crate::store::{
+    self, KeyRange, LeaseId, Operation, Read, Revision, TransactError, Transacted, Transaction,
+};
+use crate::sync::first;
+use crate::types::Key;
+
+/// The time after which a watch that has not delivered a known change counts as behind.
+const LAG_MAX: Duration = Duration::from_millis(200);
+/// The least time between two fetches.
+const FETCH_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Debug, thiserror::Error)]
+#[error("this node's view of the cluster's children is behind, and cannot be refreshed; retrying")]
+pub(super) struct RefreshFailed(#[source] TransactError);
+
+/// Detects that the watch is behind, and meanwhile fetches what senders and the host wait for.
+pub(super) async fn run(directory: &Directory) -> Infallible {
+    let runtime = directory.runtime();
+    loop {
+        // This also clears what an earlier process has left.
+        directory.change(|view| {
+            view.behind_since = None;
+            view.asked.clear();
+        });
+        let is_due = |view: &View| view.is_cut_off || view.records.expected > view.watched_at();
+        directory.until(is_due).await;
+        let since = runtime.now();
+        // Later changes do not count, because a busy watch is always a little behind.
+        let expected = directory.view.lock().records.expected;
+        let has_caught_up = |view: &View| !view.is_cut_off && view.watched_at() >= expected;
+        runtime.sleep(LAG_MAX).await;
+        if has_caught_up(&directory.view.lock()) {
+            continue;
+        }
+        directory.change(|view| view.behind_since = Some(since));
+        first(directory.until(has_caught_up), keep_fetching(directory)).await;
+    }
+}
+
+async fn keep_fetching<T>(directory: &Directory) -> T {
+    let runtime = directory.runtime();
+    let mut is_reported = false;
+    loop {
+        let is_due =
+            |view: &View| !view.asked.is_empty() || view.newest_hosts().0 < view.records.expected;
+        directory.until(is_due).await;
+        // Taking all of them keeps busy names from starving the others.
+        let keys = Vec::from_iter(std::mem::take(&mut directory.view.lock().asked));
+        runtime.sometimes("steadfast.cluster.record_is_fetched", !keys.is_empty());
+        let mut batches = keys.chunks(batch_len_max(directory.store()));
+        let mut fetched = fetch(directory, batches.next().unwrap_or_default()).await;
+        while let (Ok(()), Some(batch)) = (&fetched, batches.next()) {
+            fetched = fetch(directory, batch).await;
+        }
+        let Err(error) = fetched else {
+            runtime.sleep(FETCH_INTERVAL).await;
+            continue;
+        };
+        if !std::mem::replace(&mut is_reported, true) {
+            directory.node().failure(error).report(Severity::Warning);
+        }
+        runtime.sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Runs reads, followed by that of the hosts.
+async fn read(
+    directory: &Directory,
+    reads: impl Iterator<Item = Operation>,
+) -> Result<Transacted, RefreshFailed> {
+    let hosts = Operation::Read(Read::new(record::all_but_children()));
+    let done = directory
+        .store()
+        .transact(Transaction::of(reads.chain([hosts])));
+    let done = done.await.map_err(RefreshFailed)?;
+    if let Some(hosts) = done.readings().last() {
+        directory.change(|view| view.learn_hosts(done.revision, &hosts.entries));
+    }
+    Ok(done)
+}
+
+async fn fetch(directory: &Directory, keys: &[Key]) -> Result<(), RefreshFailed> {
+    let reads = keys.iter().map(record::child_key).map(Operation::read);
+    let done = read(directory, reads).await?;
+    directory.change(|view| {
+        for (key, reading) in keys.iter().zip(done.readings()) {
+            let stored = reading.entries.first().map(StoredRecord::read);
+            view.learn(key, done.revision, stored);
+        }
+    });
+    Ok(())
+}
+
+/// Adds the records of one page that name `owner` to the view, and returns the key after which the
+/// next page begins. No node assigns children to a host that has withdrawn, so the pages need no
+/// common revision.
+pub(super) async fn scan_page(
+    directory: &Directory,
+    owner: LeaseId,
+    after: Option<&store::Key>,
+) -> Result<Option<store::Key>, RefreshFailed> {
+    let all = KeyRange::prefix(record::CHILDREN);
+    let range = after.map_or_else(|| all.clone(), |after| all.after(after));
+    let page_len = directory
+        .runtime()
+        .threshold("cluster.directory.page", PAGE);
+    let page = Operation::Read(Read::new(range).limit(page_len));
+    let done = read(directory, [page].into_iter()).await?;
+    let Some(page) = done.readings().next() else {
+        return Ok(None);
+    };
+    let owned = page.entries.iter().filter_map(|entry| {
+        let stored = Some(StoredRecord::read(entry)).filter(|it| it.record.owner == Some(owner));
+        record::parse_child_key(&entry.key).zip(stored)
+    });
+    let owned = Vec::from_iter(owned);
+    let has_unseen = directory.change(|view| {
+        let learn = |(key, stored): (Key, _)| view.learn(&key, Revision::NONE, Some(stored));
+        owned
+            .into_iter()
+            .map(learn)
+            .fold(false, |any, is_news| any | is_news)
+    });
+    let runtime = directory.runtime();
+    runtime.sometimes("steadfast.cluster.unseen_child_is_found", has_unseen);
+    let last = page.entries.last().filter(|_| page.more);
+    Ok(last.map(|last| last.key.clone()))
+}

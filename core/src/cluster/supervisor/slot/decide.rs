@@ -1,0 +1,257 @@
+//! The transitions that follow the policy of `plan.rs`: starts, claims and the other writes.
+
+use std::time::Duration;
+
+use super::super::mode::Mode;
+use super::super::plan::{self, Conditions, Run, Step, Termination};
+use super::super::record::{Phase, Record, StoredRecord};
+use super::{Effect, Env, Instance, LastWrite, Slot, State, Wait, Write};
+use crate::runtime::{NodeId, Timestamp};
+use crate::store::Revision;
+
+/// The time after which a host claims a child that is placed elsewhere but not started.
+const PLACEMENT_LIMIT: Duration = Duration::from_secs(3);
+/// The delay of a start beyond which the checkers do not expect the child to run.
+const EXPECTED_DELAY_MAX: Duration = Duration::from_secs(5);
+
+impl Slot {
+    /// Returns `true` if this host runs the child although it is stopping.
+    fn is_wanted(&self, env: &Env<'_>) -> bool {
+        let refused = env.stored.map(|stored| &stored.record.extension.refused);
+        let is_wanted = |round| {
+            self.instance()
+                .map_or(env.has_sender, |it| it.round == round)
+        };
+        env.mode.round().is_some_and(is_wanted) && refused.is_none_or(|it| !it.contains(&env.own))
+    }
+
+    /// Takes the next step towards the record, and returns the time of the following one.
+    pub(super) fn decide(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
+        let is_wanted = self.is_wanted(env);
+        let Some(stored) = env.stored else {
+            let is_serving = *env.mode == Mode::Serving;
+            let empty = || (is_wanted && env.kind.is_on_demand).then(|| Vec::new().into());
+            let state = env.initial.filter(|_| is_serving).cloned().or_else(empty);
+            return match state.filter(|_| self.instance().is_none()) {
+                Some(state) => self.write(Some(Record::new(state)), env, fx),
+                None => Timestamp::MAX,
+            };
+        };
+        let record = &stored.record;
+        let is_current = env.hosts_at >= stored.modified;
+        if matches!(self.state, State::Killed { .. }) || !is_current && env.owned().is_none() {
+            return Timestamp::MAX;
+        }
+        let mut candidates = env
+            .hosts
+            .candidates(&env.key.scope, &record.extension.refused);
+        if is_wanted && candidates.is_empty() {
+            candidates.push(env.node);
+        }
+        let step = plan::step(
+            record,
+            &self.conditions(env, stored, is_wanted, &candidates),
+        );
+        let is_in_doubt = matches!(self.state, State::Idle(_)) && self.write.is_some();
+        let next_at = match step {
+            Step::Put(record) => return self.write(Some(record), env, fx),
+            Step::Delete => {
+                fx.push(Effect::NotExpected);
+                return self.write(None, env, fx);
+            }
+            Step::Claim(claimed) => self.claim(claimed, env, stored, &candidates, fx),
+            Step::Start | Step::Flush if is_in_doubt || !is_current => Timestamp::MAX,
+            Step::Start => self.start(env, stored, false, fx),
+            Step::Flush => self.start(env, stored, true, fx),
+            Step::Stop => {
+                self.request_handover(false, env, fx);
+                Timestamp::MAX
+            }
+            Step::Move => {
+                fx.extend((!self.must_hand_over()).then_some(Effect::QueueMove));
+                Timestamp::MAX
+            }
+            Step::Wait => {
+                if let State::Idle(wait) = &mut self.state {
+                    *wait = Wait::Nothing;
+                }
+                let stable_at = self.instance().map(|it| it.started_at + env.policy.period);
+                let stable_at = stable_at.filter(|at| record.is_on_probation() && env.now < *at);
+                stable_at.unwrap_or(Timestamp::MAX)
+            }
+        };
+        // Whichever of the two writes arrives first makes the other fail.
+        if is_in_doubt && self.write.is_some_and(|write| env.now >= write.retry_at) {
+            return self.write(Some(record.clone()), env, fx);
+        }
+        next_at
+    }
+
+    fn conditions<'a>(
+        &'a self,
+        env: &'a Env<'_>,
+        stored: &StoredRecord,
+        is_wanted: bool,
+        candidates: &[NodeId],
+    ) -> Conditions<'a> {
+        let instance = self.instance();
+        let exited = self.exit();
+        let is_misplaced = !candidates.is_empty() && !candidates.contains(&env.node) && {
+            // Each drain tries the nodes again on which the child has failed to start.
+            let assigned_at = instance.map_or(stored.modified, |instance| instance.token);
+            let is_retried = env.hosts.drained_at(env.node) > Some(assigned_at);
+            let extension = &stored.record.extension;
+            let avoided = if is_retried {
+                &[]
+            } else {
+                &extension.avoided[..]
+            };
+            let preferred = env
+                .hosts
+                .preferred(&env.key.scope, &extension.refused, avoided);
+            !preferred.contains(&env.node)
+        };
+        let running = Run {
+            has_run: env.has_started(),
+            ..Run::default()
+        };
+        let has_lasted = |it: &Instance| env.now >= it.started_at + env.policy.period;
+        Conditions {
+            own: env.own,
+            node: env.node,
+            child_type: &env.key.scope,
+            hosts: env.hosts,
+            children: env.children,
+            policy: env.policy,
+            is_leaving: *env.mode != Mode::Serving && !is_wanted,
+            is_misplaced,
+            is_on_demand: env.kind.is_on_demand,
+            is_started: instance.is_some(),
+            run: exited.map_or(running, |exited| exited.run),
+            has_leftover: self.inherited.is_some(),
+            has_sends: self.inherited.is_some_and(|inherited| inherited.has_sends),
+            is_stable: exited.map_or_else(
+                || running.has_run && instance.is_some_and(has_lasted),
+                |exited| exited.is_stable,
+            ),
+            termination: exited.map(|exited| &exited.termination),
+        }
+    }
+
+    /// Starts an instance once its backoff is over. With `is_flush`, it handles only the inherited
+    /// messages, and then hands over.
+    fn start(
+        &mut self,
+        env: &Env<'_>,
+        stored: &StoredRecord,
+        is_flush: bool,
+        fx: &mut Vec<Effect>,
+    ) -> Timestamp {
+        let extension = &stored.record.extension;
+        // A caller or the node's stop waits for such an instance.
+        let is_urgent = is_flush && (*env.mode != Mode::Serving || stored.record.is_requested());
+        match self.wait() {
+            Some(Wait::Backoff(at)) if env.now < at && !is_urgent => {
+                fx.extend((at.since(env.now) > EXPECTED_DELAY_MAX).then_some(Effect::NotExpected));
+                return at;
+            }
+            Some(Wait::Backoff(_)) => fx.push(Effect::Restarted),
+            _ => fx.extend((extension.retries > 0).then_some(Effect::Restarted)),
+        }
+        let round = env.mode.round().unwrap_or(0);
+        let instance = Instance {
+            start: stored.start(),
+            token: stored.modified,
+            started_at: env.now,
+            // A round waits for a flush as it would have for the failed instance.
+            round: round.saturating_sub(is_flush.into()),
+        };
+        *self = Self {
+            state: State::Running(instance),
+            ..Self::VACANT
+        };
+        fx.push(Effect::Start);
+        if is_flush {
+            self.request_handover(false, env, fx);
+            fx.push(Effect::Close);
+        }
+        // The next step observes the instance.
+        env.now
+    }
+
+    /// Claims an unowned child if it is placed here, or has waited too long for its node.
+    fn claim(
+        &mut self,
+        claimed: Record,
+        env: &Env<'_>,
+        stored: &StoredRecord,
+        candidates: &[NodeId],
+        fx: &mut Vec<Effect>,
+    ) -> Timestamp {
+        let delay = env.policy.claim_delay(env.key, &stored.record, &claimed);
+        if delay > EXPECTED_DELAY_MAX || candidates.is_empty() {
+            fx.push(Effect::NotExpected);
+        }
+        let mut claim_at = match self.wait() {
+            Some(Wait::Claim(_, at)) => at,
+            _ => env.now + delay,
+        };
+        self.state = State::Idle(Wait::Claim(stored.modified, claim_at));
+        let mut nodes = env.hosts.choices(&env.key.scope, &claimed);
+        if nodes.is_empty() {
+            nodes = candidates.to_vec();
+        }
+        if !candidates.contains(&env.node) && !nodes.contains(&env.node) {
+            return Timestamp::MAX;
+        }
+        if (env.place)(&claimed, &nodes) != Some(env.node) {
+            claim_at = claim_at + PLACEMENT_LIMIT;
+        }
+        if env.now < claim_at {
+            return claim_at;
+        }
+        self.write(Some(claimed), env, fx)
+    }
+
+    /// Replaces or deletes the record, unless an earlier write must return or back off first.
+    fn write(
+        &mut self,
+        mut record: Option<Record>,
+        env: &Env<'_>,
+        fx: &mut Vec<Effect>,
+    ) -> Timestamp {
+        if let Some(write) = self.write.filter(|write| env.now < write.retry_at) {
+            return write.retry_at;
+        } else if !env.may_write {
+            fx.push(Effect::AwaitRoom);
+            return Timestamp::MAX;
+        }
+        let stays = record.as_ref().is_some_and(|it| it.owner == Some(env.own));
+        let dropped = self.inherited.filter(|it| it.has_sends && !stays);
+        let starts = env.stored.map(|stored| stored.record.starts);
+        let lost_start = self.lost_start.max(dropped.and(starts));
+        if let Some(record) = &mut record {
+            record.extension.lost_start = record.extension.lost_start.max(lost_start);
+            if let State::Exited(_, exited) = &mut self.state
+                && let (Termination::Failed(_), None) = (&exited.termination, exited.restart_at)
+            {
+                let delay = env.policy.delay_after(exited.run, env.key, record);
+                exited.restart_at = Some(env.now + delay);
+                fx.extend(matches!(record.phase, Phase::GivenUp(_)).then_some(Effect::GivenUp));
+            }
+        }
+        self.write = Some(LastWrite {
+            over: env.revision(),
+            retry_at: Timestamp::MAX,
+            is_in_doubt: self.write.is_some_and(|write| write.is_in_doubt),
+        });
+        fx.push(Effect::Write(Box::new(Write {
+            over: env.revision(),
+            created: env.stored.map_or(Revision::NONE, |stored| stored.created),
+            record,
+            marks_loss: lost_start.is_some(),
+            is_exit: matches!(self.state, State::Exited(..)),
+        })));
+        Timestamp::MAX
+    }
+}

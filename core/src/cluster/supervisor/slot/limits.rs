@@ -1,0 +1,127 @@
+//! The transitions of a running instance that depend on time: its handover, and its start limit.
+
+use std::time::Duration;
+
+use super::super::activity::{self, Status};
+use super::super::handover::{Handover, Progress, Stage};
+use super::{Effect, Env, Observation, Slot, State};
+use crate::runtime::Timestamp;
+use crate::types::Key;
+
+/// The time after which a start is tried on another node. It doubles with each such kill, so an
+/// actor that is slow everywhere still starts.
+const START_LIMIT: Duration = Duration::from_secs(30);
+
+impl Slot {
+    pub(super) fn request_handover(
+        &mut self,
+        is_optional: bool,
+        env: &Env<'_>,
+        fx: &mut Vec<Effect>,
+    ) {
+        match &mut self.state {
+            State::Running(instance) => {
+                let handover = Box::new(Handover::new(env.now, is_optional));
+                self.state = State::HandingOver(*instance, handover);
+                fx.push(Effect::Request { is_optional });
+            }
+            // A later request can only make the first one mandatory.
+            State::HandingOver(_, handover) if !is_optional && handover.is_optional() => {
+                handover.stage = Stage::Open { is_optional };
+                fx.push(Effect::Insist);
+            }
+            State::Idle(_) | State::HandingOver(..) | State::Killed { .. } | State::Exited(..) => {}
+        }
+    }
+
+    /// Kills an instance that is too slow to start or to hand over. Returns the end of a start's time.
+    pub(super) fn enforce_limits(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
+        let (Some(seen), Some(stored)) = (env.instance, env.stored) else {
+            return Timestamp::MAX;
+        };
+        let exceeded = match &mut self.state {
+            State::Running(_) if !env.has_started() => {
+                let record = &stored.record;
+                let factor = 2_u32.saturating_pow(record.extension.overdue_starts);
+                let limit = START_LIMIT.saturating_mul(factor);
+                // A load has its own timeout, and may first wait behind very many others.
+                let overdue_at = seen.status.hook_began_at.unwrap_or(env.now) + limit;
+                if env.now < overdue_at {
+                    return overdue_at;
+                }
+                // A change of the hosts causes another review.
+                let mut able = env.hosts.able(&env.key.scope, &record.extension.refused);
+                able.any(|(_, lease)| lease != env.own).then_some(limit)
+            }
+            State::HandingOver(instance, handover) if env.now >= handover.check_at => {
+                match handover.stage {
+                    Stage::Open { is_optional: true } => {
+                        handover.stage = Stage::Withdrawn;
+                        fx.push(Effect::Withdraw);
+                        None
+                    }
+                    // Now that the request is withdrawn, the mailbox can no longer close unseen.
+                    Stage::Withdrawn if !seen.is_handed_over => {
+                        self.state = State::Running(*instance);
+                        fx.push(Effect::Declined);
+                        None
+                    }
+                    Stage::Open { .. } | Stage::Withdrawn | Stage::Closed | Stage::Aborting => {
+                        advance(handover, seen, env, fx)
+                    }
+                }
+            }
+            State::Idle(_)
+            | State::Running(_)
+            | State::HandingOver(..)
+            | State::Killed { .. }
+            | State::Exited(..) => None,
+        };
+        if let Some(limit) = exceeded {
+            let blocked_on = self.is_handing_over().then(env.blocked_on).flatten();
+            let doing = describe(seen.status, blocked_on);
+            let reason = format!("it was killed after {limit:?} without progress, {doing}");
+            self.kill(Some(reason.into()), fx);
+        }
+        Timestamp::MAX
+    }
+}
+
+/// Takes the next check of a handover. Returns the limit that the instance has exceeded.
+fn advance(
+    handover: &mut Handover,
+    seen: Observation,
+    env: &Env<'_>,
+    fx: &mut Vec<Effect>,
+) -> Option<Duration> {
+    let status = seen.status;
+    let progress = Progress {
+        queued: seen.queued,
+        steps: status.steps,
+        saves: status.is_saving.then_some(seen.final_saves),
+    };
+    let limits = (env.reason(), env.stop_limit);
+    let exceeded = handover.advance(env.now, progress, limits, || (env.blocked_on)().is_some());
+    let is_aborting = handover.stage == Stage::Aborting;
+    fx.push(if is_aborting {
+        Effect::Abort
+    } else {
+        Effect::Close
+    });
+    exceeded
+}
+
+/// Describes what an instance is doing, for the reason of its kill.
+fn describe(status: Status, blocked_on: Option<Key>) -> String {
+    let place = match status.stage {
+        activity::Stage::Starting => "in its start",
+        activity::Stage::Idle => "in its body",
+        activity::Stage::Handling { .. } => "in a handler",
+        activity::Stage::Stopping => "in its `stop` hook",
+    };
+    match blocked_on {
+        _ if status.is_saving => "while it waited for a save".into(),
+        Some(key) => format!("{place}, while it waited for {key} to accept a message"),
+        None => place.into(),
+    }
+}

@@ -1,0 +1,471 @@
+//! One child on one host, as a state machine. Performs no I/O.
+//!
+//! ```text
+//!            start              must move
+//!   Idle ───────────► Running ─────────────► HandingOver
+//!    ▲                 │   │  ◄─────────────   │     │
+//!    │                 │   │     declined      │     │
+//!    │                 │   └─────► Killed ◄────┘     │
+//!    │                 ▼             │               │
+//!    └───────────── Exited ◄─────────┴───────────────┘
+//!   the record names another start
+//! ```
+//!
+//! `plan.rs` decides what the record should be. This module decides when that is safe:
+//!
+//! 1. **A start writes nothing**, so no earlier write of this host may still be able to change the
+//!    record. Otherwise a late release would let another host start a second instance.
+//! 2. **The host takes on a child only if it knows the hosts as of the record.** Otherwise it would
+//!    mistake a new owner for a lost one. It can always give a child up.
+//! 3. **The write that ends the ownership carries the loss.** Otherwise a drain could see the child
+//!    leave, and succeed, before the loss is marked.
+//! 4. **A slot exists for as long as it can matter**, so a host without slots can end.
+//!
+//! `model_tests.rs` searches every order of events, and finds a counterexample without each rule.
+
+mod decide;
+mod limits;
+#[cfg(test)]
+mod model_tests;
+
+use std::time::Duration;
+
+use super::activity::{self, Status};
+use super::exit::{Exit, Kind, Problem};
+use super::handover::{Handover, Reason};
+use super::mode::{Cause, Mode};
+use super::placement::Hosts;
+use super::plan::{Policy, Run, Termination};
+use super::record::{Record, StartId, StoredRecord};
+use crate::label::Label;
+use crate::process::{ExitReason, Loss};
+use crate::runtime::{NodeId, Timestamp};
+use crate::store::{LeaseId, Revision, Value};
+use crate::types::Key;
+
+/// The time from which a failed start is too slow to repeat in place for the sake of its callers.
+const SLOW_START: Duration = Duration::from_secs(1);
+
+pub(super) enum Input {
+    /// The record, the hosts or the mode may have changed, or the deadline has passed.
+    Review,
+    /// It is the child's turn to move.
+    Turn {
+        is_optional: bool,
+    },
+    Exited(Exit),
+    /// The write that replaces this revision has returned. The view includes what it has shown.
+    Written {
+        over: Revision,
+        is_in_doubt: bool,
+        retry_at: Timestamp,
+    },
+}
+
+#[derive(Debug)]
+pub(super) enum Effect {
+    /// Spawn an instance with the inherited messages. A failure must be fed back as an exit.
+    Start,
+    /// Send [`Input::Turn`] in one of the next waves.
+    QueueMove,
+    /// Close the mailbox as soon as the instance is idle.
+    Request {
+        is_optional: bool,
+    },
+    /// Make that request mandatory.
+    Insist,
+    /// Take an optional request back.
+    Withdraw,
+    /// The instance stays, because it was too busy for an optional move.
+    Declined,
+    /// Close the mailbox now.
+    Close,
+    /// Fail the instance's calls that have no receiver.
+    Abort,
+    Kill,
+    Write(Box<Write>),
+    /// Send [`Input::Review`] once there is room for a write.
+    AwaitRoom,
+    /// Drop the inherited messages, which reports them.
+    DropMessages,
+    Lose(Loss),
+    Report(Problem),
+    /// The store reflects the exit of an instance.
+    Settled,
+    /// The child need not run as of its current record.
+    NotExpected,
+    Restarted,
+    GivenUp,
+}
+
+/// A compare-and-set of the child's record.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Write {
+    /// The revision that it replaces, and that of the record's creation.
+    pub(super) over: Revision,
+    pub(super) created: Revision,
+    /// `None` deletes the record.
+    pub(super) record: Option<Record>,
+    /// Whether it also records that this node has lost work.
+    pub(super) marks_loss: bool,
+    /// Whether it records the exit of an instance.
+    pub(super) is_exit: bool,
+}
+
+/// A running instance at the time of a step.
+#[derive(Clone, Copy)]
+pub(super) struct Observation {
+    pub(super) status: Status,
+    pub(super) queued: usize,
+    pub(super) is_handed_over: bool,
+    /// The number of final saves on the whole host.
+    pub(super) final_saves: u64,
+}
+
+/// The surroundings of one step. The record and the hosts are from one snapshot of the view.
+pub(super) struct Env<'a> {
+    pub(super) now: Timestamp,
+    pub(super) key: &'a Key,
+    pub(super) kind: Kind,
+    pub(super) policy: &'a Policy,
+    /// The initial state, if the child is a singleton.
+    pub(super) initial: Option<&'a Value>,
+    pub(super) stored: Option<&'a StoredRecord>,
+    pub(super) hosts: &'a Hosts,
+    /// The revision as of which `hosts` holds.
+    pub(super) hosts_at: Revision,
+    /// The number of children in the cluster.
+    pub(super) children: usize,
+    pub(super) own: LeaseId,
+    pub(super) node: NodeId,
+    pub(super) mode: &'a Mode,
+    pub(super) stop_limit: Duration,
+    /// Whether a sender on this stopping node waits for the child, which no other node can run.
+    pub(super) has_sender: bool,
+    pub(super) may_write: bool,
+    pub(super) instance: Option<Observation>,
+    /// Selects the node of a child among some.
+    pub(super) place: &'a dyn Fn(&Record, &[NodeId]) -> Option<NodeId>,
+    /// Returns the name whose mailbox has yet to accept a message from the instance.
+    pub(super) blocked_on: &'a dyn Fn() -> Option<Key>,
+}
+
+impl Env<'_> {
+    fn revision(&self) -> Revision {
+        self.stored.map_or(Revision::NONE, |stored| stored.modified)
+    }
+
+    /// Returns the record if it names this host.
+    fn owned(&self) -> Option<&StoredRecord> {
+        self.stored.filter(|it| it.record.owner == Some(self.own))
+    }
+
+    fn has_started(&self) -> bool {
+        let stage = self.instance.map(|instance| instance.status.stage);
+        stage.is_some_and(|stage| stage != activity::Stage::Starting)
+    }
+
+    fn reason(&self) -> Reason {
+        let record = self.stored.map(|stored| &stored.record);
+        let request = record.filter(|it| it.is_requested());
+        match (self.mode.cause(), request) {
+            (Some(Cause::Exit | Cause::Round { .. } | Cause::Suspension), _) => Reason::Stop,
+            (_, Some(record)) => record.timeout().map_or(Reason::Other, Reason::Request),
+            (None, None) if self.hosts.drained_at(self.node).is_some() => Reason::Drain,
+            (_, None) => Reason::Other,
+        }
+    }
+}
+
+/// One start of a child.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Instance {
+    start: StartId,
+    /// The revision of the record from which it started.
+    token: Revision,
+    started_at: Timestamp,
+    /// The round of a stopping node in which it started; see `closing.rs`.
+    round: u32,
+}
+
+/// An exit that the store does not reflect yet.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Exited {
+    termination: Termination,
+    run: Run,
+    /// Whether the instance ran for its whole restart period.
+    is_stable: bool,
+    /// Whether it has returned a state that differs from the stored one.
+    has_new_state: bool,
+    /// The end of its backoff, which begins with the first write.
+    restart_at: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum State {
+    Idle(Wait),
+    Running(Instance),
+    HandingOver(Instance, Box<Handover>),
+    Killed {
+        instance: Instance,
+        /// `None` if the record or the lease no longer permits the instance.
+        reason: Option<Label>,
+        is_handover: bool,
+    },
+    Exited(Instance, Box<Exited>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Wait {
+    Nothing,
+    /// The record names this host, so the slot must not be vacant.
+    Owned,
+    /// The child has failed here, and restarts at this time.
+    Backoff(Timestamp),
+    /// This revision of an unowned record can be claimed from this time on.
+    Claim(Revision, Timestamp),
+}
+
+/// The last write, until another revision of the record is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct LastWrite {
+    over: Revision,
+    /// [`Timestamp::MAX`] while it is in flight.
+    retry_at: Timestamp,
+    /// Whether it, or an earlier write over the same revision, may still take effect.
+    is_in_doubt: bool,
+}
+
+/// The messages of a failed instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Inherited {
+    /// The only start that may handle them. After any other, later messages may have been handled.
+    start: StartId,
+    has_sends: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Slot {
+    state: State,
+    write: Option<LastWrite>,
+    inherited: Option<Inherited>,
+    /// The number of a start that has lost work, until the record shows that.
+    lost_start: Option<u64>,
+}
+
+impl Slot {
+    pub(super) const VACANT: Self = Self {
+        state: State::Idle(Wait::Nothing),
+        write: None,
+        inherited: None,
+        lost_start: None,
+    };
+
+    pub(super) fn is_vacant(&self) -> bool {
+        *self == Self::VACANT
+    }
+
+    const fn instance(&self) -> Option<&Instance> {
+        match &self.state {
+            State::Idle(_) => None,
+            State::Running(instance)
+            | State::HandingOver(instance, _)
+            | State::Killed { instance, .. }
+            | State::Exited(instance, _) => Some(instance),
+        }
+    }
+
+    /// Returns `true` if the slot has an instance, an exit to record or messages, other than an
+    /// instance of this round.
+    pub(super) fn has_work_before(&self, round: Option<u32>) -> bool {
+        self.inherited.is_some() || self.instance().is_some_and(|it| Some(it.round) != round)
+    }
+
+    /// Returns `true` if the state that an instance has returned exists only here.
+    pub(super) fn holds_state(&self) -> bool {
+        self.exit().is_some_and(|exited| exited.has_new_state)
+    }
+
+    /// Handles an input, and returns the time of the next [`Input::Review`].
+    pub(super) fn step(&mut self, input: Input, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
+        match input {
+            Input::Review => {}
+            Input::Turn { is_optional } => self.request_handover(is_optional, env, fx),
+            Input::Exited(exit) => self.exited(&exit, env, fx),
+            Input::Written {
+                over,
+                is_in_doubt,
+                retry_at,
+            } => {
+                if let Some(write) = self.write.as_mut().filter(|write| write.over == over) {
+                    write.retry_at = retry_at;
+                    // A late creation assigns the child to no host.
+                    write.is_in_doubt |= is_in_doubt && over != Revision::NONE;
+                }
+            }
+        }
+        if env.mode.is_over() {
+            self.abandon(fx);
+            return Timestamp::MAX;
+        }
+        self.follow_record(env, fx);
+        let check_at = self.enforce_limits(env, fx);
+        let decide_at = match self.write {
+            // Only writes and starts wait for it. A handover begins at once.
+            Some(write) if env.now < write.retry_at && !self.is_running() => write.retry_at,
+            _ => self.decide(env, fx),
+        };
+        self.handover()
+            .map_or(check_at, |handover| handover.check_at)
+            .min(decide_at)
+    }
+
+    fn handover(&self) -> Option<&Handover> {
+        let State::HandingOver(_, handover) = &self.state else {
+            return None;
+        };
+        Some(handover)
+    }
+
+    fn exit(&self) -> Option<&Exited> {
+        let State::Exited(_, exited) = &self.state else {
+            return None;
+        };
+        Some(exited)
+    }
+
+    const fn wait(&self) -> Option<Wait> {
+        let State::Idle(wait) = self.state else {
+            return None;
+        };
+        Some(wait)
+    }
+
+    pub(super) const fn is_handing_over(&self) -> bool {
+        matches!(self.state, State::HandingOver(..))
+    }
+
+    /// Returns `true` if a handover has begun that can no longer be declined.
+    fn must_hand_over(&self) -> bool {
+        self.handover()
+            .is_some_and(|handover| !handover.is_optional())
+    }
+
+    const fn is_running(&self) -> bool {
+        matches!(self.state, State::Running(_) | State::HandingOver(..))
+    }
+
+    /// Gives up everything, because the host can write no more.
+    fn abandon(&mut self, fx: &mut Vec<Effect>) {
+        if self.holds_state() {
+            fx.push(Effect::Lose(Loss::STATE));
+        }
+        fx.extend(self.inherited.map(|_| Effect::DropMessages));
+        self.kill(None, fx);
+        let state = std::mem::replace(self, Self::VACANT).state;
+        if let State::Killed { .. } = state {
+            self.state = state;
+        }
+    }
+
+    fn kill(&mut self, reason: Option<Label>, fx: &mut Vec<Effect>) {
+        if let State::Running(instance) | State::HandingOver(instance, _) = self.state {
+            let is_handover = reason.is_some() && matches!(self.state, State::HandingOver(..));
+            self.state = State::Killed {
+                instance,
+                reason,
+                is_handover,
+            };
+            fx.push(Effect::Kill);
+        }
+    }
+
+    /// Ends whatever the record has outdated.
+    fn follow_record(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) {
+        let owned = env.owned();
+        let start = owned.map(StoredRecord::start);
+        // A write compares the revision, so none can take effect after another.
+        self.write.take_if(|write| {
+            write.over != env.revision() || env.now >= write.retry_at && !write.is_in_doubt
+        });
+        self.lost_start
+            .take_if(|lost| owned.is_none_or(|it| it.record.extension.lost_start >= Some(*lost)));
+        if self.instance().is_some_and(|it| Some(it.start) != start) {
+            self.kill(None, fx);
+            if let State::Exited(_, exited) = &self.state {
+                self.state = State::Idle(exited.restart_at.map_or(Wait::Nothing, Wait::Backoff));
+                fx.push(Effect::Settled);
+            }
+        }
+        let State::Idle(wait) = &mut self.state else {
+            return;
+        };
+        match *wait {
+            Wait::Backoff(_) if owned.is_some() => {}
+            Wait::Claim(over, _) if over == env.revision() => {}
+            _ if owned.is_some() => *wait = Wait::Owned,
+            Wait::Nothing | Wait::Owned | Wait::Backoff(_) | Wait::Claim(..) => {
+                *wait = Wait::Nothing
+            }
+        }
+        if let Some(inherited) = self.inherited.take_if(|it| Some(it.start) != start) {
+            fx.push(Effect::DropMessages);
+            // The write that released the child has marked this loss already.
+            if let Some(owned) = owned.filter(|_| inherited.has_sends) {
+                self.lost_start = Some(owned.record.starts);
+            }
+        }
+    }
+
+    fn exited(&mut self, exit: &Exit, env: &Env<'_>, fx: &mut Vec<Effect>) {
+        let (instance, is_requested, kill) = match &self.state {
+            State::Running(instance) => (*instance, false, None),
+            State::HandingOver(instance, _) => (*instance, true, None),
+            State::Killed {
+                instance,
+                reason,
+                is_handover,
+            } => (*instance, *is_handover, reason.as_ref()),
+            State::Idle(_) | State::Exited(..) => return,
+        };
+        let (termination, mut problem) = exit.termination(env.kind, is_requested, kill);
+        let is_abandoned = env.mode.is_over();
+        if is_abandoned && (exit.reason == ExitReason::Killed || !exit.reason.is_abnormal()) {
+            // The host reports all these kills in one incident.
+            problem = None;
+        }
+        let has_failed = matches!(termination, Termination::Failed(_));
+        let is_interrupted = has_failed || termination == Termination::Interrupted;
+        let loss = exit.loss(!is_interrupted && !is_abandoned);
+        let unhandled = (exit.unhandled > 0).then_some(Problem::Unhandled(exit.unhandled));
+        fx.extend(unhandled.into_iter().chain(problem).map(Effect::Report));
+        fx.extend((loss != Loss::NONE).then_some(Effect::Lose(loss)));
+        let (created, starts) = instance.start;
+        let remains = exit.remains;
+        if loss != Loss::NONE || remains.has_dropped || remains.has_sends && !has_failed {
+            self.lost_start = Some(starts);
+        }
+        if remains.has_messages && has_failed {
+            self.inherited = Some(Inherited {
+                start: (created, starts + 1),
+                has_sends: remains.has_sends,
+            });
+        } else if remains.has_messages {
+            fx.push(Effect::DropMessages);
+        }
+        let lifetime = env.now.since(instance.started_at);
+        let stored = env.stored.map(|stored| &stored.record.state);
+        let exited = Exited {
+            has_new_state: matches!(&termination, Termination::Stopped(Some(state)) if Some(state) != stored),
+            termination,
+            run: Run {
+                is_slow: lifetime >= SLOW_START,
+                is_overdue: kill.is_some() && !is_requested,
+                ..exit.run()
+            },
+            is_stable: lifetime >= env.policy.period && exit.run().has_run,
+            restart_at: None,
+        };
+        self.state = State::Exited(instance, Box::new(exited));
+    }
+}

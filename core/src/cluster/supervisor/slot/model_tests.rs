@@ -1,0 +1,777 @@
+//! An exhaustive search of one child on the host A, with the real slot, mode, plan and records.
+//!
+//! The host B, senders, operators and the store are the environment. Every order of their steps is
+//! searched, with a bounded number of faults and requests besides the stop of A. Time stands still,
+//! so no result depends on a timeout. Batches of several children are not modelled.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use super::super::activity::{Origin, Remains, Report};
+use super::super::exit::Ending;
+use super::super::mode::Facts;
+use super::super::placement::StoredHost;
+use super::super::record::{HostExtension, HostRecord};
+use super::super::records::Records;
+use super::*;
+use crate::supervision::Backoff;
+use crate::testing::few_or_all;
+
+const A: LeaseId = LeaseId(1);
+const NODE: NodeId = NodeId(1);
+const NOW: Timestamp = Timestamp::ZERO;
+const POLICY: Policy = Policy {
+    intensity: u32::MAX,
+    backoff: Backoff {
+        base: Duration::ZERO,
+        ..Policy::DEFAULT.backoff
+    },
+    ..Policy::DEFAULT
+};
+
+/// The rule that a search ignores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Without {
+    /// No start while a write is in doubt.
+    Doubt,
+    /// No end while a write is in doubt.
+    Resolution,
+    /// No claim unless the hosts are known as of the record.
+    CurrentHosts,
+    /// The loss is marked in the transaction that records the exit.
+    AtomicMark,
+    /// No end before the records are known as of the withdrawal.
+    Completeness,
+    /// A failed scan is repeated.
+    Rescan,
+    /// A sender's record is fetched if the watch has ended.
+    Fetch,
+    /// The newest knowledge wins, whatever its source.
+    Newest,
+}
+
+/// The keys of the hosts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Offers {
+    a_accepts: bool,
+    b: Option<LeaseId>,
+}
+
+/// The store at one revision.
+#[derive(Clone, Hash)]
+struct Keys {
+    revision: Revision,
+    record: Option<StoredRecord>,
+    offers: Offers,
+}
+
+/// The process of A's instance.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Process {
+    Runs,
+    HandsOver,
+    Killed,
+}
+
+#[derive(Clone, Hash)]
+struct Host {
+    mode: Mode,
+    slot: Slot,
+    is_due: bool,
+    process: Option<Process>,
+    has_messages: bool,
+    /// The hosts of the watch, and those of the last fetch.
+    offers: [(Revision, Offers); 2],
+    withdrawn_at: Option<Revision>,
+    has_scanned: bool,
+    has_sender: bool,
+    in_flight: Vec<Write>,
+    has_counted_loss: bool,
+}
+
+#[derive(Clone, Hash)]
+struct World {
+    store: Keys,
+    is_drained: bool,
+    is_marked: bool,
+    b_runs: bool,
+    /// The revisions that the watch has yet to deliver, or `None` if it has ended.
+    watch: Option<VecDeque<Keys>>,
+    /// The writes that have timed out, and may still arrive.
+    late: Vec<Write>,
+    has_lost: bool,
+    events: u8,
+    a: Host,
+}
+
+/// A state of the search. The records are apart, because they have no hash.
+#[derive(Clone)]
+struct Node {
+    world: World,
+    records: Records,
+}
+
+struct Model {
+    without: Option<Without>,
+    key: Key,
+    hosts: BTreeMap<(Offers, bool), Hosts>,
+}
+
+/// A step with its description. Only a fair one must eventually happen.
+type Action = (&'static str, bool, Node);
+
+fn hosts(offers: Offers, is_drained: bool) -> Hosts {
+    let mut hosts = Hosts::default();
+    let b = offers.b.map(|lease| (lease, NodeId(2), true));
+    for (lease, node, accepts) in [(A, NODE, offers.a_accepts)].into_iter().chain(b) {
+        let record = HostRecord {
+            node,
+            child_types: Vec::from_iter(accepts.then(|| "a".into())),
+            extension: HostExtension::default(),
+        };
+        let host = StoredHost {
+            created: Revision::NONE,
+            modified: Revision::NONE,
+            record: Some(record),
+        };
+        hosts.set(lease, Some(host));
+    }
+    hosts.set_drained(NODE, is_drained.then_some(Revision::NONE));
+    hosts
+}
+
+fn exit(reports: &[Report], reason: ExitReason, ending: Option<Ending>) -> Exit {
+    let mut status = Status::NEW;
+    status.apply(Report::Started);
+    reports.iter().for_each(|report| status.apply(*report));
+    Exit {
+        reason,
+        ending,
+        status,
+        remains: Remains::default(),
+        unhandled: 0,
+        is_handed_over: false,
+    }
+}
+
+impl World {
+    fn commit(&mut self, change: impl FnOnce(&mut Keys)) {
+        self.store.revision = self.store.revision.next();
+        change(&mut self.store);
+        if let Some(watch) = &mut self.watch {
+            watch.push_back(self.store.clone());
+        }
+    }
+
+    fn put(&mut self, record: Option<Record>) {
+        self.commit(|keys| {
+            let created = keys.record.as_ref().map_or(keys.revision, |it| it.created);
+            keys.record = record.map(|record| StoredRecord {
+                record,
+                created,
+                modified: keys.revision,
+            });
+        });
+    }
+
+    /// Gives the child to a host for a new start, or releases it.
+    fn assign(&mut self, owner: Option<LeaseId>) {
+        let stored = self.store.record.clone();
+        let mut record = stored.map_or_else(|| Record::new(Vec::new().into()), |it| it.record);
+        record.starts += u64::from(owner.is_some());
+        record.owner = owner;
+        self.b_runs = owner.is_some_and(|owner| owner != A);
+        self.put(Some(record));
+    }
+
+    fn apply(&mut self, write: &Write) {
+        let revision = self
+            .store
+            .record
+            .as_ref()
+            .map_or(Revision::NONE, |it| it.modified);
+        if revision == write.over {
+            self.is_marked |= write.marks_loss;
+            self.put(write.record.clone());
+        }
+    }
+
+    fn owner(&self) -> Option<LeaseId> {
+        self.store.record.as_ref()?.record.owner
+    }
+
+    /// Returns the violation of safety, if there is one.
+    fn violation(&self) -> Option<&'static str> {
+        let a = &self.a;
+        let is_abandoned = matches!(a.mode, Mode::Abandoned(_));
+        let is_owner = self.owner() == Some(A);
+        let is_live = a.process.is_some_and(|process| process != Process::Killed);
+        let checks = [
+            (is_live && self.b_runs, "two instances run"),
+            (
+                a.process == Some(Process::Killed) && !is_abandoned,
+                "a healthy instance is killed",
+            ),
+            (
+                matches!(a.mode, Mode::Ended(_)) && is_owner,
+                "a clean host leaves a child behind",
+            ),
+            (
+                a.mode.is_over() && a.has_messages,
+                "messages outlive their host",
+            ),
+            (
+                self.has_lost != a.has_counted_loss,
+                "the result of the stop is wrong",
+            ),
+            (
+                self.has_lost && !self.is_marked && !is_owner && !is_abandoned,
+                "a drain misses a loss",
+            ),
+            (
+                self.is_marked && !self.has_lost && !a.has_messages,
+                "a drain invents a loss",
+            ),
+        ];
+        checks
+            .into_iter()
+            .find_map(|(is_wrong, text)| is_wrong.then_some(text))
+    }
+}
+
+impl Model {
+    fn ignores(&self, rule: Without) -> bool {
+        self.without == Some(rule)
+    }
+
+    fn newest_offers(node: &Node) -> (Revision, Offers) {
+        let [watched, fetched] = node.world.a.offers;
+        watched.max(fetched)
+    }
+
+    /// Steps the slot, and performs its effects.
+    fn step(&self, node: &mut Node, input: Input) {
+        let (hosts_at, offers) = Self::newest_offers(node);
+        let world = &mut node.world;
+        let hosts = &self.hosts[&(offers, world.is_drained)];
+        let a = &mut world.a;
+        let env = Env {
+            now: NOW,
+            key: &self.key,
+            kind: Kind {
+                is_on_demand: true,
+                ..Kind::default()
+            },
+            policy: &POLICY,
+            initial: None,
+            stored: node.records.get(&self.key),
+            hosts,
+            hosts_at: if self.ignores(Without::CurrentHosts) {
+                Revision(u64::MAX)
+            } else {
+                hosts_at
+            },
+            children: 1,
+            own: A,
+            node: NODE,
+            mode: &a.mode,
+            stop_limit: Duration::ZERO,
+            has_sender: a.has_sender && hosts.candidates(&self.key.scope, &[]).is_empty(),
+            may_write: true,
+            instance: a.process.map(|_| Observation {
+                status: exit(&[], ExitReason::Normal, None).status,
+                queued: 0,
+                is_handed_over: false,
+                final_saves: 0,
+            }),
+            place: &|_, nodes| nodes.first().copied(),
+            blocked_on: &|| None,
+        };
+        let mut effects = Vec::new();
+        a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
+        let mut has_turn = false;
+        for effect in effects {
+            match effect {
+                Effect::Start => {
+                    (a.process, a.has_messages, a.has_sender) = (Some(Process::Runs), false, false);
+                }
+                Effect::QueueMove => has_turn = true,
+                Effect::Request { .. } => a.process = Some(Process::HandsOver),
+                Effect::Kill => a.process = Some(Process::Killed),
+                Effect::Write(mut write) => {
+                    write.marks_loss &= !self.ignores(Without::AtomicMark);
+                    a.in_flight.push(*write);
+                }
+                Effect::DropMessages => {
+                    (a.has_messages, a.has_counted_loss, world.has_lost) = (false, true, true);
+                }
+                Effect::Lose(_) => a.has_counted_loss = true,
+                Effect::Insist
+                | Effect::Withdraw
+                | Effect::Declined
+                | Effect::Close
+                | Effect::Abort
+                | Effect::AwaitRoom
+                | Effect::Report(_)
+                | Effect::Settled
+                | Effect::NotExpected
+                | Effect::Restarted
+                | Effect::GivenUp => {}
+            }
+        }
+        if has_turn {
+            self.step(node, Input::Turn { is_optional: false });
+        }
+    }
+
+    /// Adds the store's current record to what A knows.
+    fn learn(&self, node: &mut Node) {
+        let store = &node.world.store;
+        node.world.a.is_due |= node
+            .records
+            .learn(&self.key, store.revision, store.record.clone());
+    }
+
+    fn fetch_hosts(node: &mut Node) {
+        let World { a, store, .. } = &mut node.world;
+        a.offers[1] = (store.revision, store.offers);
+        a.is_due = true;
+    }
+
+    fn actions(&self, from: &Node) -> Vec<Action> {
+        let mut actions = Vec::new();
+        let has_events = from.world.events > 0;
+        let mut add = |text, kind: Turn, change: &dyn Fn(&mut Node)| {
+            if kind != Turn::Event || has_events {
+                let mut node = from.clone();
+                node.world.events -= u8::from(kind == Turn::Event);
+                change(&mut node);
+                actions.push((text, kind == Turn::Fair, node));
+            }
+        };
+        self.instance_actions(&from.world, &mut add);
+        // Its lease is revoked, so no write of A arrives any more.
+        if !from.world.a.mode.is_over() {
+            Self::environment_actions(&from.world, &mut add);
+            self.store_actions(from, &mut add);
+            self.host_actions(from, &mut add);
+        }
+        actions
+    }
+
+    fn environment_actions(world: &World, add: &mut Add<'_>) {
+        let Keys { record, offers, .. } = &world.store;
+        let b = offers.b;
+        match record {
+            None if offers.a_accepts => add("a sender assigns it to A", Turn::Event, &|it| {
+                it.world.assign(Some(A));
+            }),
+            None => {}
+            Some(stored) => add("an operator edits the record", Turn::Event, &|it| {
+                it.world.put(Some(stored.record.clone()));
+            }),
+        }
+        if b.is_some() && world.owner().is_none() {
+            let kind = if record.is_some() {
+                Turn::Fair
+            } else {
+                Turn::Event
+            };
+            add("B takes and starts it", kind, &|it| it.world.assign(b));
+        }
+        if world.b_runs {
+            add("B hands over", Turn::Event, &|it| it.world.assign(None));
+        } else if b == Some(LeaseId(2)) {
+            add("B restarts", Turn::Event, &|it| {
+                it.world.commit(|keys| keys.offers.b = Some(LeaseId(3)));
+            });
+        }
+        add("A is drained or undrained", Turn::Event, &|it| {
+            it.world.is_drained ^= true;
+            it.world.a.is_due = true;
+        });
+        if !world.a.has_sender {
+            add("a process on A sends to it", Turn::Event, &|it| {
+                (it.world.a.has_sender, it.world.a.is_due) = (true, true);
+            });
+        }
+        if world.watch.is_some() {
+            add("A's watch ends", Turn::Event, &|it| it.world.watch = None);
+        }
+    }
+
+    fn store_actions(&self, from: &Node, add: &mut Add<'_>) {
+        let world = &from.world;
+        if let Some(keys) = world.watch.as_ref().and_then(VecDeque::front) {
+            add("A's watch advances", Turn::Fair, &|it| {
+                it.world.watch.as_mut().and_then(VecDeque::pop_front);
+                it.world.a.offers[0] = (keys.revision, keys.offers);
+                it.world.a.is_due = true;
+                it.records.advance(keys.revision);
+                it.records.apply(&self.key, keys.record.clone());
+                if self.ignores(Without::Newest) {
+                    it.records.ahead.clear();
+                }
+            });
+        }
+        for index in 0..world.late.len() {
+            add("the late write arrives", Turn::Free, &|it| {
+                let write = it.world.late.remove(index);
+                it.world.apply(&write);
+            });
+        }
+        for (index, write) in world.a.in_flight.iter().enumerate() {
+            let written = |is_in_doubt| Input::Written {
+                over: write.over,
+                is_in_doubt,
+                retry_at: NOW,
+            };
+            add("the write returns", Turn::Fair, &|it| {
+                it.world.a.in_flight.remove(index);
+                it.world.apply(write);
+                self.learn(it);
+                self.step(it, written(false));
+            });
+            add("the write times out", Turn::Event, &|it| {
+                it.world.late.push(it.world.a.in_flight.remove(index));
+                self.step(it, written(!self.ignores(Without::Doubt)));
+            });
+        }
+        let known = from.records.get(&self.key);
+        let is_asked = world.a.has_sender
+            && known != world.store.record.as_ref()
+            && !self.ignores(Without::Fetch);
+        if world.watch.is_none()
+            && (is_asked || Self::newest_offers(from).0 < from.records.expected)
+        {
+            add("A fetches", Turn::Fair, &|it| {
+                Self::fetch_hosts(it);
+                if is_asked {
+                    self.learn(it);
+                }
+            });
+        }
+    }
+
+    fn instance_actions(&self, world: &World, add: &mut Add<'_>) {
+        let Some(process) = world.a.process else {
+            return;
+        };
+        let mut ends = |text, kind, has_lost, exit: Exit| {
+            add(text, kind, &|it| {
+                it.world.has_lost |= has_lost;
+                it.world.a.has_messages = exit.remains.has_messages;
+                it.world.a.process = None;
+                let is_handed_over = process != Process::Runs;
+                self.step(
+                    it,
+                    Input::Exited(Exit {
+                        is_handed_over,
+                        ..exit.clone()
+                    }),
+                );
+            });
+        };
+        let handles = Report::Handles(Origin::Mailbox);
+        if process == Process::Killed {
+            ends(
+                "it is killed while idle",
+                Turn::Fair,
+                false,
+                exit(&[], ExitReason::Killed, None),
+            );
+            return ends(
+                "it is killed in a handler",
+                Turn::Fair,
+                true,
+                exit(&[handles], ExitReason::Killed, None),
+            );
+        }
+        let returned = Some(Ending::Returned(Ok(Vec::new().into())));
+        let kind = if process == Process::HandsOver {
+            Turn::Fair
+        } else {
+            Turn::Event
+        };
+        ends(
+            "it returns",
+            kind,
+            false,
+            exit(&[], ExitReason::Normal, returned),
+        );
+        let fails = |reports: &[Report]| exit(reports, "bug".into(), None);
+        ends(
+            "it fails with a stored state",
+            Turn::Event,
+            false,
+            fails(&[handles]),
+        );
+        ends(
+            "it fails with a change",
+            Turn::Event,
+            true,
+            fails(&[Report::Changed, handles]),
+        );
+        let mut with_messages = fails(&[handles]);
+        (
+            with_messages.remains.has_messages,
+            with_messages.remains.has_sends,
+        ) = (true, true);
+        ends(
+            "it fails with queued messages",
+            Turn::Event,
+            false,
+            with_messages,
+        );
+    }
+
+    fn host_actions(&self, from: &Node, add: &mut Add<'_>) {
+        let a = &from.world.a;
+        let leave = |it: &mut Node, cause| {
+            let a = &mut it.world.a;
+            a.is_due |= a.mode.leave(cause, NOW) && !a.slot.is_vacant();
+        };
+        let round = |number| Cause::Round {
+            number,
+            is_complete: false,
+        };
+        if a.is_due {
+            add("A steps the slot", Turn::Fair, &|it| {
+                self.step(it, Input::Review);
+            });
+        }
+        add("A's lease ends, or it gives up", Turn::Free, &|it| {
+            it.world.a.mode.abandon();
+            self.step(it, Input::Review);
+        });
+        match a.mode.cause() {
+            None => return add("A's node stops", Turn::Free, &|it| leave(it, round(1))),
+            Some(&Cause::Round {
+                number,
+                is_complete: true,
+            }) => {
+                add("A receives its exit signal", Turn::Fair, &|it| {
+                    leave(it, Cause::Exit);
+                });
+                if number == 1 && a.process.is_some() {
+                    add("another round begins", Turn::Free, &|it| {
+                        leave(it, round(2));
+                    });
+                }
+            }
+            Some(_) => {}
+        }
+        self.leaving_actions(from, add);
+    }
+
+    fn leaving_actions(&self, from: &Node, add: &mut Add<'_>) {
+        let a = &from.world.a;
+        if a.withdrawn_at.is_none() {
+            add("A withdraws", Turn::Fair, &|it| {
+                it.world.commit(|keys| keys.offers.a_accepts = false);
+                it.world.a.withdrawn_at = Some(it.world.store.revision);
+                it.records.expect(it.world.store.revision);
+            });
+        }
+        let is_known = a.has_scanned || self.ignores(Without::Completeness);
+        let known_at = if is_known {
+            Revision(u64::MAX)
+        } else {
+            from.records.watched_at()
+        };
+        if a.mode.needs_scan(known_at) {
+            add("A scans", Turn::Fair, &|it| {
+                it.world.a.has_scanned = true;
+                Self::fetch_hosts(it);
+                if it.world.owner() == Some(A) {
+                    self.learn(it);
+                }
+            });
+            if self.ignores(Without::Rescan) {
+                add("the scan fails", Turn::Event, &|it| {
+                    it.world.a.has_scanned = true;
+                });
+            }
+        }
+        let mut slot = a.slot.clone();
+        slot.write
+            .take_if(|write| write.is_in_doubt && self.ignores(Without::Resolution));
+        let facts = Facts {
+            now: NOW,
+            stop_limit: Duration::ZERO,
+            withdrawn_at: a.withdrawn_at,
+            known_at,
+            has_children: a.is_due || !slot.is_vacant(),
+            has_work: slot.has_work_before(a.mode.round()),
+        };
+        let mut mode = a.mode.clone();
+        mode.step(&facts);
+        if mode != a.mode {
+            add("A steps its mode", Turn::Fair, &|it| {
+                it.world.a.mode = mode.clone();
+            });
+        }
+    }
+
+    /// Returns the problem with a state in which nothing more must happen.
+    fn deadlock(&self, node: &Node) -> Option<&'static str> {
+        let World {
+            a, store, watch, ..
+        } = &node.world;
+        let is_current = node.records.get(&self.key) == store.record.as_ref();
+        let is_idle_owner = watch.is_some() && node.world.owner() == Some(A) && a.process.is_none();
+        match a.mode {
+            Mode::Withdrawing(_) | Mode::Emptying(..) => Some("the stop needs a timeout"),
+            Mode::Serving if a.has_sender && !is_current => Some("a sender never finds the child"),
+            Mode::Serving if is_idle_owner => Some("the owner never starts the child"),
+            Mode::Serving | Mode::Ended(_) | Mode::Abandoned(_) => None,
+        }
+    }
+
+    fn fingerprint(&self, node: &Node) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        let records = &node.records;
+        let known = (records.watched.get(&self.key), records.ahead.get(&self.key));
+        (&node.world, known, records.expected).hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// It must eventually happen.
+    Fair,
+    /// It may happen.
+    Free,
+    /// A fault or a request, of which there is a bounded number.
+    Event,
+}
+
+type Add<'a> = dyn FnMut(&'static str, Turn, &dyn Fn(&mut Node)) + 'a;
+
+fn initial(b: Option<LeaseId>, events: u8) -> Node {
+    let revision = Revision(1);
+    let offers = Offers { a_accepts: true, b };
+    let mut records = Records::default();
+    records.advance(revision);
+    let a = Host {
+        mode: Mode::Serving,
+        slot: Slot::VACANT,
+        is_due: false,
+        process: None,
+        has_messages: false,
+        offers: [(revision, offers); 2],
+        withdrawn_at: None,
+        has_scanned: false,
+        has_sender: false,
+        in_flight: Vec::new(),
+        has_counted_loss: false,
+    };
+    let world = World {
+        store: Keys {
+            revision,
+            record: None,
+            offers,
+        },
+        is_drained: false,
+        is_marked: false,
+        b_runs: false,
+        watch: Some(VecDeque::new()),
+        late: Vec::new(),
+        has_lost: false,
+        events,
+        a,
+    };
+    Node { world, records }
+}
+
+/// Returns the number of states, or the shortest counterexample. The search is breadth-first.
+fn search(without: Option<Without>, events: u8) -> Result<usize, String> {
+    let mut model = Model {
+        without,
+        key: Key::new("a", "x"),
+        hosts: BTreeMap::new(),
+    };
+    for b in [None, Some(LeaseId(2)), Some(LeaseId(3))] {
+        for (a_accepts, is_drained) in [(true, true), (true, false), (false, true), (false, false)]
+        {
+            let offers = Offers { a_accepts, b };
+            model
+                .hosts
+                .insert((offers, is_drained), hosts(offers, is_drained));
+        }
+    }
+    // Each state's predecessor and the step from there, and the fair steps from each state.
+    let mut parents = vec![None, None];
+    let mut fair: Vec<Vec<usize>> = Vec::new();
+    let mut known = BTreeMap::new();
+    // Without B, a stopping A must start the child again for its own senders.
+    let mut queue = VecDeque::from([initial(Some(LeaseId(2)), events), initial(None, events)]);
+    while let Some(node) = queue.pop_front() {
+        let index = fair.len();
+        let mut successors = Vec::new();
+        for (text, is_fair, next) in model.actions(&node) {
+            let next = *known.entry(model.fingerprint(&next)).or_insert_with(|| {
+                parents.push(Some((index, text)));
+                queue.push_back(next);
+                parents.len() - 1
+            });
+            successors.extend(is_fair.then_some(next));
+        }
+        let deadlock = || model.deadlock(&node).filter(|_| successors.is_empty());
+        if let Some(problem) = node.world.violation().or_else(deadlock) {
+            let path = std::iter::successors(parents[index], |(parent, _)| parents[*parent]);
+            let mut steps = Vec::from_iter(path.map(|(_, text)| text));
+            steps.reverse();
+            return Err(format!("{problem}: {}", steps.join("; ")));
+        }
+        fair.push(successors);
+    }
+    if has_cycle(&fair) {
+        return Err("fair steps can repeat for ever".into());
+    }
+    Ok(fair.len())
+}
+
+fn has_cycle(edges: &[Vec<usize>]) -> bool {
+    let mut incoming = vec![0_u32; edges.len()];
+    edges
+        .iter()
+        .flatten()
+        .for_each(|target| incoming[*target] += 1);
+    let mut free = Vec::from_iter((0..edges.len()).filter(|node| incoming[*node] == 0));
+    while let Some(node) = free.pop() {
+        for target in &edges[node] {
+            incoming[*target] -= 1;
+            free.extend((incoming[*target] == 0).then_some(*target));
+        }
+    }
+    incoming.iter().any(|count| *count > 0)
+}
+
+#[test]
+fn every_order_of_events_is_safe_and_settles_without_a_timeout() {
+    let states = search(None, few_or_all(1, 2)).unwrap_or_else(|problem| panic!("{problem}"));
+    assert!(states > few_or_all(1_000, 30_000), "{states}");
+}
+
+#[test]
+fn search_finds_a_counterexample_without_each_rule() {
+    for (rule, events, expected) in [
+        (Without::Doubt, 4, "two instances run"),
+        (Without::Resolution, 3, "a clean host leaves a child behind"),
+        (Without::CurrentHosts, 3, "two instances run"),
+        (Without::AtomicMark, 2, "a drain misses a loss"),
+        (
+            Without::Completeness,
+            1,
+            "a clean host leaves a child behind",
+        ),
+        (Without::Rescan, 2, "a clean host leaves a child behind"),
+        (Without::Fetch, 3, "a sender never finds the child"),
+        (Without::Newest, 3, "a healthy instance is killed"),
+    ] {
+        let problem = search(Some(rule), events).unwrap_err();
+        assert!(problem.starts_with(expected), "{rule:?}: {problem}");
+    }
+}
