@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, StoreEvent};
-use steadfast::membership::Member;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
@@ -66,7 +65,6 @@ pub(super) struct Disturbances {
     led_until: SortedMap<NodeId, u64>,
     has_own_store: bool,
     removed: SortedSet<NodeId>,
-    crashed: SortedSet<Member>,
 }
 
 /// Returns the time `margin` before `time`.
@@ -143,9 +141,6 @@ impl Disturbances {
     }
 
     fn observe_node(&mut self, now: u64, node: NodeId, event: &NodeEvent) {
-        if let NodeEvent::Crashed { incarnation, .. } = *event {
-            self.crashed.insert(Member { node, incarnation });
-        }
         if let NodeEvent::Started { .. } = event {
             self.is_up.insert(node, true);
         } else if let NodeEvent::Stopping { .. } | NodeEvent::Crashed { .. } = event {
@@ -219,10 +214,6 @@ impl Disturbances {
     pub(super) fn include_accident(&self, time: u64) -> bool {
         let mut recent = self.since(before(time, RECOVERY));
         recent.any(|disturbance| disturbance.is_accident)
-    }
-
-    pub(super) fn has_crashed(&self, member: Member) -> bool {
-        self.crashed.contains(&member)
     }
 
     /// Returns whether a host may not have noticed at `time` that its lease was revoked.

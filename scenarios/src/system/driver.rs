@@ -122,7 +122,7 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         })
     };
     let are_ready = || members(world).into_iter().all(is_ready);
-    let mut stops = calm::steps(world.plan());
+    let mut stops = calm::steps(world.plan()).peekable();
     loop {
         world.until(STEP_MAX, are_ready).await;
         if !are_ready() {
@@ -132,7 +132,7 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
         world.sleep(pause).await;
         leave_a_backlog(world, rng).await;
-        if let Some(node) = removed.take_if(|_| rng.chance(0.5)) {
+        if let Some(node) = removed.take_if(|_| rng.chance(0.5) || stops.peek().is_none()) {
             remove(world, node).await;
         } else if let Some(note) = stops.next() {
             world.note(note.to_owned());

@@ -77,10 +77,6 @@ impl Excuses {
                 disturbances.include_accident(began),
                 "; no fault other than a graceful stop explains this",
             ),
-            Excuse::Crash(member) => (
-                disturbances.include_accident(began) || disturbances.has_crashed(member),
-                "; no fault other than a graceful stop explains this",
-            ),
             Excuse::Misbehaviour => (
                 disturbances.include_accident(began)
                     || self.misbehaviour.involved_at >= Some(began),
@@ -190,8 +186,7 @@ impl Checker for Excuses {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::membership::Member;
-    use steadfast::runtime::{Incarnation, NodeId};
+    use steadfast::runtime::NodeId;
     use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
     use steadfast_sim::isolation::{Ending, on_fresh_thread};
     use steadfast_sim::trace::Capture;
@@ -235,12 +230,6 @@ mod tests {
     fn complaint_needs_a_recent_fault_of_its_class_and_its_nodes() {
         let crash = Fault::Crash { wipe_disk: false };
         let stop = ExtendedFault::Stop.into();
-        let incarnation = |number| {
-            Excuse::Crash(Member {
-                node: N1,
-                incarnation: Incarnation(number),
-            })
-        };
         for (excuse, fault, millis, expected) in [
             (Excuse::Disturbance, crash, 0, false),
             (Excuse::Disturbance, crash, 2_900, true),
@@ -254,9 +243,6 @@ mod tests {
             (Excuse::Accident, stop, 1_500, false),
             (Excuse::Accident, crash, 11_000, true),
             (Excuse::Accident, crash, 13_000, false),
-            (incarnation(1), crash, 13_000, true),
-            (incarnation(2), crash, 13_000, false),
-            (incarnation(1), stop, 1_500, false),
             (Excuse::Misbehaviour, stop, 1_500, false),
             (Excuse::Revocation, crash, 1_500, false),
             (Excuse::Nothing, crash, 1_500, false),

@@ -7,7 +7,7 @@ use steadfast::coordination::FencingToken;
 use steadfast::process::ProcessId;
 
 use super::actors::Wallet;
-use super::ledger::{ledger, member_of, simulator};
+use super::ledger::{ledger, simulator};
 use super::notes::{Excuse, Note, Topic};
 use crate::common::invariants;
 
@@ -121,12 +121,6 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
             Excuse::Nothing,
             HANDOVER_COMPLETE,
         ),
-        (
-            is_lost && !before.may_lose,
-            // After several lost nodes, the start follows the crash by up to 20 seconds.
-            Excuse::Crash(member_of(before.process.unwrap_or(process))),
-            LOSS_NEEDS_FAULT,
-        ),
     ] {
         if is_wrong && !before.is_repaired {
             complain(context, excuse, invariant, &detail());
@@ -134,8 +128,13 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
     }
     let runtime = simulator(context);
     if let Some(previous) = before.process.filter(|_| is_lost && !before.is_repaired) {
+        if !before.may_lose {
+            let topic = Topic::Process(previous);
+            runtime.note(Excuse::Accident.complaint(LOSS_NEEDS_FAULT, &topic, detail()));
+        }
         runtime.note(Note::Lost(previous, detail()));
     }
+    runtime.note(Note::Begins(Topic::Process(process)));
     runtime.note(Note::Begins(Topic::Child(Wallet::key(context.key()))));
 }
 

@@ -25,6 +25,8 @@ invariants! {
     KEEPS_RUNNING = "the_system_keeps_running": "the system does not stop unexpectedly";
     FAILED_START_IS_ERROR = "a_failed_start_returns_an_error":
         "a failed start of the application returns an error";
+    STOP_IS_COMPLETE = "a_run_ends_with_a_complete_stop":
+        "after a run, no process remains and `stop` has the same result";
     FAILED_START_CLEANS_UP = "a_failed_start_leaves_nothing": "no process outlives a failed start";
 }
 
@@ -136,7 +138,7 @@ fn failing_worker(delay: Duration) -> ChildSpec {
     ChildSpec::worker("failing", body).acknowledged(AMPLE)
 }
 
-/// Publishes a system that has started, and spawns the actor that others call.
+/// Publishes and watches a system that has started, and spawns the actor that others call.
 fn publish(runtime: &SimRuntime, system: &System) {
     Handles::publish(runtime, system.clone());
     let own = system.clone();
@@ -145,8 +147,18 @@ fn publish(runtime: &SimRuntime, system: &System) {
         if let Ok(clerk) = own.spawn(|| Clerk).await {
             Handles::publish(simulator(&context), clerk);
         }
+        // The result of the run comes only after a stop, which a crash or a signal may overtake.
+        let runtime = simulator(&context);
+        if let Err(error) = System::ended(&own).await
+            && !ledger(&context).lock().is_stopping(runtime)
+        {
+            let topic = Topic::Stop(runtime.node());
+            runtime.note(Excuse::Nothing.complaint(KEEPS_RUNNING, &topic, error));
+        }
     };
-    let _ = system.node().start(ProcessSpec::new("setup"), spawn);
+    if let Err(error) = system.node().start(ProcessSpec::new("setup"), spawn) {
+        runtime.note(format!("the system is not watched: {error}"));
+    }
 }
 
 /// Runs the system until it has started and stopped, or the signal interrupts its start. Returns
@@ -158,7 +170,7 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main:
     let complain = |excuse: Excuse, invariant, detail: &dyn std::fmt::Display| {
         runtime.note(excuse.complaint(invariant, &topic, detail));
     };
-    while main.signal.get().is_none() {
+    loop {
         runtime.note(Note::Begins(topic.clone()));
         ledger.lock().starts += 1;
         let must_fail = Settings::generate(plan).failing_start == Some(ledger.lock().starts);
@@ -174,10 +186,14 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main:
             }
             publish(runtime, system);
         };
-        let signal = Box::pin(main.signal.wait());
+        let signal = Box::pin(async {
+            let limit = main.signal.wait().await;
+            runtime.note(Note::CountsLosses(member(runtime)));
+            limit
+        });
         let (is_in_time, result) = SystemBuilder::__run_on(builder, node, signal, &on_start).await;
         let Err(error @ SystemError::Start { .. }) = result else {
-            check_end(runtime, main, result).await;
+            check_end(node, main, result).await;
             return is_in_time;
         };
         let left = node.process_count().saturating_sub(processes);
@@ -193,23 +209,32 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main:
         }
         // A service manager starts the program again.
         let delay = Duration::from_secs(1);
-        let _ = timeout(runtime, delay, main.signal.wait()).await;
+        if timeout(runtime, delay, main.signal.wait()).await.is_ok() {
+            return true;
+        }
     }
-    true
 }
 
 /// Checks the result of a run whose start has not failed.
-async fn check_end(runtime: &SimRuntime, main: &Main, result: Result<(), SystemError>) {
+async fn check_end(node: &Node<SimRuntime>, main: &Main, result: Result<(), SystemError>) {
+    let runtime = node.runtime();
     let topic = Topic::Stop(runtime.node());
     if main.signal.get().is_none() {
         let detail = format!("it has ended with {result:?}");
         return runtime.note(Excuse::Nothing.complaint(KEEPS_RUNNING, &topic, detail));
     }
-    // A stop kills a tree that a fault delays beyond `stop_limit`.
-    if let Some(system) = Handles::<System>::own(runtime)
-        && let Err(error) = System::ended(&system).await
-    {
-        runtime.note(Excuse::Accident.complaint(KEEPS_RUNNING, &topic, error));
+    if node.process_count() > 0 {
+        let detail = format!("{} processes still run", node.process_count());
+        runtime.note(Excuse::Nothing.complaint(STOP_IS_COMPLETE, &topic, detail));
+    }
+    if let Some(system) = Handles::<System>::own(runtime) {
+        // A stop kills a tree that a fault delays beyond `stop_limit`.
+        if let Err(error) = System::ended(&system).await {
+            runtime.note(Excuse::Accident.complaint(KEEPS_RUNNING, &topic, error));
+        } else if System::stop(&system).await != result.is_ok() {
+            let detail = format!("`stop` contradicts {result:?}");
+            runtime.note(Excuse::Nothing.complaint(STOP_IS_COMPLETE, &topic, detail));
+        }
     }
     stops::end(runtime, result);
 }

@@ -85,8 +85,6 @@ pub(super) enum Excuse {
     Disturbance,
     /// Any fault except graceful stops, unless those leave etcd without a quorum.
     Accident,
-    /// An accident, or the crash of this incarnation, however long ago.
-    Crash(Member),
     /// An accident, or a misbehaving program.
     Misbehaviour,
     /// The operator has revoked the lease of a running host.
@@ -151,6 +149,8 @@ pub(super) enum Note {
     /// A caller has received a result that may contain the failure of a task.
     Reads(String),
     Stops(Member),
+    /// Its system has received the signal, so each loss counts from now on.
+    CountsLosses(Member),
     StoppedCleanly(Member),
     /// An actor has begun its first message.
     NeedsStopHook(ProcessId),

@@ -13,7 +13,7 @@ use steadfast_sim::TestError;
 
 use super::caller::AMPLE;
 use super::history::{LOSS_NEEDS_FAULT, NO_STALE_INSTANCE, STATE_INTACT};
-use super::ledger::{Account, ledger, member, member_of, simulator};
+use super::ledger::{Account, ledger, member, simulator};
 use super::notes::{Excuse, MessageId, Note, Program, Topic};
 use crate::common::panics::PanicOnDrop;
 use crate::common::{Rng, invariants};
@@ -281,13 +281,15 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
         } else {
             LOSS_NEEDS_FAULT
         };
-        complain(Excuse::Crash(member_of(last)), invariant, account.balance);
+        let topic = Topic::Process(last);
+        runtime.note(Excuse::Accident.complaint(invariant, &topic, detail(account.balance)));
         runtime.note(Note::Lost(last, detail(account.balance)));
     }
     account.token = Some(child.token);
     account.process = Some(context.id());
     account.opening = state;
     account.balance = state;
+    runtime.note(Note::Begins(Topic::Process(context.id())));
     runtime.note(Note::Begins(topic));
 }
 

@@ -1,10 +1,11 @@
 //! The check of a stop's result: a clean stop has lost nothing, and an unclean one has a cause.
 
-use steadfast::SystemError;
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
+use steadfast::runtime::audit::{Evidence, FailureEvidence};
+use steadfast::{Label, SystemError};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
@@ -44,6 +45,8 @@ pub(super) fn end(runtime: &SimRuntime, result: Result<(), SystemError>) {
 pub(super) struct Stops {
     stopping: SortedSet<Member>,
     clean: SortedSet<Member>,
+    /// The incarnations that count losses, each with the first that it has reported.
+    reported: SortedMap<Member, Option<Label>>,
     /// The processes that have exited during the stop of their node.
     stopped: SortedSet<ProcessId>,
     /// The actors that have yet to complete their `stop` hook.
@@ -85,11 +88,17 @@ impl Checker for Stops {
         }
         match Note::of(record) {
             Some(Note::Stops(member)) => self.stopping.extend([member]),
+            Some(Note::CountsLosses(member)) => self.reported.extend([(member, None)]),
             Some(Note::NeedsStopHook(process)) => self.unfinished.extend([process]),
             Some(Note::RanStopHook(process)) => {
                 self.unfinished.remove(&process);
             }
             Some(Note::StoppedCleanly(member)) => {
+                if let Some(Some(subject)) = self.reported.get(&member) {
+                    let detail =
+                        format!("the stop of {member} is clean, but has lost work of {subject}");
+                    findings.violated_by(CLEAN_STOP_LOSSLESS, detail, [Subject::Node(member.node)]);
+                }
                 self.clean.insert(member);
                 self.compare(findings);
             }
@@ -98,6 +107,14 @@ impl Checker for Stops {
                 self.compare(findings);
             }
             Some(_) | None => {}
+        }
+    }
+
+    fn audit(&mut self, _time: u64, evidence: &Evidence) {
+        if let Evidence::Failure(FailureEvidence::Lost { by, subject, .. }) = evidence
+            && let Some(first) = self.reported.get_mut(by)
+        {
+            first.get_or_insert_with(|| subject.clone());
         }
     }
 }
