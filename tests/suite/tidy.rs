@@ -204,7 +204,42 @@ const SIM_LAYERS: &[&str] = &[
     "testing",
 ];
 
-const LAYERED_CRATES: [(&str, &[&str]); 2] = [("core/src/", CORE_LAYERS), ("sim/src/", SIM_LAYERS)];
+/// The layers of the cluster supervisor, the lowest first.
+const SUPERVISOR_LAYERS: &[&str] = &[
+    "record",
+    "records",
+    "placement",
+    "plan",
+    "activity",
+    "exit",
+    "handover",
+    "moves",
+    "contacts",
+    "mode",
+    "slot",
+    "view",
+    "directory",
+    "activation",
+    "refresh",
+    "closing",
+    "suspension",
+    "follow",
+    "states",
+    "child",
+    "requests",
+    "repair",
+    "writes",
+    "instances",
+    "children",
+    "host",
+    "tenure",
+];
+
+const LAYERED_DIRECTORIES: [(&str, &[&str]); 3] = [
+    ("core/src/", CORE_LAYERS),
+    ("core/src/cluster/supervisor/", SUPERVISOR_LAYERS),
+    ("sim/src/", SIM_LAYERS),
+];
 
 /// Returns whether `path` is `module` or inside it. Segments are separated by `/`.
 fn is_within(path: &str, module: &str) -> bool {
@@ -326,7 +361,7 @@ fn resolve(layers: &[&str], exports: &[Reference], path: &str) -> Option<usize> 
 fn modules_import_only_lower_layers() {
     let sources = sources();
     let mut violations = Vec::new();
-    for (root, layers) in LAYERED_CRATES {
+    for (root, layers) in LAYERED_DIRECTORIES {
         let mut exports = Vec::new();
         let mut imports = Vec::new();
         for source in sources
@@ -334,7 +369,7 @@ fn modules_import_only_lower_layers() {
             .filter(|source| source.is_in(root) && !source.is_test())
         {
             let file = source.path[root.len()..].trim_end_matches(".rs");
-            let module = if file == "lib" {
+            let module = if file == "lib" || file == "mod" {
                 ""
             } else {
                 file.trim_end_matches("/mod")

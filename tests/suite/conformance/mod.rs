@@ -7,8 +7,10 @@
 //! (`cases_on_threads!`). A case that no macro lists is reported as dead code.
 //!
 //! Each module covers the module of `steadfast` with the same name, except that `tasks`,
+//! `distributed_registry`, `cluster_moves`, `successor_names` and `encodings` cover parts of
+//! `supervision`, `registry` and `cluster`. `harness` runs the cases.
 //! `distributed_registry`, `cluster_moves` and `encodings` cover parts of `supervision`, `registry` and
-//! `cluster`. `harness` runs the cases.
+//! `cluster`. `lifecycle` covers starts, handovers and stops across them. `harness` runs the cases.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -24,8 +26,10 @@ mod coordination;
 mod distributed_registry;
 mod encodings;
 mod harness;
+mod lifecycle;
 mod membership;
 mod process;
 mod registry;
+mod successor_names;
 mod supervision;
 mod tasks;

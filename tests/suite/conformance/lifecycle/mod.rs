@@ -1,0 +1,148 @@
+//! Starts, handovers and stops of cluster children: a planned operation loses nothing, and its
+//! result is accurate.
+
+mod late_writes;
+mod planned_stops;
+mod requests;
+mod starts;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
+use steadfast::runtime::NodeId;
+use steadfast::{Node, System, SystemBuilder};
+use steadfast_sim::{SimRuntime, Test, TestError, World};
+
+use super::cluster_moves::{LIMIT, shared, short, this_node};
+use super::harness::{SECOND, SharedLog};
+
+const START_ERROR: &str = "cannot connect to the database";
+
+/// The behaviour of the `start` hook of a [`Counter`].
+#[derive(Clone, Copy)]
+enum Start {
+    Succeeds,
+    SucceedsAfter(Duration),
+    Fails,
+    FailsAfter(Duration),
+}
+
+/// The `start` hooks of a run.
+#[derive(Default)]
+struct Starts {
+    /// The behaviour on each node. A hook on any other node succeeds.
+    scripts: Mutex<BTreeMap<u32, Start>>,
+    /// The node of each hook that has succeeded.
+    completed: SharedLog<u32>,
+}
+
+impl Starts {
+    fn script(&self, nodes: &[u32], start: Start) {
+        let mut scripts = self.scripts.lock().unwrap();
+        scripts.extend(nodes.iter().map(|node| (*node, start)));
+    }
+
+    fn script_of(&self, node: u32) -> Start {
+        let scripts = self.scripts.lock().unwrap();
+        scripts.get(&node).copied().unwrap_or(Start::Succeeds)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Job {
+    /// Is not counted.
+    Read,
+    Add,
+    Sleep(Duration),
+    Checkpoint,
+    /// Calls the counter with this key, with `Add`.
+    Call(String),
+    Fail,
+}
+
+/// The reply of a [`Counter`].
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Status {
+    node: u32,
+    count: u32,
+}
+
+/// Counts its jobs. [`Starts`] controls its `start` hook.
+#[derive(Default, Serialize, Deserialize)]
+struct Counter {
+    count: u32,
+}
+
+impl Actor for Counter {
+    type Message = Job;
+    type Reply = Status;
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        let starts = shared::<Starts>();
+        let start = starts.script_of(this_node());
+        if let Start::SucceedsAfter(delay) | Start::FailsAfter(delay) = start {
+            context.sleep(delay).await;
+        }
+        if matches!(start, Start::Fails | Start::FailsAfter(_)) {
+            return Err(START_ERROR.into());
+        }
+        starts.completed.write(this_node());
+        Ok(())
+    }
+
+    async fn handle(&mut self, job: Job, context: &mut ActorContext<Self>) -> ActorResult<Status> {
+        self.count += u32::from(!matches!(job, Job::Read));
+        match job {
+            Job::Read | Job::Add => {}
+            Job::Sleep(duration) => context.sleep(duration).await,
+            Job::Checkpoint => context.checkpoint(),
+            Job::Call(key) => {
+                let other = context.system()?.actor::<Self>(key)?;
+                other.call(Job::Add).await?;
+            }
+            Job::Fail => return Err("requested failure".into()),
+        }
+        Ok(Status {
+            node: this_node(),
+            count: self.count,
+        })
+    }
+}
+
+impl ClusterActor for Counter {
+    const NAME: &str = "counters";
+    const STATE_VERSION: u32 = 2;
+}
+
+/// Returns a test that has no system yet.
+fn nodes(name: &'static str, count: u32) -> Test {
+    let test = short(name, 200).nodes(count).end_early();
+    test.allow_site(std::any::type_name::<Counter>())
+}
+
+/// Returns a test in which all nodes run counters.
+fn counters(name: &'static str, count: u32) -> Test {
+    nodes(name, count).system(SystemBuilder::actors::<Counter>)
+}
+
+/// Returns a node, for a test that starts the system itself.
+async fn bare_node(world: &World, id: u32) -> Node<SimRuntime> {
+    let node = || world.node(NodeId(id));
+    assert!(world.until(SECOND, || node().is_some()).await);
+    node().unwrap()
+}
+
+/// Returns a counter that runs on `node`. Its count is 1, which is not stored yet.
+async fn counter_on(system: &System, key: &str, node: u32) -> Result<ActorRef<Counter>, TestError> {
+    let counter = system.actor::<Counter>(key)?;
+    counter.call(Job::Read).await?;
+    let cluster = system.cluster()?;
+    cluster
+        .move_child(Counter::NAME, key, NodeId(node), LIMIT)
+        .await?;
+    assert_eq!(counter.call(Job::Add).await?, Status { node, count: 1 });
+    Ok(counter)
+}

@@ -1,0 +1,254 @@
+//! The results and timeouts of `drain`, `move_child`, `restart_child` and `stop_child`.
+
+use std::future::pending;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Context;
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use steadfast::cluster::{Child, ChildError, ChildType, Cluster};
+use steadfast::process::ExitReason;
+use steadfast::runtime::NodeId;
+
+use super::{Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes};
+use crate::conformance::actor_states::{deploy, release, with_deployments};
+use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
+use crate::conformance::harness::{SECOND, assert_matches};
+
+const SLEEPERS: &str = "sleepers";
+
+#[test]
+fn move_and_drain_return_after_the_start_hook_on_the_new_node() {
+    counters("slow_successor", 2).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[1, 2], Start::SucceedsAfter(SECOND * 2));
+        starts.completed.take();
+        cluster
+            .move_child(Counter::NAME, "a", NodeId(2), LIMIT)
+            .await?;
+        assert_eq!(starts.completed.take(), [2]);
+        cluster.drain(NodeId(2), LIMIT).await?;
+        assert_eq!(starts.completed.take(), [1]);
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
+    counters("drain_without_start", 3).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[2, 3], Start::Fails);
+        let drained = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::NoOtherNode(child)) if child.name == "a");
+        assert_eq!(counter.call(Job::Add).await?, Status { node: 1, count: 2 });
+
+        starts.script(&[2, 3], Start::Succeeds);
+        cluster.drain(NodeId(1), LIMIT).await?;
+        let status = counter.call(Job::Read).await?;
+        assert_matches!(
+            status,
+            Status {
+                node: 2 | 3,
+                count: 2
+            }
+        );
+        Ok(())
+    });
+}
+
+/// An earlier release of [`Counter`], which cannot decode its state.
+#[derive(Default, Serialize, Deserialize)]
+struct OldCounter;
+
+impl Actor for OldCounter {
+    type Message = Job;
+    type Reply = Status;
+
+    async fn handle(&mut self, _: Job, _: &mut ActorContext<Self>) -> ActorResult<Status> {
+        Err("the earlier release has received a message".into())
+    }
+}
+
+impl ClusterActor for OldCounter {
+    const NAME: &str = Counter::NAME;
+}
+
+#[test]
+fn drain_fails_and_the_actor_returns_until_another_node_can_decode_its_state() {
+    let test = with_deployments(nodes("drained_canary", 3), &[2]).system(|builder| {
+        if this_node() == 1 || release() == 1 {
+            builder.actors::<Counter>()
+        } else {
+            builder.actors::<OldCounter>()
+        }
+    });
+    // The pause delays the third node's refusal, so the drained node is empty for a while.
+    let test = test.pause("n3", SECOND * 4..SECOND * 5);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = all[0].actor::<Counter>("a")?;
+        let others = [NodeId(2), NodeId(3)];
+        for node in others {
+            cluster.drain(node, LIMIT).await?;
+        }
+        counter.call(Job::Add).await?;
+        for node in others {
+            cluster.undrain(node, LIMIT).await?;
+        }
+        world.sleep_until(SECOND * 4).await;
+        let drained = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::NoOtherNode(child)) if child.name == "a");
+        assert_eq!(counter.call(Job::Add).await?, Status { node: 1, count: 2 });
+
+        deploy(&world, 2, 1).await;
+        cluster.drain(NodeId(1), LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 2 });
+        Ok(())
+    });
+}
+
+#[test]
+fn move_to_a_node_that_cannot_start_the_actor_fails_and_another_node_runs_it() {
+    counters("failed_move", 3).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        world.shared_state::<Starts>().script(&[2], Start::Fails);
+        let moved = cluster.move_child(Counter::NAME, "a", NodeId(2), LIMIT);
+        assert_matches!(
+            moved.await,
+            Err(ChildError::CannotStart { child, node: NodeId(2), reason, .. })
+                if child.name == "a" && reason.contains(START_ERROR)
+        );
+        let status = counter.call(Job::Read).await?;
+        assert_matches!(
+            status,
+            Status {
+                node: 1 | 3,
+                count: 1
+            }
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
+    counters("harmless_failure", 2).run(async |world| {
+        let all = systems(&world).await;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        for job in [Job::Sleep(SECOND * 2), Job::Checkpoint, Job::Fail] {
+            counter.send(job).await?;
+        }
+        all[0].cluster()?.drain(NodeId(1), LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 3 });
+        Ok(())
+    });
+}
+
+/// A request that ends the instance of a child.
+#[derive(Debug, Clone, Copy)]
+enum Request {
+    Stop,
+    Restart,
+    /// Moves the child to the second node.
+    Move,
+}
+
+impl Request {
+    async fn send(
+        self,
+        cluster: &Cluster,
+        child_type: &str,
+        name: &str,
+        timeout: Duration,
+    ) -> Result<(), ChildError> {
+        match self {
+            Self::Stop => cluster.stop_child(child_type, name, timeout).await,
+            Self::Restart => cluster.restart_child(child_type, name, timeout).await,
+            Self::Move => {
+                cluster
+                    .move_child(child_type, name, NodeId(2), timeout)
+                    .await
+            }
+        }
+    }
+}
+
+/// Hangs at its first message.
+async fn sleeper(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
+    if child.mailbox.receive().await.is_some() {
+        pending::<()>().await;
+    }
+    Ok(child.state)
+}
+
+fn assert_hung_child_ends_in_time(name: &'static str, request: Request) {
+    let test = nodes(name, 2).seeds(0..1).system(|builder| {
+        builder.child_type(ChildType::new(SLEEPERS, sleeper).placement(|_, hosts| hosts[0]))
+    });
+    test.run(move |world| async move {
+        let all = systems(&world).await;
+        let cluster = all[1].cluster()?;
+        for seconds in [6_u32, 10, 30] {
+            let name = seconds.to_string();
+            cluster.start_child(SLEEPERS, &name, LIMIT, 0_u8).await?;
+            let child = cluster.address::<()>(SLEEPERS, &name);
+            child.send(LIMIT, ()).await?;
+            let hung = child.process(LIMIT).await?;
+            assert!(all[0].node().is_alive(hung));
+            let result = request.send(cluster, SLEEPERS, &name, SECOND * seconds);
+            assert_eq!(result.await, Ok(()), "timeout of {seconds} s");
+            assert!(!all[0].node().is_alive(hung));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_child_ends_a_hung_child_within_its_timeout() {
+    assert_hung_child_ends_in_time("hung_stop", Request::Stop);
+}
+
+#[test]
+fn restart_child_ends_a_hung_child_within_its_timeout() {
+    assert_hung_child_ends_in_time("hung_restart", Request::Restart);
+}
+
+#[test]
+fn move_child_ends_a_hung_child_within_its_timeout() {
+    assert_hung_child_ends_in_time("hung_move", Request::Move);
+}
+
+#[test]
+fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
+    counters("short_timeouts", 2)
+        .seeds(0..1)
+        .run(async |world| {
+            let all = systems(&world).await;
+            let cluster = all[1].cluster()?;
+            for (request, timeout) in [
+                (Request::Stop, SECOND * 5),
+                (Request::Restart, SECOND * 5),
+                (Request::Move, SECOND * 5),
+                (Request::Restart, SECOND),
+            ] {
+                let key = format!("{request:?} within {timeout:?}");
+                let counter = counter_on(&all[1], &key, 1).await?;
+                counter.send(Job::Sleep(SECOND * 20)).await?;
+                counter.send(Job::Add).await?;
+                let result = request.send(cluster, Counter::NAME, &key, timeout).await;
+                assert_eq!(result, Err(ChildError::TimedOut(timeout)), "{key}");
+                world.sleep(SECOND * 20).await;
+                assert_eq!(counter.call(Job::Read).await?.count, 3, "{key}");
+            }
+            Ok(())
+        });
+}
