@@ -227,6 +227,7 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "states",
     "child",
     "requests",
+    "drain",
     "repair",
     "writes",
     "instances",

@@ -22,7 +22,7 @@
 //! | `closing.rs`, `suspension.rs` | the handovers before a node stops, and before the store loses its quorum |
 //! | `follow.rs` | the process that updates the view |
 //! | `states.rs`, `child.rs` | the states and the types of children |
-//! | `requests.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
+//! | `requests.rs`, `drain.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
 //! | `writes.rs`, `instances.rs`, `children.rs` | the effects of the slots: transactions and processes |
 //! | `host.rs`, `tenure.rs` | the driver of a host under one lease, and its successive leases |
 //!
@@ -38,6 +38,7 @@ mod children;
 mod closing;
 mod contacts;
 mod directory;
+mod drain;
 mod exit;
 mod follow;
 mod handover;

@@ -1,4 +1,4 @@
-//! Starting, stopping and moving a child, and draining a node, through any node.
+//! Starting, stopping and moving a child, through any node.
 
 use std::any::type_name;
 use std::time::Duration;
@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::child::ChildType;
-use super::directory::{Directory, RETRY_DELAY};
+use super::directory::Directory;
 use super::placement::Hosts;
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::states::encode_state;
 use super::view::{ChildLocation, ClusterChild, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
-use crate::runtime::{Clock as _, NodeId};
+use crate::runtime::NodeId;
 use crate::store::{
     Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction, Value,
 };
@@ -57,8 +57,8 @@ pub(crate) enum Restarted {
 
 /// The operations of one caller. It must enforce the timeout.
 pub(crate) struct Requests<'a> {
-    directory: &'a Directory,
-    store: Store,
+    pub(super) directory: &'a Directory,
+    pub(super) store: Store,
 }
 
 impl<'a> Requests<'a> {
@@ -68,7 +68,7 @@ impl<'a> Requests<'a> {
     }
 
     /// Waits for the view, so that the caller's next message does not see an earlier record.
-    async fn catch_up(&self, revision: Revision) {
+    pub(super) async fn catch_up(&self, revision: Revision) {
         let directory = self.directory;
         directory
             .until(|view| view.records.revision >= Some(revision))
@@ -251,111 +251,6 @@ impl<'a> Requests<'a> {
             }))
         };
         self.directory.changed.wait_for(outcome).await
-    }
-
-    pub(crate) async fn drain(self, node: NodeId) -> Result<(), ChildError> {
-        let drained = record::drained_key(node);
-        let lost = record::lost_key(node);
-        let put = Operation::put(&drained, "");
-        let mark = Transaction::when([Compare::missing(&drained)])
-            .then([put.clone(), Operation::delete(&lost)])
-            .otherwise([put]);
-        // The request for the reserve is a comparison that holds, so it changes no branch.
-        let marked = self
-            .store
-            .transact_with_reserve(Reserve::Records, mark)
-            .await?;
-        self.catch_up(marked.revision).await;
-        let mut remaining = Vec::new();
-        // Each check visits all children, which is too slow for every change of the view.
-        loop {
-            let is_vacated = self.is_vacated(node, marked.revision)?;
-            if let Some(child) = self.find_unmarked_loss(node, &mut remaining) {
-                let mark = Transaction::of([record::loss_mark(node, &child)]);
-                self.store
-                    .transact_with_reserve(Reserve::Records, mark)
-                    .await?;
-            }
-            if is_vacated {
-                break;
-            }
-            self.directory.runtime().sleep(RETRY_DELAY).await;
-        }
-        let mark = self.store.get(&lost).await?;
-        let child = mark.and_then(|mark| record::parse_child_key(&mark.value));
-        child.map_or(Ok(()), |child| Err(ChildError::HandoverFailed(child)))
-    }
-
-    /// Returns one of `children` that was interrupted on a host that cannot record this, because it
-    /// has crashed or is of an earlier release. Replaces them with those that the node still has.
-    fn find_unmarked_loss(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
-        let view = self.directory.view.lock();
-        let here = view.records.watched.iter().filter_map(|(key, stored)| {
-            let owner = stored.record.owner?;
-            (view.hosts.record(owner)?.node == node).then(|| (key.clone(), owner))
-        });
-        let before = std::mem::replace(children, here.collect());
-        before.into_iter().find_map(|(key, owner)| {
-            let record = &view.records.watched.get(&key)?.record;
-            let host = view.hosts.record(owner);
-            let is_lost = if record.owner == Some(owner) {
-                host.is_none()
-            } else {
-                record.extension.was_interrupted
-                    && host.is_none_or(|host| host.extension.without_database.is_none())
-            };
-            is_lost.then_some(key)
-        })
-    }
-
-    /// Returns `true` once the children of a node that was drained at `drained_at` have started on
-    /// other nodes.
-    fn is_vacated(&self, node: NodeId, drained_at: Revision) -> Result<bool, ChildError> {
-        let view = self.directory.view.lock();
-        let hosts = &view.hosts;
-        hosts.drained_at(node).ok_or(ChildError::Undrained(node))?;
-        let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
-        let is_awaited = |record: &Record| record.extension.left.contains(&node);
-        // No host will start a child whose type was removed.
-        let is_retired = |key: &Key| hosts.able(&key.scope, &[]).next().is_none();
-        let mut children = view.records.watched.iter();
-        let found = children
-            .find(|(key, it)| is_here(&it.record) || is_awaited(&it.record) && !is_retired(key));
-        let Some((key, stored)) = found else {
-            return Ok(true);
-        };
-        let record = &stored.record;
-        let extension = &record.extension;
-        let mut able = hosts.able(&key.scope, &extension.refused);
-        let is_stuck = if is_here(record) {
-            let has_returned =
-                stored.modified > drained_at && !is_awaited(record) && extension.problem.is_none();
-            hosts
-                .candidates(&key.scope, &extension.refused)
-                .contains(&node)
-                || has_returned
-                    && !extension.avoided.is_empty()
-                    && able.all(|(other, lease)| {
-                        hosts.drained_at(other).is_some() || extension.avoided.contains(&lease)
-                    })
-        } else {
-            // It has failed everywhere else, and the node can no longer take it back.
-            extension.problem.is_some() && able.all(|(_, lease)| extension.avoided.contains(&lease))
-        };
-        if is_stuck {
-            return Err(ChildError::NoOtherNode(key.clone()));
-        }
-        Ok(false)
-    }
-
-    pub(crate) async fn undrain(self, node: NodeId) -> Result<(), ChildError> {
-        let unmark = Transaction::when([Compare::exists(record::drained_key(node))])
-            .then([Operation::delete(record::drained_key(node))]);
-        let unmarked = self.store.transact(unmark).await?;
-        if unmarked.succeeded {
-            self.catch_up(unmarked.revision).await;
-        }
-        Ok(())
     }
 }
 
