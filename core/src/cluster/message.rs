@@ -103,9 +103,14 @@ pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -
     }
 }
 
+/// Encodes a value by position, without checking its length or its reply channels.
+pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
+    catch_errors(|| postcard::to_stdvec(value))
+}
+
 /// Encodes by position a value that contains exactly `replies` reply channels.
 pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>, Rejection> {
-    let (bytes, found) = remote_reply::encoding(|| catch_errors(|| postcard::to_stdvec(value)));
+    let (bytes, found) = remote_reply::encoding(|| to_positional(value));
     let bytes = bytes.map_err(Rejection::Unencodable)?;
     check_replies(found, replies)?;
     check_len(bytes.len())?;

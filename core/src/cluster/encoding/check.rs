@@ -12,7 +12,7 @@ use super::body::{Encoded, Form, check_fields, for_comparison, from_named, to_na
 use super::contents::{Contents, FieldIds, Places, places};
 use super::fields;
 use super::shape::Shape;
-use crate::cluster::message::{self, catch_errors};
+use crate::cluster::message::{self, catch_errors, to_positional};
 use crate::label::Label;
 
 /// The number of copies among which two hash maps have different orders, except by a chance of 2^-64.
@@ -37,10 +37,6 @@ pub(super) struct Check<'a, T> {
     pub(super) readable: &'a Result<Vec<u8>, Label>,
     pub(super) is_equivalent: IsEquivalent<T>,
     pub(super) len_max: usize,
-}
-
-pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
-    catch_errors(|| postcard::to_stdvec(value))
 }
 
 /// Returns `true` if the value would also become `copy` by position, so that the difference comes

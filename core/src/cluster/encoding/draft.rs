@@ -5,9 +5,10 @@ use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::body::{Encoded, Form, to_named};
-use super::check::{Candidate, Check, IsEquivalent, NESTED_NULL, to_positional};
+use super::check::{Candidate, Check, IsEquivalent, NESTED_NULL};
 use super::contents::{Contents, with_stack};
 use super::shape::Shape;
+use crate::cluster::message::to_positional;
 use crate::cluster::remote_reply;
 use crate::label::Label;
 
