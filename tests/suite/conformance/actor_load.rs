@@ -15,7 +15,7 @@ use tracing_subscriber::layer::{self, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::actors::is_reported;
+use super::actors::{count_incidents, is_reported};
 use super::cluster_moves::{LIMIT, TENTH, shared, short, systems, this_node};
 use super::harness::{SECOND, SharedLog, assert_matches};
 
@@ -146,13 +146,6 @@ async fn paced(
         clerk.call(job.clone()).await
     };
     join_all((0..count).map(call)).await
-}
-
-fn count_incidents(world: &World, text: &str) -> usize {
-    let incidents = world.incidents().into_iter();
-    incidents
-        .filter(|incident| incident.what.contains(text))
-        .count()
 }
 
 #[test]

@@ -131,6 +131,13 @@ pub(super) async fn call_all(
     join_all(numbers.map(call)).await
 }
 
+pub(super) fn count_incidents(world: &World, text: &str) -> usize {
+    let incidents = world.incidents().into_iter();
+    incidents
+        .filter(|incident| incident.what.contains(text))
+        .count()
+}
+
 pub(super) fn is_reported(world: &World, text: &str) -> bool {
     world
         .incidents()

@@ -11,6 +11,7 @@ use steadfast::runtime::{Network as _, Port};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actor_states::Size;
+use super::actors::count_incidents;
 use super::cluster_moves::{LIMIT, short, systems, this_node};
 use super::harness::{SECOND, assert_matches};
 
@@ -102,11 +103,6 @@ async fn route<A: ClusterActor>(
     Ok(actor)
 }
 
-fn incidents_with(world: &World, text: &str) -> usize {
-    let incidents = world.incidents();
-    incidents.iter().filter(|it| it.what.contains(text)).count()
-}
-
 #[test]
 fn type_switches_its_encoding_without_a_failed_call_or_an_altered_value() {
     mixed::<Plain, Switched>("switch").run(async |world| {
@@ -170,7 +166,7 @@ fn undecodable_message_names_its_type_and_the_remedy_in_the_error_and_one_incide
                 let error = actor.call(First::Json(json!(1))).await.unwrap_err();
                 assert!(error.to_string().contains(text), "{error}");
             }
-            assert_eq!(incidents_with(&world, text), 1);
+            assert_eq!(count_incidents(&world, text), 1);
             Ok(())
         });
 }
@@ -285,11 +281,11 @@ fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
         let error = other.call(LIMIT, OtherRequest::Quota).await.unwrap_err();
         let text = format!("the reply to `{}`", std::any::type_name::<OtherRequest>());
         assert!(error.to_string().contains(&text), "{error}");
-        assert_eq!(incidents_with(&world, &text), 1);
+        assert_eq!(count_incidents(&world, &text), 1);
         let second = world.system(NodeId(2)).await;
         let first = second.cluster()?.address("names", "server-1");
         first.send(LIMIT, OtherRequest::Unknown).await.unwrap_err();
-        assert_eq!(incidents_with(&world, "unknown variant `Unknown`"), 1);
+        assert_eq!(count_incidents(&world, "unknown variant `Unknown`"), 1);
         Ok(())
     });
 }
