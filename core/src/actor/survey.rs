@@ -41,7 +41,7 @@ pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
                 directory,
                 saver: saver.clone(),
                 inspect: format::inspect::<A>,
-                convert: |value, readers| format::encode(&format::decode::<A>(value)?.0, readers),
+                convert: format::convert::<A>,
             };
             Box::pin(surveyor.run(converts))
         }),
@@ -130,12 +130,15 @@ struct Cursor {
     after: String,
 }
 
+/// [`format::convert`] for one actor type.
+type Convert = fn(&[u8], Readers) -> Result<Option<Value>, Label>;
+
 struct Surveyor {
     cluster: Cluster,
     directory: Arc<Directory>,
     saver: Arc<Saver>,
     inspect: fn(&[u8], Readers) -> Result<Layout, Label>,
-    convert: fn(&[u8], Readers) -> Result<Value, Label>,
+    convert: Convert,
 }
 
 impl Surveyor {
@@ -238,13 +241,9 @@ impl Surveyor {
                 let moved = Box::pin(self.move_to_database(item.key(), fence)).await;
                 return moved.map_err(|error| ErrorCause::new(&*error).to_string().into());
             }
-            Some(state) if (self.inspect)(state, self.readers())? == Layout::Current => {
-                return Ok(());
-            }
-            // The other layouts can hide a conversion, even if they do not count as outdated.
             Some(state) => match (self.convert)(state, self.readers())? {
-                converted if *converted == *state => return Ok(()),
-                converted => Some(converted),
+                None => return Ok(()),
+                Some(converted) => Some(converted),
             },
             None => None,
         };

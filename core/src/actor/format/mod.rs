@@ -128,6 +128,20 @@ pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result
     Ok(if is_outdated { Layout::Other } else { layout })
 }
 
+/// Encodes a stored value again, or returns `None` if it is current.
+pub(super) fn convert<A: ClusterActor>(
+    value: &[u8],
+    readers: Readers,
+) -> Result<Option<Value>, Label> {
+    let (actor, layout) = decode::<A>(value)?;
+    if layout == Layout::Current {
+        return Ok(None);
+    }
+    // The other layouts can hide a conversion, even if they do not count as outdated.
+    let converted = encode(&actor, readers)?;
+    Ok((*converted != *value).then_some(converted))
+}
+
 fn unloadable(problem: &Label) -> Label {
     format!("the state is not stored, because it could not be loaded: {problem}").into()
 }
