@@ -183,7 +183,7 @@ impl<A: ClusterActor> ActorContext<A> {
             Readers::WithoutCompact | Readers::All => Layout::Current,
         };
         let len = draft.len_above(actor, LARGE);
-        let value = format::encode_draft(actor, &draft, readers).map_err(boxed)?;
+        let value = format::encode_draft(actor, &draft, len, readers).map_err(boxed)?;
         if !std::mem::replace(&mut storage.is_large, len.is_some())
             && let Some(len) = len
         {

@@ -152,16 +152,20 @@ pub(super) fn draft(actor: &impl ClusterActor) -> Result<Draft, Label> {
 
 /// Returns a value that [`decode`] turns into the same state.
 pub(super) fn encode<A: ClusterActor>(actor: &A, readers: Readers) -> Result<Value, Label> {
-    encode_draft(actor, &draft(actor)?, readers)
+    let draft = draft(actor)?;
+    let len = draft.len_above(actor, STATE_LEN_MAX);
+    encode_draft(actor, &draft, len, readers)
 }
 
-/// Like [`encode`]. `actor` must be unchanged since its draft.
+/// Like [`encode`]. `actor` must be unchanged since its draft. `len` is the result of
+/// [`Draft::len_above`] for a threshold of at most [`STATE_LEN_MAX`].
 pub(super) fn encode_draft<A: ClusterActor>(
     actor: &A,
     draft: &Draft,
+    len: Option<usize>,
     readers: Readers,
 ) -> Result<Value, Label> {
-    if let Some(len) = draft.len_above(actor, STATE_LEN_MAX) {
+    if let Some(len) = len.filter(|len| *len > STATE_LEN_MAX) {
         return Err(format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into());
     }
     if readers == Readers::Legacy
