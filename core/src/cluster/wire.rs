@@ -108,8 +108,12 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     body: &[u8],
     encoding: Encoding,
 ) -> Result<T, Label> {
-    let value = decode_any(body, encoding)?;
-    if encoding.is_named() && !split(body)?.fits(&value) {
+    if !encoding.is_named() {
+        return message::decode(body);
+    }
+    let encoded = split(body)?;
+    let value: T = encoded.decode()?;
+    if !encoded.fits(&value) {
         let problem = "it was sent by position, because it has a value such as `Some(None)` or is \
                        very large, and the sender has another type";
         return Err(problem.into());
