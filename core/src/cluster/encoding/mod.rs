@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `draft.rs` | the choice among those encodings |
 //! | `body.rs` | their bytes, and decoding |
-//! | `check.rs`, `contents.rs` | the comparison of a value with its decoded copy |
+//! | `check.rs`, `contents/` | the comparison of a value with its decoded copy |
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
 

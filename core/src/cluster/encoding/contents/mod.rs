@@ -3,6 +3,8 @@
 //! Users' types need not implement `PartialEq`, so a value is compared with its decoded copy
 //! through these digests. They are never stored.
 
+mod places;
+
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 
@@ -10,8 +12,9 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub(super) use self::places::{FieldId, FieldIds, Places, places};
+use self::places::{Leaf, Scalars, place};
 use crate::cluster::message::catch_errors;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 
 /// The nesting that fits on the stack of any thread, also in a debug build.
@@ -33,60 +36,6 @@ pub(super) fn with_stack<T>(is_deep: bool, code: impl FnOnce() -> T) -> T {
 /// Returns the digest of a field's name.
 pub(super) fn name_digest(name: &str) -> u64 {
     xxh3_64(name.as_bytes())
-}
-
-/// Identifies a field of one kind of struct.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct FieldId(u64);
-
-pub(super) type FieldIds = SortedSet<FieldId>;
-
-impl FieldId {
-    /// `struct_kind` is the sum of the digests of all names in the struct.
-    pub(super) const fn new(struct_kind: u64, name: u64) -> Self {
-        Self(mix(struct_kind) ^ name)
-    }
-}
-
-/// The scalars of a value by their places, which shows where two values differ. A place is a hash of
-/// the way from the root, in which all elements of a sequence are alike.
-pub(super) type Places = SortedMap<u64, Scalars>;
-
-/// The sums of the digests of some scalars.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Scalars {
-    exact: u64,
-    /// Ignores the order within a string or bytes.
-    pub(super) shuffled: u64,
-}
-
-/// Returns the places of a value in both forms, without those in `ignored` fields.
-pub(super) fn places(value: &impl Serialize, ignored: &FieldIds) -> Places {
-    let mut places = Places::new();
-    for is_readable in [false, true] {
-        let walk = Walk {
-            is_readable: Cell::new(is_readable),
-            trace: Some((ignored, RefCell::default())),
-            ..Walk::default()
-        };
-        let walker = Walker {
-            walk: &walk,
-            room: DEPTH_MAX + 1,
-        };
-        // A type may support only one form.
-        if catch_errors(|| walker.part(value, is_readable.into())).is_ok() {
-            let leaves = walk
-                .trace
-                .into_iter()
-                .flat_map(|(_, leaves)| leaves.into_inner());
-            for (place, leaf) in leaves.flatten() {
-                let sums = places.entry(place).or_default();
-                sums.exact = sums.exact.wrapping_add(mix(leaf.exact));
-                sums.shuffled = sums.shuffled.wrapping_add(mix(leaf.shuffled));
-            }
-        }
-    }
-    places
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -153,13 +102,10 @@ impl Contents {
     }
 }
 
-/// A scalar and its place, unless it is ignored.
-type Leaf = Option<(u64, Scalars)>;
-
 /// The state of a walk over a whole value.
 #[derive(Default)]
 struct Walk<'a> {
-    /// For [`places`], the fields to ignore and the scalars so far.
+    /// For [`places()`], the fields to ignore and the scalars so far.
     trace: Option<(&'a FieldIds, RefCell<Vec<Leaf>>)>,
     is_readable: Cell<bool>,
     is_too_deep: Cell<bool>,
@@ -332,18 +278,6 @@ impl<'a> Walker<'a> {
     }
 }
 
-/// Adds a step to the places of the leaves from `first` on. A part without any is a leaf itself.
-#[cold]
-fn place(leaves: &mut Vec<Leaf>, first: usize, exact: u64, label: u64) {
-    if leaves.len() == first {
-        let shuffled = exact;
-        leaves.push(Some((0, Scalars { exact, shuffled })));
-    }
-    for (place, _) in leaves[first..].iter_mut().flatten() {
-        *place = mix(*place).wrapping_add(label);
-    }
-}
-
 macro_rules! scalars {
     ($($method:ident($type:ty): $kind:ident),*) => {$(
         #[inline]
@@ -504,7 +438,7 @@ struct Container<'a> {
     label: u64,
     /// The key of the entry whose value is next.
     key: Digest,
-    /// For [`places`], each key with the leaves of its value.
+    /// For [`places()`], each key with the leaves of its value.
     entries: Vec<(u64, Range<usize>)>,
 }
 
@@ -541,18 +475,6 @@ impl Container<'_> {
         self.digest.values = add(self.digest.values, key.values, value.values);
         self.digest.order = add(self.digest.order, key.order, value.order);
         Ok(())
-    }
-
-    /// Removes the leaves of ignored fields, which are known only after the last key.
-    #[cold]
-    fn ignore_fields(&self, ignored: &FieldIds, leaves: &mut [Leaf]) {
-        let keys = self.entries.iter().map(|(key, _)| *key);
-        let struct_kind = keys.fold(0, u64::wrapping_add);
-        for (key, range) in &self.entries {
-            if ignored.contains(&FieldId::new(struct_kind, *key)) {
-                leaves[range.clone()].fill(None);
-            }
-        }
     }
 
     #[inline]
