@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use super::server::{CONNECTIONS_MAX, WATCHES_MAX};
 use super::{Change, Command, FailureKind, REQUEST_LEN_MAX, Request, Response, decode, encode};
+use crate::cluster::{Child, ChildType};
+use crate::process::{Context, ExitReason};
 use crate::store::{Consistency, KeyRange};
 use crate::system::System;
 
@@ -149,5 +151,41 @@ async fn change_of_a_client_that_has_given_up_is_not_applied() {
     let changes = watch.next().await.unwrap().changes;
     assert_eq!(changes[0].key().as_bytes(), b"awaited");
     assert_eq!(store.get("abandoned").await, Ok(None));
+    assert!(system.stop().await);
+}
+
+/// Fails in its first handover if its state is `true`.
+async fn job(_: Context, mut child: Child<(), bool>) -> Result<bool, ExitReason> {
+    while child.mailbox.receive().await.is_some() {}
+    if child.state && !child.was_interrupted {
+        return Err("requested failure".into());
+    }
+    Ok(child.state)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn child_restart_fails_only_if_the_ended_instance_has_lost_work() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("run/control");
+    let builder = System::builder().child_type(ChildType::new("jobs", job));
+    let system = builder.control(&path).start().await.unwrap();
+    let cluster = system.cluster().unwrap();
+    for (name, fails) in [("clean", false), ("lossy", true)] {
+        let started = cluster.start_child("jobs", name, TIMEOUT, fails).await;
+        started.unwrap();
+        let child = cluster.address::<()>("jobs", name);
+        child.process(TIMEOUT).await.unwrap();
+    }
+    let restart = |name: &str| {
+        let change = Change::RestartChild {
+            child_type: "jobs".into(),
+            name: name.to_owned().into(),
+            node: None,
+        };
+        send(&path, &request(Command::Apply(change)))
+    };
+    let response = receive(&mut restart("clean"));
+    assert!(matches!(response, Response::Done(_)), "{response:?}");
+    assert_fails(restart("lossy"), FailureKind::Failed, "has lost changes");
     assert!(system.stop().await);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::Context;
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor};
 use steadfast::cluster::{Child, ChildError, ChildType, Cluster};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
@@ -15,6 +15,7 @@ use crate::conformance::actor_states::{deploy, release, with_deployments};
 use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
+const QUITTERS: &str = "quitters";
 const SLEEPERS: &str = "sleepers";
 
 #[test]
@@ -153,6 +154,49 @@ fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
     });
 }
 
+#[test]
+fn undrain_does_not_shorten_the_handover_of_a_slow_handler() {
+    counters("slow_undrain", 2).seeds(0..1).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[1].cluster()?;
+        let counter = counter_on(&all[1], "a", 1).await?;
+        counter.send(Job::Sleep(SECOND * 120)).await?;
+        counter.send(Job::Add).await?;
+        // The handler has then exceeded the limit of any other handover.
+        let drained = cluster.drain(NodeId(1), SECOND * 40).await;
+        assert_matches!(drained, Err(ChildError::TimedOut(_)));
+        cluster.undrain(NodeId(1), LIMIT).await?;
+        world.sleep(SECOND * 85).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn drains_prefer_a_node_on_which_the_start_once_failed_to_a_drained_node() {
+    counters("repaired_node", 3).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[3], Start::Fails);
+        let moved = cluster.move_child(Counter::NAME, "a", NodeId(3), LIMIT);
+        assert_matches!(moved.await, Err(ChildError::CannotStart { .. }));
+        counter.call(Job::Read).await?;
+        world.sleep(SECOND).await;
+
+        starts.script(&[3], Start::Succeeds);
+        starts.completed.take();
+        for drained in [1, 2] {
+            cluster.drain(NodeId(drained), LIMIT).await?;
+            let started = starts.completed.take();
+            assert!(started.iter().all(|node| *node > drained), "{started:?}");
+        }
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 3, count: 1 });
+        Ok(())
+    });
+}
+
 /// A request that ends the instance of a child.
 #[derive(Debug, Clone, Copy)]
 enum Request {
@@ -251,4 +295,71 @@ fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
             }
             Ok(())
         });
+}
+
+#[test]
+fn restart_child_times_out_without_a_kill_if_the_actor_makes_progress() {
+    counters("late_progress", 2).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[1].cluster()?;
+        let counter = counter_on(&all[1], "a", 1).await?;
+        counter.send(Job::Sleep(SECOND * 3)).await?;
+        counter.send(Job::Sleep(SECOND * 9)).await?;
+        let timeout = SECOND * 10;
+        let restarted = cluster.restart_child(Counter::NAME, "a", timeout).await;
+        assert_eq!(restarted, Err(ChildError::TimedOut(timeout)));
+        world.sleep(SECOND * 5).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_child_during_a_backoff_starts_an_instance_for_the_accepted_messages() {
+    let test = nodes("stop_in_backoff", 2).system(|builder| {
+        builder.actors_with(ActorType::<Counter>::new().backoff(SECOND * 60, SECOND * 60))
+    });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[1].cluster()?;
+        let counter = counter_on(&all[1], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.completed.take();
+        for job in [Job::Sleep(SECOND), Job::Checkpoint, Job::Fail, Job::Add] {
+            counter.send(job).await?;
+        }
+        world.sleep(SECOND * 3).await;
+        assert!(starts.completed.take().is_empty());
+        cluster.stop_child(Counter::NAME, "a", LIMIT).await?;
+        assert_eq!(starts.completed.take(), [1]);
+        assert_eq!(counter.call(Job::Read).await?.count, 4);
+        Ok(())
+    });
+}
+
+/// Fails in its handover, unless the previous instance did.
+async fn quitter(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
+    while child.mailbox.receive().await.is_some() {}
+    if !child.was_interrupted {
+        return Err("requested failure".into());
+    }
+    Ok(child.state)
+}
+
+#[test]
+fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() {
+    let test = nodes("failed_restart", 2).system(|builder| {
+        let quitters = ChildType::new(QUITTERS, quitter).intensity(0, SECOND * 5);
+        builder.child_type(quitters.retry_given_up(false))
+    });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        cluster.start_child(QUITTERS, "a", LIMIT, 0_u8).await?;
+        let child = cluster.address::<()>(QUITTERS, "a");
+        let before = child.process(LIMIT).await?;
+        cluster.restart_child(QUITTERS, "a", LIMIT).await?;
+        assert_ne!(child.process(LIMIT).await?, before);
+        Ok(())
+    });
 }

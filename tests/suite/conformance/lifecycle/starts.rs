@@ -15,9 +15,9 @@ use steadfast::{Context, System, SystemError};
 use steadfast_sim::{TestError, World};
 
 use super::{Counter, Job, START_ERROR, Start, Starts, Status, bare_node, counters, nodes};
-use crate::conformance::actors::{Account, Request, hooks};
+use crate::conformance::actors::{Account, Request, hooks, is_reported};
 use crate::conformance::cluster_moves::{LIMIT, shared, systems};
-use crate::conformance::harness::{SECOND, assert_matches};
+use crate::conformance::harness::{SECOND, SharedLog, assert_matches};
 
 /// Repeats a call until it succeeds, which must happen within `limit`.
 async fn first_reply(world: &World, counter: &ActorRef<Counter>, limit: Duration) -> Status {
@@ -146,6 +146,9 @@ fn node_receives_no_actors_until_its_application_has_started() {
 /// The address of a child of the application.
 type Ledger = OnceLock<ActorRef<Account>>;
 
+/// Whether each call of a [`Payer`] has succeeded.
+type Payments = SharedLog<bool>;
+
 /// Adds 1 to the [`Ledger`] when it stops.
 #[derive(Default, Serialize, Deserialize)]
 struct Payer;
@@ -160,7 +163,9 @@ impl Actor for Payer {
 
     async fn stop(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
         let ledger = shared::<Ledger>();
-        ledger.get().unwrap().call(Request::Add(1)).await?;
+        let paid = ledger.get().unwrap().call(Request::Add(1)).await;
+        shared::<Payments>().write(paid.is_ok());
+        paid?;
         Ok(())
     }
 }
@@ -186,6 +191,25 @@ fn actors_hand_over_before_the_workers_stop_if_the_application_fails_to_start() 
         let started = builder.child(ledger).child(failing).start_on(&node).await;
         assert_matches!(started, Err(SystemError::Start { .. }));
         assert_eq!(hooks(&world), ["New 0", "stop 1"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn call_to_a_local_actor_that_never_started_fails_at_once_if_the_application_fails_to_start() {
+    nodes("unstarted_callee", 1).run(async |world| {
+        let (ledger, address) = child_spec("ledger", Account::default);
+        world.shared_state::<Ledger>().set(address).unwrap();
+        let failing = ChildSpec::worker("failing", activate_payer_and_fail).acknowledged(LIMIT);
+        let builder = System::builder().id(1).actors::<Payer>();
+        let node = bare_node(&world, 1).await;
+        let began_at = world.time();
+        let started = builder.child(failing).child(ledger).start_on(&node).await;
+        assert_matches!(started, Err(SystemError::Start { .. }));
+        let elapsed = world.time() - began_at;
+        assert!(elapsed < SECOND * 5, "{elapsed:?}");
+        assert_eq!(world.shared_state::<Payments>().take(), [false]);
+        assert!(!is_reported(&world, "killed"));
         Ok(())
     });
 }
