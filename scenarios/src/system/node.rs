@@ -33,6 +33,9 @@ invariants! {
 /// The note at which the plan restarts a node whose application has failed to start.
 pub(super) const START_FAILED: &str = "the program exits";
 
+/// The timeout of each step of the stop at the end of a run with accidents.
+pub(super) const LAST_STOP_LIMIT: Duration = Duration::from_secs(30);
+
 /// A value that is set once, and the tasks that wait for it.
 #[derive(Default)]
 struct Latch<T>(Mutex<(Option<T>, Vec<Waker>)>);
@@ -103,14 +106,18 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
         exit: Latch::default(),
     });
     let signalled = Arc::downgrade(&main);
-    runtime.__stop_with(move |limit| {
+    runtime.__stop_with(move |_| {
         let main = signalled.upgrade();
         Box::pin(async move {
             let Some(main) = main else { return true };
             // After accidents, the stop at the end of the run must not time out without a quorum.
             let ledger = main.runtime.shared_state::<Mutex<Ledger>>();
             let is_extended = ledger.lock().has_ended && !is_calm;
-            let limit = if is_extended { limit } else { stop_limit };
+            let limit = if is_extended {
+                LAST_STOP_LIMIT
+            } else {
+                stop_limit
+            };
             main.terminate(limit).await
         })
     });

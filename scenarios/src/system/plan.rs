@@ -40,8 +40,8 @@ const EVENTS: [&str; 10] = [
 pub(super) fn generate(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "system");
     plan.topology.nodes = rng.one_of(&[1, 2, 3, 3, 3, 3, 4, 5]);
-    // Without a quorum, each component waits for the store before it stops.
-    plan.limits.stop = Duration::from_secs(30);
+    // The simulator allows twice this time. Without a quorum, each step of a stop can reach its limit.
+    plan.limits.stop = node::LAST_STOP_LIMIT * 3;
     generate_latency(plan);
     let count = rng.one_of(&[30, 100, 200]).min(capacity(plan));
     let settings = Settings::generate(plan);
