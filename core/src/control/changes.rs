@@ -18,7 +18,7 @@ use crate::store::{
     Value,
 };
 use crate::sync::first;
-use crate::types::{FencingToken, NodeId};
+use crate::types::{FencingToken, Key as ChildKey, NodeId};
 
 /// The prefixes of the keys that Steadfast itself writes, each with the risk and the alternative.
 const RESERVED: [(&str, &str); 4] = [
@@ -376,7 +376,7 @@ impl Handler<'_> {
             Some(node) => format!("moved {child} to {node}"),
             None => format!("restarted {child}"),
         };
-        let key = crate::types::Key::new(child_type, name);
+        let key = ChildKey::new(child_type, name);
         match cluster.restart(&key, node, self.remaining()).await? {
             Restarted::Cleanly => Ok(Outcome::new(done)),
             Restarted::WithLoss => Err(FailureKind::Failed.because(format!(

@@ -8,9 +8,8 @@
 //!
 //! Each module covers the module of `steadfast` with the same name, except that `tasks`,
 //! `distributed_registry`, `cluster_moves`, `successor_names` and `encodings` cover parts of
-//! `supervision`, `registry` and `cluster`. `harness` runs the cases.
-//! `distributed_registry`, `cluster_moves` and `encodings` cover parts of `supervision`, `registry` and
-//! `cluster`. `lifecycle` covers starts, handovers and stops across them. `harness` runs the cases.
+//! `supervision`, `registry` and `cluster`. `lifecycle` covers starts, handovers and stops across
+//! them. `harness` runs the cases.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

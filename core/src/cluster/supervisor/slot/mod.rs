@@ -405,7 +405,7 @@ impl Slot {
             Wait::Claim(over, _) if over == env.revision() => {}
             _ if owned.is_some() => *wait = Wait::Owned,
             Wait::Nothing | Wait::Owned | Wait::Backoff(_) | Wait::Claim(..) => {
-                *wait = Wait::Nothing
+                *wait = Wait::Nothing;
             }
         }
         if let Some(inherited) = self.inherited.take_if(|it| Some(it.start) != start) {

@@ -289,13 +289,20 @@ impl Model {
         };
         let mut effects = Vec::new();
         a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
-        let mut has_turn = false;
+        let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
+        self.perform(world, effects);
+        if has_turn {
+            self.step(node, Input::Turn { is_optional: false });
+        }
+    }
+
+    fn perform(&self, world: &mut World, effects: Vec<Effect>) {
+        let a = &mut world.a;
         for effect in effects {
             match effect {
                 Effect::Start => {
                     (a.process, a.has_messages, a.has_sender) = (Some(Process::Runs), false, false);
                 }
-                Effect::QueueMove => has_turn = true,
                 Effect::Request { .. } => a.process = Some(Process::HandsOver),
                 Effect::Kill => a.process = Some(Process::Killed),
                 Effect::Write(mut write) => {
@@ -306,7 +313,8 @@ impl Model {
                     (a.has_messages, a.has_counted_loss, world.has_lost) = (false, true, true);
                 }
                 Effect::Lose(_) => a.has_counted_loss = true,
-                Effect::Insist
+                Effect::QueueMove
+                | Effect::Insist
                 | Effect::Withdraw
                 | Effect::Declined
                 | Effect::Close
@@ -318,9 +326,6 @@ impl Model {
                 | Effect::Restarted
                 | Effect::GivenUp => {}
             }
-        }
-        if has_turn {
-            self.step(node, Input::Turn { is_optional: false });
         }
     }
 
