@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use steadfast::collections::SortedMap;
@@ -41,6 +41,8 @@ struct Transport<R: Runtime> {
     members: Vec<NodeId>,
     port: Port,
     connections: Mutex<SortedMap<usize, ConnectionId>>,
+    /// The open watches by endpoint, each with the task that last polled it.
+    watches: Mutex<SortedMap<(usize, WatchId), Option<Waker>>>,
     serials: AtomicU64,
 }
 
@@ -72,6 +74,7 @@ impl<R: Runtime> MemberWire<R> {
             members,
             port,
             connections: Mutex::default(),
+            watches: Mutex::default(),
             serials: AtomicU64::new(1),
         })))
     }
@@ -96,6 +99,23 @@ impl<R: Runtime> Transport<R> {
         if connections.get(&endpoint) == Some(&connection) {
             connections.remove(&endpoint);
         }
+    }
+
+    /// Discards a broken connection and fails the endpoint's watches, as a TCP reset fails all
+    /// streams of a real connection. Does nothing if the connection was already discarded.
+    fn reset(&self, endpoint: usize, connection: ConnectionId) {
+        if self.connections.lock().get(&endpoint) != Some(&connection) {
+            return;
+        }
+        self.forget(endpoint, connection);
+        let mut wakers = Vec::new();
+        self.watches.lock().retain(|key, waker| {
+            if key.0 == endpoint {
+                wakers.extend(waker.take());
+            }
+            key.0 != endpoint
+        });
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     async fn connect(&self, endpoint: usize) -> Result<ConnectionId, WireError> {
@@ -161,9 +181,13 @@ impl<R: Runtime> Transport<R> {
             Ok(Reply::Done(done)) => done,
             Ok(Reply::Connected(_)) => Err(unexpected_response()),
             Ok(Reply::NotConnected) => {
-                self.forget(endpoint, connection);
+                self.reset(endpoint, connection);
                 let reason = "the member was restarted".to_owned();
                 Err(WireError::NotTaken { reason })
+            }
+            Err(error @ RequestError::NoConnection { .. }) => {
+                self.reset(endpoint, connection);
+                Err(classify_error(&error))
             }
             Err(error) => {
                 self.forget(endpoint, connection);
@@ -254,6 +278,7 @@ impl<R: Runtime> Wire for MemberWire<R> {
             let RpcResult::Watching(watch) = result else {
                 return Err(unexpected_response());
             };
+            transport.watches.lock().insert((endpoint, watch), None);
             let watch: Box<dyn WireWatch> = Box::new(MemberWatch {
                 transport,
                 endpoint,
@@ -290,8 +315,23 @@ struct MemberWatch<R: Runtime> {
     next: Option<Next>,
 }
 
+impl<R: Runtime> Drop for MemberWatch<R> {
+    fn drop(&mut self) {
+        let key = (self.endpoint, self.watch);
+        let waker = self.transport.watches.lock().remove(&key);
+        drop(waker);
+    }
+}
+
 impl<R: Runtime> WireWatch for MemberWatch<R> {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
+        let mut watches = self.transport.watches.lock();
+        let Some(waker) = watches.get_mut(&(self.endpoint, self.watch)) else {
+            let reason = "the connection was reset".to_owned();
+            return Poll::Ready(Err(WireError::Lost { reason }));
+        };
+        *waker = Some(context.waker().clone());
+        drop(watches);
         let next = self.next.get_or_insert_with(|| {
             let transport = self.transport.clone();
             let endpoint = self.endpoint;
