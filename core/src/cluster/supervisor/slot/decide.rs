@@ -240,6 +240,17 @@ impl Slot {
                 fx.extend(matches!(record.phase, Phase::GivenUp(_)).then_some(Effect::GivenUp));
             }
         }
+        // A drained node keeps a child that no other node can run. Its failures there are no part of a
+        // handover, and must not fail a later drain.
+        let is_last_resort = |record: &Record| {
+            let candidates = env
+                .hosts
+                .candidates(&env.key.scope, &record.extension.refused);
+            env.mode.cause().is_none() && candidates.contains(&env.node)
+        };
+        let marks_loss = lost_start.is_some()
+            && !(env.hosts.drained_at(env.node).is_some()
+                && record.as_ref().is_some_and(is_last_resort));
         self.write = Some(LastWrite {
             over: env.revision(),
             retry_at: Timestamp::MAX,
@@ -249,7 +260,7 @@ impl Slot {
             over: env.revision(),
             created: env.stored.map_or(Revision::NONE, |stored| stored.created),
             record,
-            marks_loss: lost_start.is_some(),
+            marks_loss,
             is_exit: matches!(self.state, State::Exited(..)),
         })));
         Timestamp::MAX

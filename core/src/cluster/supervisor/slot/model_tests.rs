@@ -100,6 +100,9 @@ struct World {
     /// The writes that have timed out, and may still arrive.
     late: Vec<Write>,
     has_lost: bool,
+    /// Whether a drain must report a loss. One is exempt if it is recorded while the node is drained,
+    /// but still runs the child because no other node can.
+    needs_mark: bool,
     events: u8,
     a: Host,
 }
@@ -225,7 +228,7 @@ impl World {
                 "the result of the stop is wrong",
             ),
             (
-                self.has_lost && !self.is_marked && !is_owner && !is_abandoned,
+                self.needs_mark && !self.is_marked && !is_owner && !is_abandoned,
                 "a drain misses a loss",
             ),
             (
@@ -290,7 +293,10 @@ impl Model {
         let mut effects = Vec::new();
         a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
         let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
+        let is_last_resort = world.is_drained && offers.b.is_none() && a.mode.cause().is_none();
+        let writes = effects.iter().any(|it| matches!(it, Effect::Write(_)));
         self.perform(world, effects);
+        world.needs_mark &= !(is_last_resort && writes);
         if has_turn {
             self.step(node, Input::Turn { is_optional: false });
         }
@@ -311,6 +317,7 @@ impl Model {
                 }
                 Effect::DropMessages => {
                     (a.has_messages, a.has_counted_loss, world.has_lost) = (false, true, true);
+                    world.needs_mark = true;
                 }
                 Effect::Lose(_) => a.has_counted_loss = true,
                 Effect::QueueMove
@@ -465,6 +472,7 @@ impl Model {
         let mut ends = |text, kind, has_lost, exit: Exit| {
             add(text, kind, &|it| {
                 it.world.has_lost |= has_lost;
+                it.world.needs_mark |= has_lost;
                 it.world.a.has_messages = exit.remains.has_messages;
                 it.world.a.process = None;
                 let is_handed_over = process != Process::Runs;
@@ -684,6 +692,7 @@ fn initial(b: Option<LeaseId>, events: u8) -> Node {
         watch: Some(VecDeque::new()),
         late: Vec::new(),
         has_lost: false,
+        needs_mark: false,
         events,
         a,
     };
