@@ -273,3 +273,27 @@ fn removal_of_a_leader_that_crashes_is_completed() {
     ];
     cluster("raft_self_removal", 16, faults).run(crash_during_own_removal);
 }
+
+#[test]
+fn sole_voter_completes_the_growth_of_its_cluster_before_it_stops() {
+    let test = cluster("stop_during_growth", 3, Vec::new());
+    test.run(|world| async move {
+        make_leader(&world, FIRST).await?;
+        let raft = replica_of(&world, FIRST)?.raft;
+        raft.change_voters([FIRST], LIMIT).await?;
+        for node in ids(&[4, 5]) {
+            raft.add_learner(node, LIMIT).await?;
+        }
+        world.sleep(ms(1_000)).await;
+        let stop = async {
+            soon(&world, "the change begins", || raft.status()?.changing_to).await?;
+            world.node(FIRST).ok_or("it is down")?.stop(LIMIT).await;
+            Ok::<(), TestError>(())
+        };
+        let change = world.within(ms(100), raft.change_voters(ids(&[2, 4, 5]), LIMIT));
+        let (changed, stopped) = tokio::join!(change, stop);
+        stopped.map_err(|error| format!("{error}; the change returned {changed:?}"))?;
+        put(&world, NodeId(4), "after the stop").await?;
+        Ok(())
+    });
+}

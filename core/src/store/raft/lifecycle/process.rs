@@ -317,6 +317,7 @@ async fn supervise(
                 ..
             }) => {
                 engine.readiness.stopping(context.runtime().now());
+                change::finish_before_stop(replica).await;
                 // A lagging mark only narrows the detection of damage, so this may fail.
                 let marked = replica.peers.marks.flush();
                 drop(timeout(context.runtime(), engine.options.heartbeat, marked).await);

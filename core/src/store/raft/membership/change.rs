@@ -21,6 +21,9 @@ use crate::store::raft::quorum::{changing_to, is_majority, node_list};
 use crate::store::raft::replica::{Handover, Replica};
 use crate::store::{Unavailable, Unknown};
 
+/// The time for which a change can delay the stop of its leader, in election timeouts.
+const STOP_ELECTIONS: u32 = 2;
+
 /// The number of times that new voters are probed before the change is rejected.
 const ROUNDS_MAX: usize = 5;
 
@@ -238,6 +241,20 @@ enum Progress {
     Begun,
     /// Only the new voters are left.
     Complete,
+}
+
+/// Returns once this node leads no change, or after a few election timeouts. A leader that stopped
+/// between the two phases could leave the old voters without a majority until it starts again.
+pub(crate) async fn finish_before_stop(replica: &Replica) {
+    let runtime = replica.runtime();
+    let deadline = runtime.now() + replica.timeouts.election * STOP_ELECTIONS;
+    while replica.is_leader() && runtime.now() < deadline {
+        let latest = replica.membership();
+        if changing_to(latest.membership()).is_none() && is_committed(replica, &latest) {
+            return;
+        }
+        runtime.sleep(replica.timeouts.heartbeat / 4).await;
+    }
 }
 
 fn is_committed(replica: &Replica, membership: &Membership) -> bool {
