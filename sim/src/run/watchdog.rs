@@ -141,9 +141,9 @@ pub(crate) fn run_annotated(
     // If the annotations only restate records, the records give a more precise explanation.
     if annotations
         .iter()
-        .all(|annotation| annotation.event.replaces_record())
+        .all(|Annotation { event, .. }| event.replaces_record() || !event.has_line())
     {
-        annotations.clear();
+        annotations.retain(|annotation| !annotation.event.has_line());
     }
     Ok((planned, annotations))
 }

@@ -42,7 +42,8 @@ impl Entry<'_> {
 /// The events of a run in order, without the records that annotations describe better.
 pub(crate) struct Timeline<'a> {
     pub(crate) records: &'a [Record],
-    pub(crate) annotations: &'a [Annotation],
+    /// The annotations that are entries.
+    pub(crate) annotations: Vec<&'a Annotation>,
     pub(crate) entries: Vec<Entry<'a>>,
     pub(crate) names: ProgramNames,
     /// The position of each TCP write, and of the read that returned its first byte.
@@ -50,9 +51,13 @@ pub(crate) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    pub(crate) fn new(records: &'a [Record], annotations: &'a [Annotation]) -> Self {
+    pub(crate) fn new(records: &'a [Record], all: &'a [Annotation]) -> Self {
+        let annotations: Vec<&Annotation> = all
+            .iter()
+            .filter(|annotation| annotation.event.has_line())
+            .collect();
         let mut entries = Vec::new();
-        let mut pending = annotations.iter().peekable();
+        let mut pending = annotations.iter().copied().peekable();
         let mut tokio_tasks = SortedSet::new();
         for record in records {
             let mut is_replaced = false;
@@ -76,7 +81,7 @@ impl<'a> Timeline<'a> {
             annotations,
             reads: match_reads(&entries),
             entries,
-            names: ProgramNames::new(records, annotations),
+            names: ProgramNames::new(records, all),
         }
     }
 
@@ -129,7 +134,7 @@ impl<'a> Timeline<'a> {
 
     /// Returns the names of all hosts and clients, unless none has logged or printed anything.
     pub(crate) fn log_names(&self) -> SortedSet<&'a Label> {
-        let annotations = self.annotations.iter();
+        let annotations = self.annotations.iter().copied();
         if !annotations
             .clone()
             .any(|annotation| is_log(&annotation.event))
@@ -146,7 +151,7 @@ impl<'a> Timeline<'a> {
 
     /// Writes the log of one host or client, across its restarts.
     pub(crate) fn write_log(&self, name: &Label, out: &mut dyn Write) -> io::Result<()> {
-        for annotation in self.annotations {
+        for annotation in &self.annotations {
             let event = &annotation.event;
             let is_own = annotation.source.name == *name
                 && (is_log(event) || *event == ProgramEvent::Started);

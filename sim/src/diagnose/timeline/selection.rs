@@ -267,6 +267,7 @@ impl Focus {
         let reported = timeline
             .annotations
             .iter()
+            .copied()
             .rfind(|annotation| annotation.event == reported);
         let mut focus = Self {
             end: timeline.entries.len(),
@@ -339,6 +340,7 @@ impl Focus {
         Some(match &annotation.event {
             ProgramEvent::Task(TaskChange::Reported)
             | ProgramEvent::Read { .. }
+            | ProgramEvent::Count { .. }
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,
             ProgramEvent::Truncated(_) => Class::Subject,

@@ -86,6 +86,11 @@ pub(crate) enum ProgramEvent {
     Undone(String),
     /// The annotations have reached a size limit, so later ones are missing as described.
     Truncated(String),
+    /// The number of live tasks or actors of a site has changed.
+    Count {
+        site: Label,
+        count: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -135,6 +140,11 @@ impl ProgramEvent {
             self,
             Self::Output { .. } | Self::Connection { .. } | Self::Lost { .. } | Self::Undone(_)
         )
+    }
+
+    /// Returns `true` if the event has a line of its own in reports and traces.
+    pub(crate) const fn has_line(&self) -> bool {
+        !matches!(self, Self::Count { .. })
     }
 }
 
@@ -227,6 +237,7 @@ impl Annotation {
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
                 write!(f, "{}", OneLine(text))
             }
+            ProgramEvent::Count { .. } => Ok(()),
         }
     }
 }

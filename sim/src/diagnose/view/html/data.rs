@@ -9,6 +9,7 @@ use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::EVENTS_MAX;
+use super::census::Census;
 use super::events::{Events, MARKS};
 use super::lanes::Lanes;
 use crate::diagnose::timeline::{Entry, Timeline, relevant_entries};
@@ -46,6 +47,7 @@ pub(super) struct Page<'a> {
     messages: Vec<EncodedMessage>,
     groups: Vec<(Group, &'static str)>,
     rows: Vec<PageRow<'a>>,
+    census: Option<Census<'a>>,
 }
 
 #[derive(Serialize)]
@@ -120,6 +122,7 @@ impl<'a> Page<'a> {
             selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),
             rows: chart.rows.iter().map(row).collect(),
+            census: Census::new(diagram.records, diagram.annotations),
         }
     }
 

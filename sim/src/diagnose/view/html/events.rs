@@ -167,7 +167,7 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::Wrote { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
-        ProgramEvent::Task(_) => "task",
+        ProgramEvent::Task(_) | ProgramEvent::Count { .. } => "task",
         ProgramEvent::Actor { .. } => "actor",
         ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) => "disk",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",

@@ -22,7 +22,7 @@ impl Lanes {
             .ids()
             .map(|node| (node.0, timeline.names.node(node)));
         let mut clients: Vec<String> = Vec::new();
-        for annotation in timeline.annotations.iter() {
+        for annotation in &timeline.annotations {
             let source = &annotation.source;
             if source.node.is_none() && !clients.iter().any(|name| *name == *source.name) {
                 clients.push(source.name.to_string());

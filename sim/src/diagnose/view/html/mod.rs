@@ -7,6 +7,7 @@
 //! The scripts draw on a canvas and need no network access. They use no charting library,
 //! because those cannot draw lanes with messages between them.
 
+mod census;
 pub(super) mod data;
 mod events;
 mod lanes;
@@ -39,6 +40,7 @@ const PARTS: [(&str, Part); 3] = [
             include_str!("page/diagram.js"),
             include_str!("page/pointer.js"),
             include_str!("page/list.js"),
+            include_str!("page/census.js"),
             include_str!("page/main.js"),
         )),
     ),

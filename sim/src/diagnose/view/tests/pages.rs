@@ -6,14 +6,47 @@ use super::browser;
 use super::fixture::{HOSTILE, SampleRun, failed, long};
 use crate::diagnose::timeline::Timeline;
 use crate::trace::annotation::{Annotation, Fields, Level, Log, ProgramEvent, Source};
+use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 use crate::view::chart::Chart;
 use crate::view::html::data::{is_traffic, omit_traffic};
 use crate::view::{Diagram, html};
 use crate::{NodeId, Outcome, Plan};
 
+const SECOND: u64 = 1_000_000_000;
+const TWO_DAYS: u64 = 2 * 24 * 3_600 * SECOND;
+
+/// The record that starts the final shutdown, after a long wait.
+const STOP: Record = Record {
+    index: 0,
+    time: TWO_DAYS,
+    node: None,
+    event: TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }),
+};
+
 fn page(run: &SampleRun) -> Vec<u8> {
     let mut page = Vec::new();
     html(&mut page, &run.plan, &run.records, &run.outcome).unwrap();
+    page
+}
+
+fn annotation(time: u64, node: Option<NodeId>, name: &str, event: ProgramEvent) -> Annotation {
+    Annotation {
+        index: 0,
+        time,
+        source: Source {
+            node,
+            name: name.into(),
+            task: None,
+        },
+        event,
+    }
+}
+
+fn annotated_page(records: &[Record], outcome: &Outcome, annotations: &[Annotation]) -> Vec<u8> {
+    let mut page = Vec::new();
+    let plan = Plan::new("programs", 0, 1);
+    let diagram = Diagram::new(&plan, records, outcome);
+    diagram.annotated(annotations).html(&mut page).unwrap();
     page
 }
 
@@ -207,16 +240,6 @@ diagram.paintRow(layout.lines.find(({ group, row }) => group.id === "leaders" &&
 
 #[test]
 fn programs_have_lanes_arrows_and_filtered_logs() {
-    let annotation = |time, node, name: &'static str, event| Annotation {
-        index: 0,
-        time,
-        source: Source {
-            node,
-            name: name.into(),
-            task: None,
-        },
-        event,
-    };
     let log = Log {
         level: Level::Warn,
         target: "shop".to_owned(),
@@ -242,10 +265,7 @@ fn programs_have_lanes_arrows_and_filtered_logs() {
         annotation(2, host, "shop", read),
         annotation(3, host, "shop", ProgramEvent::Log(log)),
     ];
-    let mut page = Vec::new();
-    let plan = Plan::new("programs", 0, 1);
-    let diagram = Diagram::new(&plan, &[], &Outcome::Passed);
-    diagram.annotated(&annotations).html(&mut page).unwrap();
+    let page = annotated_page(&[], &Outcome::Passed, &annotations);
     let script = r#"
 diagram.paint();
 [...$("domains").children].find((label) => label.textContent === " log warn").click();
@@ -255,5 +275,41 @@ const result = [...diagram.arrows[0].map(lane), ...[...document.querySelectorAll
 "#;
     if let Some(shown) = browser::open::<Vec<String>>(&page, script) {
         assert_eq!(shown, ["buyer", "shop", "WARN shop: </script><b>"]);
+    }
+}
+
+#[test]
+fn counts_are_plotted_and_are_not_events() {
+    let count = |time: u64, site: &str, count: u64| {
+        let site = site.into();
+        let event = ProgramEvent::Count { site, count };
+        annotation(time, Some(NodeId(1)), "shop", event)
+    };
+    let mut annotations: Vec<_> = (0..9).map(|site| count(0, &site.to_string(), 1)).collect();
+    let page = annotated_page(&[STOP], &Outcome::Passed, &annotations);
+    assert!(
+        String::from_utf8(page)
+            .unwrap()
+            .contains(r#""census":null"#)
+    );
+
+    // The count grows for a minute, and falls at the shutdown.
+    annotations.extend((1..=100_000).map(|live| count(live * 600_000, HOSTILE, live)));
+    annotations.push(Annotation {
+        index: 1,
+        ..count(TWO_DAYS, HOSTILE, 0)
+    });
+    assert_eq!(Timeline::new(&[STOP], &annotations).entries.len(), 1);
+    let page = annotated_page(&[STOP], &Outcome::Passed, &annotations);
+    assert!(page.len() < 100_000, "{} bytes", page.len());
+    let script = r##"
+const steps = [...document.querySelectorAll("#plot .count")].at(-1).getAttribute("d").split("H");
+const grown = (parseFloat(steps.at(-2)) - PLOT.left) / (PLOT.right - PLOT.left);
+const result = [grown, [...$("sites").children].map((site) => site.textContent)];
+"##;
+    if let Some((grown, sites)) = browser::open::<(f64, Vec<String>)>(&page, script) {
+        assert!((0.3..0.9).contains(&grown), "{grown}");
+        assert_eq!(sites[0], format!("100000 on shop: {HOSTILE}"));
+        assert_eq!(sites[8], "… 2 more");
     }
 }

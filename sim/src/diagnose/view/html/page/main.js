@@ -317,6 +317,9 @@ function wire() {
 }
 
 showHead();
+if (trace.census) {
+  showCensus(trace.census);
+}
 fillMenus();
 fillHelp();
 setLed(trace.failure !== null && !trace.selected);
