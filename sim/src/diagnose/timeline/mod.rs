@@ -13,7 +13,7 @@ use crate::trace::conventions::is_tokio_task;
 use crate::trace::render::{OneLine, Options, Renderer, time};
 use crate::trace::{Record, TaskEvent, TraceEvent};
 
-pub(crate) use selection::{relevant_entries, relevant_lines};
+pub(crate) use selection::{cause_time, relevant_entries, relevant_lines};
 
 /// One event of a timeline.
 #[derive(Debug, Clone, Copy)]

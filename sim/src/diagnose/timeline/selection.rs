@@ -263,16 +263,10 @@ const fn is_unclassified(entry: Entry<'_>) -> bool {
 
 impl Focus {
     fn new(timeline: &Timeline<'_>, outcome: &Outcome, explanation: &Explanation) -> Self {
-        let reported = ProgramEvent::Task(TaskChange::Reported);
-        let reported = timeline
-            .annotations
-            .iter()
-            .copied()
-            .rfind(|annotation| annotation.event == reported);
         let mut focus = Self {
             end: timeline.entries.len(),
             anchors: Vec::new(),
-            task: reported.and_then(task),
+            task: reported_task(timeline),
             keys: SortedSet::new(),
         };
         for (index, ..) in explanation.ranked().filter(|(.., is_subject)| *is_subject) {
@@ -369,6 +363,27 @@ impl Focus {
             ProgramEvent::Connection { .. } | ProgramEvent::Task(_) => return None,
         })
     }
+}
+
+/// Returns the number of the task that the failure is about.
+fn reported_task(timeline: &Timeline<'_>) -> Option<u64> {
+    let reported = ProgramEvent::Task(TaskChange::Reported);
+    let mut annotations = timeline.annotations.iter();
+    task(annotations.rfind(|annotation| annotation.event == reported)?)
+}
+
+/// Returns the last time at which the task that the failure is about was spawned, failed or was
+/// abandoned.
+pub(crate) fn cause_time(timeline: &Timeline<'_>) -> Option<u64> {
+    let reported = reported_task(timeline)?;
+    let cause = timeline.annotations.iter().copied().rfind(|annotation| {
+        let is_cause = matches!(
+            annotation.event,
+            ProgramEvent::Task(TaskChange::Spawned | TaskChange::Failed(_) | TaskChange::Abandoned)
+        );
+        is_cause && task(annotation) == Some(reported)
+    });
+    cause.map(|annotation| annotation.time)
 }
 
 fn task(annotation: &Annotation) -> Option<u64> {

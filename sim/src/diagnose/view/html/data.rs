@@ -12,7 +12,7 @@ use super::EVENTS_MAX;
 use super::census::Census;
 use super::events::{Events, MARKS};
 use super::lanes::Lanes;
-use crate::diagnose::timeline::{Entry, Timeline, relevant_entries};
+use crate::diagnose::timeline::{Entry, Timeline, cause_time, relevant_entries};
 use crate::report::describe_run;
 use crate::trace::Record;
 use crate::trace::annotation::{Level, ProgramEvent};
@@ -53,6 +53,8 @@ pub(super) struct Page<'a> {
 #[derive(Serialize)]
 struct Failure<'a> {
     time: u64,
+    /// The time of its cause, if it is about a task, which is reported later.
+    cause: Option<u64>,
     record: u64,
     title: &'a str,
     detail: &'a str,
@@ -103,6 +105,7 @@ impl<'a> Page<'a> {
             outcome: diagram.outcome.word(),
             failure: chart.failure.as_ref().map(|failure| Failure {
                 time: failure.at.time,
+                cause: cause_time(timeline),
                 record: failure.at.record,
                 title: &failure.title,
                 detail: &failure.detail,

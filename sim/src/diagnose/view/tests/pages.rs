@@ -5,7 +5,8 @@ use serde::Deserialize;
 use super::browser;
 use super::fixture::{HOSTILE, SampleRun, failed, long};
 use crate::diagnose::timeline::Timeline;
-use crate::trace::annotation::{Annotation, Fields, Level, Log, ProgramEvent, Source};
+use crate::record::Violation;
+use crate::trace::annotation::{Annotation, Fields, Level, Log, ProgramEvent, Source, TaskChange};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 use crate::view::chart::Chart;
 use crate::view::html::data::{is_traffic, omit_traffic};
@@ -311,5 +312,38 @@ const result = [grown, [...$("sites").children].map((site) => site.textContent)]
         assert!((0.3..0.9).contains(&grown), "{grown}");
         assert_eq!(sites[0], format!("100000 on shop: {HOSTILE}"));
         assert_eq!(sites[8], "… 2 more");
+    }
+}
+
+#[test]
+fn failure_after_a_long_wait_opens_at_its_causes() {
+    let of_task = |time: u64, event: ProgramEvent| {
+        let mut annotation = annotation(time, Some(NodeId(1)), "shop", event);
+        annotation.source.task = Some((2, "src/main.rs:7".into()));
+        annotation
+    };
+    let timed_out = || ProgramEvent::TimedOut {
+        site: "src/main.rs:9".into(),
+        wait: "a message".to_owned(),
+    };
+    let waiting = TaskChange::Waiting("a message".to_owned());
+    let annotations = [
+        of_task(SECOND, ProgramEvent::Task(TaskChange::Spawned)),
+        of_task(2 * SECOND, timed_out()),
+        of_task(TWO_DAYS - SECOND, timed_out()),
+        of_task(TWO_DAYS, ProgramEvent::Task(waiting)),
+        of_task(TWO_DAYS, ProgramEvent::Task(TaskChange::Reported)),
+    ];
+    let outcome = Outcome::Violated(Violation {
+        checker: "program".to_owned(),
+        invariant: "leak".to_owned(),
+        detail: "a task has leaked".to_owned(),
+        index: 0,
+        time: TWO_DAYS,
+    });
+    let page = annotated_page(&[STOP], &outcome, &annotations);
+    let script = "const result = [diagram.from / 1e9, diagram.to / 1e9];";
+    if let Some((from, to)) = browser::open::<(f64, f64)>(&page, script) {
+        assert!(from < 1.0 && (2.0..3.0).contains(&to), "{from} to {to}");
     }
 }

@@ -137,6 +137,7 @@ class Diagram {
     context.restore();
     this.paintLabels();
     this.paintAxis();
+    this.paintFailureHint();
   }
 
   visible() {
@@ -228,6 +229,15 @@ class Diagram {
     } else {
       const text = `${duration(row.bars[0].from - this.to)} later ›`;
       this.label(text, this.width - context.measureText(text).width - 6, y, colors.quiet);
+    }
+  }
+
+  // Points to the failure if it is later than the visible range.
+  paintFailureHint() {
+    const { failure } = this.trace;
+    if (failure && failure.time > this.to) {
+      const text = `failure ${duration(failure.time - this.to)} later ›`;
+      this.label(text, this.width - this.context.measureText(text).width - 6, AXIS + GROUP / 2, this.colors.bad);
     }
   }
 

@@ -5,6 +5,10 @@ const MATCHES_SHOWN = 5000;
 const BEFORE = 12;
 // Events this many times farther away than the others may be left off screen.
 const FAR = 10;
+// Events within this many nanoseconds of the failure are part of it.
+const INSTANT = 1e6;
+// The shortest wait before a failure that is initially off screen.
+const WAIT_MIN = 1e10;
 
 const $ = (id) => document.getElementById(id);
 const trace = new Trace(JSON.parse($("data").textContent));
@@ -184,6 +188,30 @@ function clearFilters() {
   search();
 }
 
+// Shows the events that led to the failure, without a long wait between them and the failure.
+function showCauses() {
+  if (!trace.failure) {
+    return;
+  }
+  const { time, cause } = trace.failure;
+  let events = trace.why.filter((event) => trace.time[event] < time - INSTANT);
+  const first = trace.time[events[0]];
+  if (cause !== null) {
+    // Events long after the cause and the last fault, such as periodic logs, are part of the wait.
+    const faults = trace.rows.filter(({ group }) => group === "faults").flatMap((row) => readRow(row, trace).bars);
+    const last = Math.max(cause, ...faults.filter(({ style }) => style !== "faint").map(({ from }) => from));
+    events = events.filter((event) => trace.time[event] - first <= Math.max(2 * (last - first), WAIT_MIN));
+  }
+  const last = trace.time[events.at(-1)];
+  if (events.length === 0 || time - last < Math.max(last - first, WAIT_MIN)) {
+    showFailure();
+    return;
+  }
+  const margin = 0.15 * Math.max(last - first, INSTANT);
+  diagram.show(first - margin, last + margin);
+  choose(events.at(-1));
+}
+
 // Shows the failure and the related events shortly before it.
 function showFailure() {
   if (!trace.failure) {
@@ -223,6 +251,7 @@ function shortBefore(failed) {
 const KEYS = [
   ["/", "search", () => $("search").focus()],
   ["f", "go to the failure", showFailure],
+  ["c", "go to the events that led to the failure", showCauses],
   ["w", "toggle between events related to the failure and all events", () => setLed(!filter.led)],
   ["a", "show the whole run", () => diagram.showAll()],
   ["+", "zoom in", () => diagram.zoom(0.6)],
@@ -327,6 +356,6 @@ const toRecord = wire();
 if (trace.selected && trace.count > 0) {
   diagram.show(trace.time[0], trace.time[trace.count - 1]);
 } else {
-  showFailure();
+  showCauses();
 }
 toRecord();
