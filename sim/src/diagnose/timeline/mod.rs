@@ -48,6 +48,8 @@ pub(crate) struct Timeline<'a> {
     pub(crate) names: ProgramNames,
     /// The position of each TCP write, and of the read that returned its first byte.
     pub(crate) reads: SortedMap<usize, usize>,
+    /// Whether each crash was a power failure, by the index of the record after it.
+    crashes: SortedMap<u64, bool>,
 }
 
 impl<'a> Timeline<'a> {
@@ -76,8 +78,15 @@ impl<'a> Timeline<'a> {
             }
         }
         entries.extend(pending.map(Entry::Annotation));
+        let mut crashes = SortedMap::new();
+        for annotation in all {
+            if let ProgramEvent::Crashed { is_power_failure } = annotation.event {
+                crashes.insert(annotation.index, is_power_failure);
+            }
+        }
         Self {
             records,
+            crashes,
             annotations,
             reads: match_reads(&entries),
             entries,
@@ -94,8 +103,20 @@ impl<'a> Timeline<'a> {
         (self.entries[position].index() == index).then_some(position)
     }
 
-    /// Returns a remark if the entry is a TCP write that no program has read.
+    /// Returns a remark on the kind of crash, if the record with this index is one.
+    pub(crate) fn crash_remark(&self, index: u64) -> &'static str {
+        match self.crashes.get(&(index + 1)) {
+            Some(true) => ", power failure: peers get no reset",
+            Some(false) => ", connections closed",
+            None => "",
+        }
+    }
+
+    /// Returns a remark if the entry is a crash, or a TCP write that no program has read.
     pub(crate) fn remark(&self, position: usize) -> &'static str {
+        if let Entry::Record(record) = self.entries[position] {
+            return self.crash_remark(record.index);
+        }
         let is_write = matches!(
             self.entries[position],
             Entry::Annotation(Annotation {
@@ -118,9 +139,10 @@ impl<'a> Timeline<'a> {
                 Entry::Record(record) => {
                     writeln!(
                         out,
-                        "{:>7} {}",
+                        "{:>7} {}{}",
                         record.index,
-                        renderer.line(record).unwrap_or_default()
+                        renderer.line(record).unwrap_or_default(),
+                        self.remark(position)
                     )?;
                 }
                 Entry::Annotation(annotation) => {

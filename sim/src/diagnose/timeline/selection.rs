@@ -148,7 +148,8 @@ pub(crate) fn relevant_lines(
                     explained
                         .get(&record.index)
                         .map(ToString::to_string)
-                        .or(plain),
+                        .or(plain)
+                        .map(|line| line + timeline.remark(position)),
                 );
             }
             (Entry::Annotation(annotation), None) => {
@@ -334,6 +335,7 @@ impl Focus {
         Some(match &annotation.event {
             ProgramEvent::Task(TaskChange::Reported)
             | ProgramEvent::Read { .. }
+            | ProgramEvent::Crashed { .. }
             | ProgramEvent::Count { .. }
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,

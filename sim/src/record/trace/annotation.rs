@@ -76,6 +76,10 @@ pub(crate) enum ProgramEvent {
         key: Label,
         step: String,
     },
+    /// The kind of the crash in the previous record.
+    Crashed {
+        is_power_failure: bool,
+    },
     /// A crash has discarded unsynced data of a file.
     Lost {
         path: String,
@@ -144,7 +148,7 @@ impl ProgramEvent {
 
     /// Returns `true` if the event has a line of its own in reports and traces.
     pub(crate) const fn has_line(&self) -> bool {
-        !matches!(self, Self::Count { .. })
+        !matches!(self, Self::Crashed { .. } | Self::Count { .. })
     }
 }
 
@@ -237,7 +241,7 @@ impl Annotation {
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
                 write!(f, "{}", OneLine(text))
             }
-            ProgramEvent::Count { .. } => Ok(()),
+            ProgramEvent::Crashed { .. } | ProgramEvent::Count { .. } => Ok(()),
         }
     }
 }

@@ -52,6 +52,36 @@ fn log(report: &str, name: &str) -> String {
 }
 
 #[test]
+fn report_trace_and_page_name_the_kind_of_crash() {
+    let kinds = [
+        (true, "incarnation 1, power failure: peers get no reset"),
+        (false, "incarnation 1, connections closed"),
+    ];
+    for (fails_on_timeout, expected) in kinds {
+        let server = || async {
+            let listener = TcpListener::bind("0.0.0.0:80").await?;
+            let _stream = listener.accept().await?;
+            std::future::pending::<Result<(), TestError>>().await
+        };
+        let client = move || async move {
+            sleep(SECOND / 10).await;
+            let mut stream = TcpStream::connect("server:80").await?;
+            let has_timed_out = timeout(5 * SECOND, stream.read_u8()).await.is_err();
+            assert_ne!(has_timed_out, fails_on_timeout);
+            Ok::<(), TestError>(())
+        };
+        let test = quick().host("server", server).client("client", client);
+        let report = report(test.seeds(0..32).crash("server", SECOND..2 * SECOND));
+        assert!(report.contains(expected), "{report}");
+        let trace = std::fs::read_to_string(path(&report, "full trace")).unwrap();
+        assert!(trace.contains(expected), "{trace}");
+        let page = std::fs::read_to_string(path(&report, "HTML page")).unwrap();
+        let on_lane = expected.replace("incarnation 1", "crashed");
+        assert!(page.contains(&on_lane), "{report}");
+    }
+}
+
+#[test]
 fn report_leads_with_the_error_and_selects_events_by_their_type() {
     let test = quick().host("shop", shop).client("buyer", async || {
         warn!("an early\nwarning");

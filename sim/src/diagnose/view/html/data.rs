@@ -77,7 +77,7 @@ struct PageBar<'a>(
     Option<u64>,
     Option<u64>,
     &'a str,
-    &'a str,
+    String,
     Style,
     &'a [NodeId],
     u8,
@@ -124,7 +124,7 @@ impl<'a> Page<'a> {
             left_out,
             selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),
-            rows: chart.rows.iter().map(row).collect(),
+            rows: chart.rows.iter().map(|bars| row(bars, timeline)).collect(),
             census: Census::new(diagram.records, diagram.annotations),
         }
     }
@@ -136,15 +136,17 @@ impl<'a> Page<'a> {
     }
 }
 
-fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
+fn row<'a>((row, bars): (&'a Row, &'a [Bar]), timeline: &Timeline<'_>) -> PageRow<'a> {
     let bar = |bar: &'a Bar| {
+        let end = bar.to.filter(|_| row.group == Group::Nodes);
+        let remark = end.map_or("", |end| timeline.crash_remark(end.record));
         PageBar(
             bar.from.time,
             bar.from.record,
             bar.to.map(|to| to.time),
             bar.to.map(|to| to.record),
             &bar.text,
-            &bar.end,
+            format!("{}{remark}", bar.end),
             bar.style,
             &bar.nodes,
             bar.marked.into(),

@@ -80,7 +80,7 @@ impl Events {
             let lane = lanes.lane(*entry);
             match entry {
                 Entry::Record(record) => {
-                    let text = describer.styled(record, STYLE);
+                    let text = describer.styled(record, STYLE) + timeline.remark(position);
                     let text = without_hash(&text, &record.event);
                     let place = (describer.place(record), lane);
                     events.add(place, domain(&record.event).word(), text, &mut interned);
@@ -170,6 +170,7 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         ProgramEvent::Task(_) | ProgramEvent::Count { .. } => "task",
         ProgramEvent::Actor { .. } => "actor",
         ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) => "disk",
+        ProgramEvent::Crashed { .. } => "node",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }

@@ -22,6 +22,7 @@ use super::readiness::{Readiness, Waiters};
 use super::udp::BoundUdp;
 use super::variation::TcpVariation;
 use crate::plan::{Key, SimulationModel};
+use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::slab::Slab;
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
@@ -672,6 +673,7 @@ impl<'a> Kernel<'a> {
             self.state.sockets.host(host).survived_crash = true;
             return;
         } else {
+            self.annotate_crash(host, true);
             self.unbind(host);
         }
         let sockets = std::mem::take(self.state.sockets.host(host));
@@ -683,6 +685,9 @@ impl<'a> Kernel<'a> {
 
     /// Closes the sockets that a program left open when it exited or was killed.
     pub(crate) fn exit(&mut self, host: NodeId, is_killed: bool) {
+        if is_killed {
+            self.annotate_crash(host, false);
+        }
         self.unbind(host);
         let sockets = self.state.sockets.host(host);
         sockets.outlives_program = true;
@@ -703,6 +708,12 @@ impl<'a> Kernel<'a> {
             }
             self.flush(id);
         }
+    }
+
+    /// Annotates the crash that is the last record.
+    fn annotate_crash(&mut self, host: NodeId, is_power_failure: bool) {
+        let event = || ProgramEvent::Crashed { is_power_failure };
+        annotate(self.state, self.now, host, event);
     }
 
     /// Removes the listeners, UDP sockets and reserved ports of a host.
