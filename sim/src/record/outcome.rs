@@ -57,9 +57,9 @@ pub enum Outcome {
     Diverged {
         /// The zero-based index of the first event that differed.
         index: u64,
-        /// The expected event.
+        /// The expected event. If that run failed, further lines describe its failure.
         expected: String,
-        /// The actual event.
+        /// The actual event, in the same form.
         found: String,
     },
     /// The simulator panicked, or code under test panicked outside of any process.

@@ -2,7 +2,8 @@
 
 use super::capsule::Capsule;
 use crate::isolation::{IsolationError, Separation};
-use crate::record::{Outcome, PlannedRun, RunReport, WALL_CLOCK};
+use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
+use crate::report::with_own_failure;
 use crate::run::{Keep, Scenario, Source, Watchdog, diagnose_hang, run_isolated};
 use crate::trace::{Digest, Recorder, first_difference, first_differing_prefix};
 
@@ -70,16 +71,16 @@ pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
     {
         return Some(Outcome::Diverged {
             index: difference.index,
-            expected: difference.expected,
-            found: difference.found,
+            expected: with_own_failure(difference.expected, expected),
+            found: with_own_failure(difference.found, found),
         });
     }
     Some(diverged(
         &expected.run.prefix_digests,
         &found.run.prefix_digests,
         left.records.min(right.records),
-        summary(left),
-        summary(right),
+        summary(expected),
+        summary(found),
     ))
 }
 
@@ -98,7 +99,7 @@ pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Out
             "{}, according to the capsule",
             format_summary(&capsule.outcome, capsule.digest, capsule.records)
         ),
-        summary(report),
+        summary(found),
     ))
 }
 
@@ -121,8 +122,10 @@ fn diverged(
     }
 }
 
-fn summary(report: &RunReport) -> String {
-    format_summary(&report.outcome.key(), report.known_digest(), report.records)
+fn summary(planned: &PlannedRun) -> String {
+    let report = &planned.run.report;
+    let line = format_summary(&report.outcome.key(), report.known_digest(), report.records);
+    with_own_failure(line, planned)
 }
 
 fn format_summary(outcome: &str, digest: Option<Digest>, records: u64) -> String {

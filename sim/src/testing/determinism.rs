@@ -79,8 +79,8 @@ fn describe(
     let mut lines = vec![
         format!("{} seed {seed}: not deterministic", runs.scenario.name()),
         format!("  the traces of two processes diverge at record {index}"),
-        format!("  first process:  {expected}"),
-        format!("  second process: {found}"),
+        format!("  first process:  {expected}").replace('\n', "\n  "),
+        format!("  second process: {found}").replace('\n', "\n  "),
     ];
     if !common.is_empty() {
         lines.push("  last common events:".to_owned());

@@ -70,7 +70,10 @@ impl Mentions {
                 None if violation.is_from_user() => mentions.read_names(&violation.detail),
                 None => mentions.read(&violation.detail),
             },
-            Outcome::Diverged { found, .. } => mentions.read(found),
+            // Only the first line describes the event.
+            Outcome::Diverged { found, .. } => {
+                mentions.read(found.lines().next().unwrap_or_default())
+            }
             Outcome::Panicked { text, .. } => mentions.read_names(text),
         }
         mentions

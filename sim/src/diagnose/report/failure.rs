@@ -22,6 +22,15 @@ pub const LINE_CHARS_MAX: usize = 160;
 const DETAIL_LINES_MAX: usize = 11;
 const EPISODE_LINES_MAX: usize = 6;
 
+/// Maximum number of lines for the failure of each of two diverging runs, and for all their details.
+const OWN_LINES_MAX: usize = 5;
+const DIVERGED_LINES_MAX: usize = 2 * OWN_LINES_MAX + 5;
+
+/// The last lines of the details of diverging runs.
+const DIVERGED_ADVICE: &str = "likely causes: real I/O, unsimulated randomness (rand 0.8, old \
+                               versions of uuid), memory addresses or process-wide state\n\
+                               in a test, `.check_determinism()` shows the first event that differs";
+
 /// Number of lines reserved for commands, including those that a caller may add.
 const COMMANDS_LINES: usize = 8;
 
@@ -115,9 +124,22 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     let detail = detail(plan, report);
     let detail: Vec<_> = detail.iter().flat_map(|line| wrapped(line)).collect();
     let mut lines = vec![heading];
-    lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
+    let lines_max = if matches!(report.outcome, Outcome::Diverged { .. }) {
+        DIVERGED_LINES_MAX
+    } else {
+        DETAIL_LINES_MAX
+    };
+    lines.extend(capped(&detail, lines_max, "  "));
     lines.push(format!("  {}", failure_time(report)));
     lines
+}
+
+/// Appends a run's own failure, if any, to the line that describes it in an [`Outcome::Diverged`].
+pub(crate) fn with_own_failure(line: String, planned: &PlannedRun) -> String {
+    let detail = detail(&planned.plan, &planned.run.report);
+    let mut lines = vec![line];
+    lines.extend(capped(&detail, OWN_LINES_MAX, "  "));
+    lines.join("\n")
 }
 
 /// Describes the plan and its fault episodes.
@@ -216,14 +238,14 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
             index,
             expected,
             found,
-        } => vec![
-            format!(
-                "two runs diverged at record {index}, or at most {} records later",
+        } => {
+            let text = format!(
+                "two runs diverged at record {index}, or at most {} records later\n\
+                 expected: {expected}\nfound:    {found}\n{DIVERGED_ADVICE}",
                 Recorder::PREFIX_RECORDS
-            ),
-            format!("expected: {expected}"),
-            format!("found:    {found}"),
-        ],
+            );
+            text.lines().map(str::to_owned).collect()
+        }
         Outcome::Panicked { text, place } => {
             let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
             lines.extend(place.iter().map(|place| format!("at {place}")));

@@ -86,6 +86,24 @@ fn panic_in_the_test_body_fails_the_test() {
 }
 
 #[test]
+fn report_of_diverging_runs_keeps_both_failures() {
+    let text = failure(|| {
+        let test = test("diverges").seeds(0..1).shrink(Duration::ZERO);
+        test.run(|world| async move {
+            world.note(format!("process {}", process::id()));
+            assert!(!world.is_up(NodeId(1)), "n1 is up");
+            Ok(())
+        });
+    });
+    assert!(text.starts_with("diverges seed 0: diverged"), "{text}");
+    let own = concat!("\n    n1 is up\n    at ", file!(), ":");
+    assert_eq!(text.matches(own).count(), 2, "{text}");
+    for part in ["likely causes: real I/O", "`.check_determinism()`"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
 fn hang_and_abort_fail_their_seed() {
     let text = failure(|| {
         let hangs = test("hangs")
