@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::failure_directory::{FailureDirectory, FailureFiles};
 use super::test_id::{TestId, sanitize};
-use crate::isolation::{Monitor, Separation};
+use crate::isolation::{Monitor, Separation, notify};
 use crate::plan::Plan;
 use crate::record::{Build, InstalledFiles};
-use crate::report::FailureReport;
+use crate::report::{FailureReport, headline};
 use crate::run::Scenario;
 use crate::search::AnnotatedRun;
 use crate::search::capsule::{Capsule, CapsuleOrigin};
@@ -45,6 +45,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
     if failure.watchdog.separation == Separation::Thread {
         return failure_text(&planned, None, &remarks, &failure.command);
     }
+    notify(&headline(&planned));
     if failure.shrink != Some(Duration::ZERO) {
         remarks.extend(shrink_run(failure, &mut planned));
     }
@@ -72,6 +73,8 @@ fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String>
             .time(SHRINK_TIME)
             .at_least(SHRINK_RUNS_MIN, SHRINK_TIME_MAX),
     };
+    let plan = &planned.plan;
+    let limits = limits.with_progress(format!("{} seed {}", plan.scenario, plan.seed));
     let shrunk = match shrink(failure.scenario, planned, limits, failure.watchdog) {
         Ok(shrunk) => shrunk,
         Err(error) => return Some(format!("shrinking failed: {error}")),

@@ -134,6 +134,12 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     lines
 }
 
+/// Returns the heading of a report and the first line of its failure, as one line.
+pub(crate) fn headline(planned: &PlannedRun) -> String {
+    let lines = failure(&planned.plan, &planned.run.report);
+    without_control(&format!("{}: {}", lines[0], lines[1].trim()))
+}
+
 /// Appends a run's own failure, if any, to the line that describes it in an [`Outcome::Diverged`].
 pub(crate) fn with_own_failure(line: String, planned: &PlannedRun) -> String {
     let detail = detail(&planned.plan, &planned.run.report);

@@ -10,6 +10,6 @@ mod tests;
 #[doc(hidden)]
 pub use description::describe_key;
 pub use failure::{FailureReport, LINE_CHARS_MAX, LINES_MAX};
-pub(crate) use failure::{explanation_lines_max, violation_text, with_own_failure};
+pub(crate) use failure::{explanation_lines_max, headline, violation_text, with_own_failure};
 pub(crate) use plan::describe_run;
 pub use plan::{describe_episode, describe_plan};

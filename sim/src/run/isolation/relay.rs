@@ -15,7 +15,7 @@
 use std::any::type_name;
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
-use std::io::{self, PipeReader};
+use std::io::{self, PipeReader, Write as _};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -43,6 +43,10 @@ pub(super) const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 /// result starts with this byte. The response is the stored result of that call, or an empty
 /// message if the inner process is to execute it.
 const QUERY: u8 = u8::MAX;
+
+/// The first byte of a message with a line that the outer process prints at once. No result starts
+/// with this byte, and there is no response.
+const NOTICE: u8 = u8::MAX - 1;
 
 /// Libraries that generate random test cases, as they appear in backtraces.
 const CASE_GENERATORS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
@@ -196,6 +200,19 @@ where
 /// Returns `true` if the outer process prints the result of this thread's last call.
 pub(crate) fn is_echo() -> bool {
     IS_ECHO.get()
+}
+
+/// Prints a line from within a relayed call to the test's stderr, which the harness does not capture.
+/// Ordinary output would appear only after the call. A property test prints nothing.
+pub(crate) fn notify(text: &str) {
+    let line = format!("note: {text}\n");
+    // A failed write does not fail the test.
+    if is_inner() {
+        let frame = [&[NOTICE], line.as_bytes()].concat();
+        drop(outer().and_then(|mut outer| write_frame(&mut outer, &frame)));
+    } else if !varies() {
+        drop(io::stderr().write_all(line.as_bytes()));
+    }
 }
 
 /// Returns `true` if a library that generates random cases has called the test.
@@ -437,6 +454,10 @@ impl Inner {
             }
             if ready[0] {
                 match reader.read(&mut self.socket) {
+                    Ok(Some(frame)) if frame.first() == Some(&NOTICE) => {
+                        drop(io::stderr().write_all(&frame[1..]));
+                        reader = FrameReader::default();
+                    }
                     Ok(Some(frame)) => return Ok(Some(frame)),
                     Ok(None) => {}
                     Err(FrameError::Closed) => return Ok(None),

@@ -28,6 +28,8 @@ pub struct ShrinkLimits {
     pub(super) extended_time: Duration,
     pub(super) jobs: usize,
     pub(super) stop: Arc<AtomicBool>,
+    /// The name in the progress lines, if any are printed.
+    pub(super) progress: Option<String>,
 }
 
 impl ShrinkLimits {
@@ -55,6 +57,14 @@ impl ShrinkLimits {
         }
     }
 
+    /// Prints periodic progress lines that start with `name`.
+    pub(crate) fn with_progress(self, name: String) -> Self {
+        Self {
+            progress: Some(name),
+            ..self
+        }
+    }
+
     /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
     /// not depend on it.
     #[must_use]
@@ -78,6 +88,7 @@ impl Default for ShrinkLimits {
             extended_time: Duration::ZERO,
             jobs: thread::available_parallelism().map_or(1, NonZero::get),
             stop: Arc::default(),
+            progress: None,
         }
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::limits::ShrinkLimits;
 use super::minimize::Oracle;
 use super::same_failure::Failure;
-use crate::isolation::{IsolationError, Separation, Stopwatch};
+use crate::isolation::{IsolationError, Separation, Stopwatch, notify};
 use crate::plan::Plan;
 use crate::run::Scenario;
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
@@ -23,6 +23,9 @@ const TIMEOUT_FACTOR: u32 = 10;
 /// The minimum timeout of a candidate.
 const TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
+/// The minimum time between two progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Runs plans of a scenario and checks them for one specific failure.
 pub(super) struct Runner<'a> {
     scenario: &'a dyn Scenario,
@@ -30,6 +33,7 @@ pub(super) struct Runner<'a> {
     limits: ShrinkLimits,
     watchdog: Watchdog,
     since: Stopwatch,
+    since_progress: Stopwatch,
     count: u64,
     /// The duration of the longest run that was not killed.
     longest: Duration,
@@ -62,6 +66,7 @@ impl<'a> Runner<'a> {
             limits,
             watchdog,
             since: Stopwatch::start(),
+            since_progress: Stopwatch::start(),
             count: 0,
             longest: Duration::ZERO,
         }
@@ -118,6 +123,16 @@ impl<'a> Runner<'a> {
     /// Counts a run, and returns it if it fails in the same way.
     fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
         self.count += 1;
+        if let Some(name) = &self.limits.progress
+            && self.since_progress.elapsed() >= PROGRESS_INTERVAL
+        {
+            self.since_progress = Stopwatch::start();
+            let seconds = self.since.elapsed().as_secs();
+            notify(&format!(
+                "{name}: still shrinking after {seconds}s, at run {}",
+                self.count
+            ));
+        }
         let failure = Failure::from_run(&timed.planned);
         if !failure.as_ref().is_some_and(Failure::is_hang) {
             self.longest = self.longest.max(timed.took);

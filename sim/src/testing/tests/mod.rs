@@ -86,6 +86,18 @@ fn panic_in_the_test_body_fails_the_test() {
 }
 
 #[test]
+fn failure_is_announced_once_on_the_uncaptured_stderr() {
+    let output = process::Command::new(std::env::current_exe().unwrap())
+        .arg("panic_in_the_test_body_fails_the_test")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stderr).unwrap();
+    let line = "note: panics seed 4: panicked: n1 is up\n";
+    assert_eq!(text.matches(line).count(), 1, "{text}");
+}
+
+#[test]
 fn report_of_diverging_runs_keeps_both_failures() {
     let text = failure(|| {
         let test = test("diverges").seeds(0..1).shrink(Duration::ZERO);
