@@ -116,6 +116,26 @@ fn report_leads_with_the_error_and_selects_events_by_their_type() {
 }
 
 #[test]
+fn entered_span_of_a_client_appears_only_in_its_own_log() {
+    let reader = async || {
+        let _span = info_span!("reading").entered();
+        sleep(2 * SECOND).await;
+        info!("read");
+        Err::<(), TestError>("by design".into())
+    };
+    let report = report(quick().client("reader", reader).client("writer", async || {
+        sleep(SECOND).await;
+        info!("written");
+    }));
+    assert!(log(&report, "reader.log").contains("reading"), "{report}");
+    let written = log(&report, "writer.log");
+    assert!(
+        written.contains("written") && !written.contains("reading"),
+        "{written}"
+    );
+}
+
+#[test]
 fn run_that_aborts_keeps_its_logs() {
     let report = report(quick().client("buyer", async || -> () {
         warn!("last words");

@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::fmt;
 
+use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::STEPS_TARGET;
@@ -17,6 +18,7 @@ use tracing_core::span::Current;
 
 use super::{Verbosity, annotate_node};
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::ownership::{current_task, source};
 use crate::sync::Mutex;
 use crate::trace::annotation::{Fields, Level, Log, ProgramEvent};
 
@@ -35,8 +37,8 @@ pub(super) struct LogSubscriber {
 struct Spans {
     open: SortedMap<u64, Span>,
     created: u64,
-    /// The entered spans, each with its host.
-    entered: Vec<(Option<NodeId>, u64)>,
+    /// The entered spans, each with the program that entered it.
+    entered: Vec<(Option<(NodeId, Label)>, u64)>,
 }
 
 struct Span {
@@ -49,8 +51,8 @@ struct Span {
 
 impl Spans {
     fn current(&self) -> Option<u64> {
-        let host = current_host();
-        let entry = self.entered.iter().rfind(|(other, _)| *other == host);
+        let program = current_program();
+        let entry = self.entered.iter().rfind(|(other, _)| *other == program);
         entry.map(|(_, id)| *id)
     }
 
@@ -159,7 +161,7 @@ impl Subscriber for LogSubscriber {
         self.spans
             .lock()
             .entered
-            .push((current_host(), id.into_u64()));
+            .push((current_program(), id.into_u64()));
     }
 
     fn exit(&self, id: &Id) {
@@ -220,8 +222,12 @@ impl Visit for Fields {
     }
 }
 
-fn current_host() -> Option<NodeId> {
-    SimRuntime::current().map(|runtime| runtime.0.node)
+/// Returns the node and the name of the running host or client. All clients share one node.
+fn current_program() -> Option<(NodeId, Label)> {
+    let runtime = SimRuntime::current()?;
+    let node = runtime.0.node;
+    let state = runtime.0.shared.try_lock()?;
+    Some((node, source(&state, node, current_task()).name))
 }
 
 fn level(metadata: &Metadata<'_>) -> Level {
