@@ -456,7 +456,6 @@ impl Inner {
                 match reader.read(&mut self.socket) {
                     Ok(Some(frame)) if frame.first() == Some(&NOTICE) => {
                         drop(io::stderr().write_all(&frame[1..]));
-                        reader = FrameReader::default();
                     }
                     Ok(Some(frame)) => return Ok(Some(frame)),
                     Ok(None) => {}
