@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use tracing::Instrument as _;
 
 use super::definition::{Actor, ClusterActor};
-use super::evidence::{check_encoding, request_failed};
+use super::evidence::{attest_fact, check_encoding, fact_of, request_failed};
 use super::watch::Watch;
 use crate::cluster::{
     Caller, Cluster, ClusterAddress, Encoding, Interruption, Message, ReceiverError, Rejection,
@@ -436,10 +436,16 @@ impl<A: Actor> ActorRef<A> {
     /// Returns an error with its real cause, and attests it.
     #[cold]
     fn failure(&self, mut error: ActorError) -> ActorError {
-        if let Route::Cluster(remote) = &self.route {
-            error = remote.explain(error);
-        }
         let target = self.target();
+        if let (Route::Cluster(remote), Some(node)) = (&self.route, target.node) {
+            error = remote.explain(error);
+            attest_fact::<A>(
+                node.runtime(),
+                target.actor_type,
+                target.key,
+                fact_of(&error),
+            );
+        }
         if let Some(node) = target.node {
             request_failed::<A>(node.runtime(), target.key, &error);
         }

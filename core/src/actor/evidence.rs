@@ -13,8 +13,11 @@ use super::definition::{Actor, ClusterActor};
 use crate::cluster::encoding::Draft;
 use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
 use crate::process::Context;
-use crate::runtime::audit::{ActorEvidence, EncodedValue, Evidence, STEPS_TARGET};
-use crate::runtime::{AnyRuntime, Observer as _};
+use crate::runtime::audit::{
+    ActorEvidence, ActorFact, EncodedValue, Evidence, STEPS_TARGET, UpgradeEvidence,
+};
+use crate::runtime::{AnyRuntime, Identity as _, Observer as _};
+use crate::types::Key;
 
 pub(super) fn started<A>(context: &Context) {
     context.runtime().attest(|| {
@@ -23,6 +26,29 @@ pub(super) fn started<A>(context: &Context) {
             process: context.id(),
         })
     });
+}
+
+/// Attests a fact about the cluster actor with this `NAME` and key.
+pub(super) fn attest_fact<A>(runtime: &AnyRuntime, name: &str, key: &str, fact: ActorFact) {
+    runtime.attest(|| {
+        Evidence::Upgrade(UpgradeEvidence::Actor {
+            node: runtime.node(),
+            actor: Key::new(name.to_owned(), key.to_owned()),
+            rust_type: type_name::<A>(),
+            fact,
+        })
+    });
+}
+
+/// Returns the fact that the error of a request to a cluster actor shows.
+pub(super) fn fact_of(error: &ActorError) -> ActorFact {
+    if let ActorError::NotDelivered(Rejection::CannotStart(_, cause)) = error {
+        ActorFact::CannotStart(cause.clone())
+    } else if let ActorError::NotDelivered(Rejection::NoHost(_)) = error {
+        ActorFact::NoHost
+    } else {
+        ActorFact::RequestFailed
+    }
 }
 
 /// Attests the encoding of a message or reply, even if it stays on its node.

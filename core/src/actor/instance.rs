@@ -14,7 +14,7 @@ use super::address::{ActorRef, Envelope};
 use super::cluster::Prepare;
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
-use super::evidence::{Step, check_encoding};
+use super::evidence::{Step, attest_fact, check_encoding};
 use super::format::{self, Draft, Layout, Readers};
 use super::inheritance::inherit;
 use super::intake::Intake;
@@ -28,6 +28,7 @@ use crate::cluster::{Activity, Body, Ending, Report, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
+use crate::runtime::audit::ActorFact;
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::Value;
 
@@ -162,6 +163,10 @@ pub(super) fn start<A: ClusterActor>(
     (address, Box::pin(body))
 }
 
+fn attest<A: ClusterActor>(context: &ActorContext<A>, fact: ActorFact) {
+    attest_fact::<A>(context.runtime(), A::NAME, context.key(), fact);
+}
+
 struct Instance<A: ClusterActor> {
     shared: Arc<Shared<A>>,
     actor: A,
@@ -185,7 +190,10 @@ impl<A: ClusterActor> Instance<A> {
         let storage = runner.context.storage();
         let value = match storage.slot.load().await {
             Ok(value) => value,
-            Err(error @ SlotError::External) => return Ok(Err(error.to_string().into())),
+            Err(error @ SlotError::External) => {
+                attest(&runner.context, ActorFact::Unreadable);
+                return Ok(Err(error.to_string().into()));
+            }
             Err(error) => return Err(ExitReason::error(&error)),
         };
         let (actor, layout, resumed) = match value.as_deref().map(format::decode) {
@@ -194,7 +202,10 @@ impl<A: ClusterActor> Instance<A> {
                 (actor, Some(layout), Resumed::Checkpoint)
             }
             Some(Ok((actor, layout))) => (actor, Some(layout), Resumed::Handover),
-            Some(Err(problem)) => return Ok(Err(problem)),
+            Some(Err(problem)) => {
+                attest(&runner.context, ActorFact::Unreadable);
+                return Ok(Err(problem));
+            }
         };
         storage.layout = layout;
         if layout == Some(Layout::Legacy)
@@ -268,6 +279,7 @@ impl<A: ClusterActor> Instance<A> {
         }
         self.save_as_requested().await?;
         self.activity.report(Report::Started);
+        attest(&self.runner.context, ActorFact::Started);
         self.runner.mailbox.hold(false);
         Ok(())
     }

@@ -11,13 +11,15 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
 use super::definition::{ActorResult, ClusterActor};
+use super::evidence::attest_fact;
 use super::format::{self, Layout, Readers};
 use super::saver::Saver;
 use super::slot::{MOVING, Slot};
 use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Survey};
 use crate::collections::SortedMap;
 use crate::label::Label;
-use crate::runtime::Clock as _;
+use crate::runtime::audit::ActorFact;
+use crate::runtime::{AnyRuntime, Clock as _};
 use crate::store::{Compare, Entry, KeyRange, Operation, Read, Transaction, Value};
 use crate::sync::yield_now;
 use crate::types::{ErrorCause, FencingToken, Key};
@@ -42,6 +44,7 @@ pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
                 saver: saver.clone(),
                 inspect: format::inspect::<A>,
                 convert: format::convert::<A>,
+                attest: attest_fact::<A>,
             };
             Box::pin(surveyor.run(converts))
         }),
@@ -139,6 +142,7 @@ struct Surveyor {
     saver: Arc<Saver>,
     inspect: fn(&[u8], Readers) -> Result<Layout, Label>,
     convert: Convert,
+    attest: fn(&AnyRuntime, &str, &str, ActorFact),
 }
 
 impl Surveyor {
@@ -226,6 +230,13 @@ impl Surveyor {
             Some(Ok(Layout::Current | Layout::Similar)) => (&mut report.current, None),
         };
         *count += 1;
+        let runtime = self.directory.runtime();
+        (self.attest)(
+            runtime,
+            &self.saver.actor_type,
+            item.key(),
+            ActorFact::Stored,
+        );
         if report.problems.len() < PROBLEMS_MAX {
             report
                 .problems

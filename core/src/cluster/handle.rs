@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -518,6 +519,16 @@ impl Cluster {
     #[must_use]
     pub fn __actor_types(&self) -> Vec<Label> {
         self.actor_types()
+    }
+
+    /// Requests the activation of an actor without a message. Returns the error with which a
+    /// message would fail if it found no instance. For the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __activate(&self, actor: &Key) -> Option<Rejection> {
+        let directory = self.0.directory.as_ref()?;
+        let cause = directory.locate(actor, Some(Waker::noop())).err();
+        Some(directory.explain(actor, cause.unwrap_or(Rejection::NoReceiver)))
     }
 
     pub(crate) fn actor_types(&self) -> Vec<Label> {

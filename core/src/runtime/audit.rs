@@ -33,6 +33,55 @@ pub enum Evidence {
     Cluster(ClusterEvidence),
     /// Evidence about the user's actors.
     Actor(ActorEvidence),
+    /// Evidence about the compatibility of two releases of the user's service.
+    Upgrade(UpgradeEvidence),
+}
+
+/// Evidence about the compatibility of two releases of the user's service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum UpgradeEvidence {
+    /// A request has failed, because a node lacks the type or the version of its message, or cannot
+    /// decode that or the reply.
+    Incompatible {
+        /// The node that has sent the message or reply.
+        from: NodeId,
+        /// The node that has rejected it.
+        to: NodeId,
+        /// The `NAME` of the message, task or actor.
+        name: Label,
+        /// The error, for reports.
+        error: Label,
+    },
+    /// A node has observed a fact about a cluster actor.
+    Actor {
+        /// The node.
+        node: NodeId,
+        /// The actor's `NAME` and key.
+        actor: Key,
+        /// The name of its Rust type.
+        rust_type: &'static str,
+        /// The fact.
+        fact: ActorFact,
+    },
+}
+
+/// A fact about a cluster actor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ActorFact {
+    /// A check of all states has found one for it.
+    Stored,
+    /// Its `start` hook has succeeded.
+    Started,
+    /// This node cannot decode its state, or lacks its database.
+    Unreadable,
+    /// A request has failed, because it cannot start. Contains the cause.
+    CannotStart(Label),
+    /// A request has failed, because no running node has its type.
+    NoHost,
+    /// A request has failed for another reason.
+    RequestFailed,
 }
 
 /// Evidence about the user's actors. `actor` is the name of a Rust type.

@@ -1,5 +1,6 @@
 //! The state that senders share with the driver, and the sending half of a request.
 
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
@@ -23,7 +24,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
-use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::audit::{ClusterEvidence, Evidence, UpgradeEvidence};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
@@ -169,6 +170,19 @@ impl Hub {
                 node: runtime.node(),
                 incarnation: runtime.incarnation(),
             }))
+        });
+    }
+
+    /// Attests that this node has rejected a message or reply because of its type.
+    pub(super) fn attest_incompatible(&self, from: NodeId, name: &str, error: &dyn Display) {
+        let runtime = self.runtime();
+        runtime.attest(|| {
+            Evidence::Upgrade(UpgradeEvidence::Incompatible {
+                from,
+                to: runtime.node(),
+                name: name.to_owned().into(),
+                error: error.to_string().into(),
+            })
         });
     }
 
@@ -415,6 +429,7 @@ impl PendingRequest {
         let (hub, node, encoding) = (self.hub.clone(), self.to, self.encoding);
         decode(&self.until(deadline).await?, encoding).map_err(|problem| {
             let problem = wire::undecodable_reply::<M>(&problem, encoding);
+            hub.attest_incompatible(node, M::NAME, &problem);
             hub.report_undecodable(node, &format!("reply to {}", M::NAME), problem.clone());
             RemoteError::Failed(ReceiverError::InvalidResult(problem))
         })

@@ -177,6 +177,11 @@ impl Incoming {
         type_name: &str,
         cause: Rejection,
     ) {
+        if let Rejection::Undecodable(_) | Rejection::UnknownType(_) | Rejection::Version { .. } =
+            cause
+        {
+            hub.attest_incompatible(self.from.node, type_name, &cause);
+        }
         if let Rejection::Undecodable(problem) = &cause {
             let problem = format!("cannot decode the message {problem}");
             hub.report_undecodable(self.from.node, type_name, problem.into());
