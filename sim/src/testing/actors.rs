@@ -95,15 +95,18 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
     })
 }
 
-/// Returns a probe that calls an actor which is not part of the history.
+/// Returns a probe, whose calls follow the history and are not part of it.
 fn probe<A: ClusterActor>(message: Arc<dyn Fn(u64) -> A::Message + Send + Sync>) -> Probe {
-    Arc::new(move |system, number| {
-        let message = message(number);
-        Box::pin(async move {
-            system.actor::<A>("probe")?.call(message).await?;
-            Ok(())
-        })
-    })
+    Probe {
+        actor_type: A::NAME,
+        call: Arc::new(move |system, key, number, limit| {
+            let message = message(number);
+            Box::pin(async move {
+                system.actor::<A>(key)?.within(limit).call(message).await?;
+                Ok(())
+            })
+        }),
+    }
 }
 
 /// The sequential specification that an actor's own handler defines.

@@ -3,6 +3,8 @@
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::Evidence;
 
+#[cfg(not(steadfast_minimal))]
+use super::releases::ReleaseLog;
 use crate::check::{Checker, Findings};
 use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
@@ -25,6 +27,8 @@ pub(crate) struct Journal {
     messages_are_unseen: bool,
     findings: Findings,
     pub(crate) incidents: Incidents,
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) releases: ReleaseLog,
     recorded_outcome: Option<Outcome>,
     /// Whether the record limit was reached. The live tasks have yet to be listed.
     full: bool,
@@ -42,6 +46,8 @@ impl Journal {
             checkers,
             findings: Findings::new(),
             incidents: Incidents::default(),
+            #[cfg(not(steadfast_minimal))]
+            releases: ReleaseLog::default(),
             recorded_outcome: None,
             full: false,
             closed: false,
@@ -74,6 +80,10 @@ impl Journal {
     /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
         if !self.closed {
+            #[cfg(not(steadfast_minimal))]
+            if let Evidence::Upgrade(evidence) = evidence {
+                self.releases.audit(time, evidence);
+            }
             self.findings.requests.audit(time, evidence);
             for checker in &mut self.checkers {
                 checker.audit(time, evidence);

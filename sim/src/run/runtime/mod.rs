@@ -10,6 +10,7 @@
 //! | `shared`, `state` | one simulated world, and its mutable state behind one lock |
 //! | `event_queue`, `dispatch` | the pending timers, messages and episodes, and their dispatch |
 //! | `journal` | the recorded events, the checkers and the outcome |
+//! | `releases` | the release of each node in an upgrade, and the evidence about it |
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
 //! | `task` | Steadfast and tokio tasks |
@@ -31,6 +32,8 @@ mod network;
 mod node;
 pub(crate) mod ownership;
 mod real_node;
+#[cfg(not(steadfast_minimal))]
+mod releases;
 mod shared;
 mod slab;
 pub mod sockets;
@@ -56,6 +59,8 @@ pub use node::{SimRuntime, asked_to_end, violate};
 pub(crate) use real_node::{
     DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
 };
+#[cfg(not(steadfast_minimal))]
+pub(crate) use releases::ReleaseLog;
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};
 pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_libraries};

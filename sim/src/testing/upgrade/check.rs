@@ -1,14 +1,18 @@
-//! The check at the end of an upgrade.
+//! The check at the end of an upgrade. The workload alone would not show a broken release, because
+//! an error is always linearizable.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
-use steadfast::System;
-use steadfast::cluster::{ChildError, ChildLocation, Cluster};
+use futures_util::future::join_all;
+use steadfast::cluster::{ChildError, ChildLocation, Cluster, ClusterChild};
+use steadfast::collections::{SortedMap, SortedSet};
+use steadfast::registry::RegistryKey;
 use steadfast::runtime::{NodeId, Observer as _};
 use steadfast::store::{KeyRange, Read, Store};
+use steadfast::{Label, System};
 
-use super::Releases;
+use super::actors::ActorCheck;
+use super::{RETRY_DELAY, Releases, with_log};
 use crate::fault::{ExtendedFault, Fault, Start};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
@@ -16,114 +20,281 @@ use crate::run::runtime::ownership::Site;
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
 
-/// The timeout of one attempt to check the stored states.
-const CHECK_LIMIT: Duration = Duration::from_secs(5);
-
 /// The range of the keys of actors' states.
 const STATES: &str = "steadfast-actors/";
 const STATES_END: &str = "steadfast-actors0";
 
-/// Fails if the release that all nodes run at the end cannot serve a stored actor or child. Calls
-/// alone would not show that, because an error is always linearizable.
-pub(super) async fn check_states(world: World) -> Result<(), TestError> {
+/// Fails if the final release cannot serve an actor or child, or if the change has failed a request.
+pub(super) async fn run(world: World) -> Result<(), TestError> {
     let nodes = world.core();
     let is_upgraded = world.is_upgraded(nodes[0]);
+    let healed = if may_lose_the_store(world.plan()) {
+        nodes.clone()
+    } else {
+        Vec::from_iter(world.plan().topology.ids())
+    };
     // Only shrinking, which removes deployments, leaves the healed nodes on different releases.
-    let has_other_release = |node: &NodeId| world.is_upgraded(*node) != is_upgraded;
-    if nodes.iter().any(has_other_release) {
-        return Ok(());
+    if healed
+        .iter()
+        .all(|node| world.is_upgraded(*node) == is_upgraded)
+        && let Some(problem) = check_release(&world, &nodes, is_upgraded).await
+    {
+        let remedy = "if a rollback is not supported, add `.without_rollback()`";
+        return Err(if is_upgraded {
+            format!("after the upgrade, {problem}").into()
+        } else {
+            format!("after the rollback, {problem}\n{remedy}").into()
+        });
     }
-    let mut check = StateCheck {
-        world: &world,
-        is_upgraded,
-        probes: 0,
-        last_error: "no node responds".to_owned(),
-        has_failed_call: false,
-    };
-    let limit = world.plan().limits.liveness / 2;
-    let checked = world.within(limit, check.run(&nodes)).await;
-    if let Some(runtime) = SimRuntime::current() {
-        runtime.sometimes("the stored states are checked", checked.is_some());
-    }
-    let Some(problem) = checked else {
-        if !check.has_failed_call && may_lose_the_store(world.plan()) {
-            return Ok(());
-        }
-        let error = format!(
-            "after the deployments, no node could serve the actors within {limit:?} (half of \
-             plan.limits.liveness): {}",
-            check.last_error
-        );
-        return Err(error.into());
-    };
-    match problem {
+    let failures = with_log(&world, |log| std::mem::take(&mut log.failures));
+    match failures.iter().find(|(name, _)| !is_allowed(&world, name)) {
         None => Ok(()),
-        Some(problem) if is_upgraded => Err(format!("after the upgrade, {problem}").into()),
-        Some(problem) => Err(format!(
-            "after the rollback, {problem}\nif a rollback is not supported, add `.without_rollback()`"
+        Some((name, (count, first))) => Err(format!(
+            "requests of the type {name:?} failed because of the change of release ({count} in all)\n\
+             {first}\n\
+             make the releases compatible, or if the callers tolerate this, add `.allow_site({name:?})`"
         )
         .into()),
     }
 }
 
-/// The attempts to check the stored states.
-struct StateCheck<'a> {
-    world: &'a World,
-    is_upgraded: bool,
-    /// The number of calls to the new release.
-    probes: u64,
-    last_error: String,
-    has_failed_call: bool,
+/// Returns whether the test allows a type, by its `NAME` or by one of its Rust types.
+fn is_allowed(world: &World, name: &str) -> bool {
+    let shared = world.shared();
+    let state = shared.lock();
+    let rust_types = state.journal.releases.rust_types.iter();
+    let mut aliases = rust_types
+        .filter(|(other, _)| **other == *name)
+        .filter_map(|(_, rust_type)| rust_type.split('<').next());
+    let policy = state.findings.policy.as_ref();
+    let allows = |site: &str| policy.is_some_and(|policy| policy.allows(&Site::named(site)));
+    allows(name) || aliases.any(allows)
 }
 
-impl StateCheck<'_> {
-    /// Tries the nodes in turn until one completes the check. Returns the problem that it finds.
+/// Describes an actor or child that the release of all `nodes` cannot serve.
+async fn check_release(world: &World, nodes: &[NodeId], is_upgraded: bool) -> Option<String> {
+    let limit = world.plan().limits.liveness / 2;
+    let deadline = world.time() + limit;
+    let mut survey = Survey {
+        world,
+        is_upgraded,
+        limit: limit / 3,
+        last_error: "no node responds".to_owned(),
+        given_up: SortedMap::new(),
+        actors: SortedSet::new(),
+    };
+    let surveyed = world.within(limit, Box::pin(survey.run(nodes))).await;
+    if let Some(runtime) = SimRuntime::current() {
+        runtime.sometimes("the stored states are checked", surveyed.is_some());
+    }
+    let cause = match surveyed {
+        Some(Some(problem)) => return Some(problem),
+        None if may_lose_the_store(world.plan()) => return None,
+        None => survey.last_error,
+        Some(None) => {
+            let probe = world.shared_state::<Mutex<Releases>>().lock().probe.clone();
+            // A key without a state shows a release that fails every call.
+            let new = probe.as_ref().filter(|_| is_upgraded);
+            let new = new.map(|probe| RegistryKey::new(probe.actor_type, "probe"));
+            let actors = survey.actors.into_iter().chain(new);
+            let check = ActorCheck {
+                world,
+                nodes,
+                is_upgraded,
+                probe,
+                call_limit: survey.limit,
+                pending: Mutex::new(actors.map(|actor| (actor, None)).collect()),
+            };
+            let remaining = deadline.saturating_sub(world.time());
+            if world.within(remaining, check.run()).await.is_some()
+                || may_lose_the_store(world.plan()) && !has_quorum(world, nodes, limit / 3).await
+            {
+                return None;
+            }
+            check.describe_pending()
+        }
+    };
+    Some(format!(
+        "no node could serve the actors within {limit:?} (half of plan.limits.liveness): {cause}"
+    ))
+}
+
+/// The attempts to read the stored states and to restart the children that are given up.
+struct Survey<'a> {
+    world: &'a World,
+    is_upgraded: bool,
+    /// The timeout of one step.
+    limit: Duration,
+    last_error: String,
+    /// The children that any attempt has found given up, with their failures.
+    given_up: SortedMap<RegistryKey, Label>,
+    /// The stored actors of the release's types.
+    actors: SortedSet<RegistryKey>,
+}
+
+impl Survey<'_> {
+    /// Tries the nodes in turn until one completes the survey. Returns the problem that it finds.
     async fn run(&mut self, nodes: &[NodeId]) -> Option<String> {
         loop {
             for node in nodes {
-                if let ControlFlow::Break(problem) = self.attempt(*node).await {
-                    return problem;
+                match self.attempt(*node).await {
+                    Ok(problem) => return problem,
+                    Err(error) => self.last_error = error.to_string(),
                 }
             }
-            self.world.sleep(World::POLL_INTERVAL).await;
+            self.world.sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn attempt(&mut self, node: NodeId) -> ControlFlow<Option<String>> {
+    async fn attempt(&mut self, node: NodeId) -> Result<Option<String>, TestError> {
+        let (world, limit) = (self.world, self.limit);
+        let system = world.within(limit, world.system(node)).await;
+        let system = system.ok_or_else(|| format!("{node} does not start"))?;
+        let found = world.within(limit, self.find_problem(&system)).await;
+        let found = found.ok_or_else(|| format!("{node} did not read the states in {limit:?}"))?;
+        let problem = found?;
+        if problem.is_none()
+            && let Ok(cluster) = system.cluster()
+        {
+            return self.find_given_up(cluster).await;
+        }
+        Ok(problem)
+    }
+
+    /// Lists the stored actors, and describes a state that this node cannot read.
+    async fn find_problem(&mut self, system: &System) -> Result<Option<String>, TestError> {
         let world = self.world;
-        let Some(system) = world.within(CHECK_LIMIT, world.system(node)).await else {
-            return ControlFlow::Continue(());
+        let Ok(store) = system.store() else {
+            let had_actors = world
+                .shared_state::<Mutex<Releases>>()
+                .lock()
+                .old_has_actors;
+            let problem = "the nodes have no store, so the states of the old actors are stranded";
+            return Ok((self.is_upgraded && had_actors).then(|| problem.to_owned()));
         };
-        let found = find_problem(world, &system, self.is_upgraded);
-        match world.within(CHECK_LIMIT, found).await {
-            Some(Ok(None)) if self.is_upgraded => self.probe(system).await,
-            Some(Ok(problem)) => ControlFlow::Break(problem),
-            Some(Err(error)) => {
-                self.last_error = error.to_string();
-                ControlFlow::Continue(())
+        let cluster = system.cluster().ok();
+        let known = cluster.map(Cluster::__actor_types).unwrap_or_default();
+        with_log(world, |log| log.stored.clear());
+        for actor_type in &known {
+            let checked = system.cluster()?.check_states(actor_type, self.limit).await;
+            if matches!(checked, Err(ChildError::ListUnsupported)) {
+                // Every actor that has started in this run may have a state.
+                let started = with_log(world, |log| Vec::from_iter(log.started.keys().cloned()));
+                let started = started.into_iter();
+                self.actors
+                    .extend(started.filter(|actor| actor.scope == *actor_type));
+            } else if let Some((key, cause)) = checked?.problems.first() {
+                return Ok(Some(format!(
+                    "the state of {actor_type}/{key} cannot be read: {cause}"
+                )));
             }
-            None => ControlFlow::Continue(()),
         }
+        self.actors
+            .extend(with_log(world, |log| std::mem::take(&mut log.stored)));
+        // An earlier release cannot be expected to have the types of a later one.
+        if self.is_upgraded
+            && let Some(problem) = find_missing_type(world, store, &known).await?
+        {
+            return Ok(Some(problem));
+        }
+        let children = cluster.map(Cluster::children).unwrap_or_default();
+        Ok(children.into_iter().find_map(|child| {
+            let problem = child
+                .problem
+                .filter(|_| !known.contains(&child.child_type))?;
+            let name = format!("{}/{}", child.child_type, child.name);
+            let is_pending = child.location == ChildLocation::Pending;
+            is_pending.then(|| format!("{name} cannot start: {problem}"))
+        }))
     }
 
-    /// Calls an actor of the new release, if the test has a probe.
-    async fn probe(&mut self, system: System) -> ControlFlow<Option<String>> {
-        let releases = self.world.shared_state::<Mutex<Releases>>();
-        let Some(probe) = releases.lock().probe.clone() else {
-            return ControlFlow::Break(None);
-        };
-        self.probes += 1;
-        let call = probe(system, self.probes);
-        match self.world.within(CHECK_LIMIT, call).await {
-            Some(Ok(())) => return ControlFlow::Break(None),
-            Some(Err(error)) => {
-                self.last_error = error.to_string();
-                self.has_failed_call = true;
+    /// Describes a child that is given up and fails again after a restart. A fault that has ended
+    /// may have caused its earlier failures.
+    async fn find_given_up(&mut self, cluster: &Cluster) -> Result<Option<String>, TestError> {
+        let (world, limit) = (self.world, self.limit);
+        let key_of = |child: &ClusterChild| RegistryKey::new(&child.child_type, &child.name);
+        for child in cluster.children() {
+            if let ChildLocation::GivenUp(reason) = &child.location
+                && !is_allowed(world, &child.child_type)
+            {
+                self.given_up.insert(key_of(&child), reason.clone());
             }
-            None => {}
         }
-        ControlFlow::Continue(())
+        let restart =
+            |key: &RegistryKey| cluster.restart_child(key.scope.clone(), key.name.clone(), limit);
+        let restarts = Vec::from_iter(self.given_up.keys().map(restart));
+        for restarted in join_all(restarts).await {
+            if !matches!(restarted, Err(ChildError::NotFound(_))) {
+                restarted
+                    .map_err(|error| format!("cannot restart a child that is given up: {error}"))?;
+            }
+        }
+        let deadline = world.time() + limit;
+        while !self.given_up.is_empty() && world.time() < deadline {
+            world.sleep(RETRY_DELAY).await;
+            for child in cluster.children() {
+                if (child.restarts > 0 || matches!(child.location, ChildLocation::GivenUp(_)))
+                    && let Some(reason) = self.given_up.get(&key_of(&child))
+                {
+                    let (child_type, name) = (&child.child_type, &child.name);
+                    return Ok(Some(format!(
+                        "{child_type}/{name} is given up, and fails again after a restart: {reason}\n\
+                         if this is intended, add `.allow_site({child_type:?})`"
+                    )));
+                }
+            }
+        }
+        Ok(None)
     }
+}
+
+/// Describes an actor type of the old release that is still needed, and is not `known`.
+async fn find_missing_type(
+    world: &World,
+    store: &Store,
+    known: &[Label],
+) -> Result<Option<String>, TestError> {
+    let mut needed = Vec::new();
+    let mut start = STATES.to_owned();
+    while let Some(entry) = first_state(store, &start).await?
+        && let Some((name, _)) = entry.split_once('/')
+    {
+        needed.push((Label::from(name), "has states"));
+        start = format!("{STATES}{name}0");
+    }
+    with_log(world, |log| {
+        for name in &log.unhosted {
+            if log.started.keys().any(|actor| actor.scope == *name) {
+                needed.push((name.clone(), "is still called"));
+            }
+        }
+    });
+    needed.retain(|(name, _)| !known.contains(name) && !is_allowed(world, name));
+    Ok(needed.first().map(|(name, need)| {
+        format!(
+            "no node runs the actor type {name:?}, which {need}\n\
+             if it is retired, add `.allow_site({name:?})`"
+        )
+    }))
+}
+
+/// Returns `TYPE/KEY` of the first state whose key in the store is not before `start`.
+async fn first_state(store: &Store, start: &str) -> Result<Option<String>, TestError> {
+    let range = KeyRange::between(start, STATES_END);
+    let entry = store.read(Read::new(range).limit(1)).await?.into_first();
+    Ok(entry.map(|entry| String::from_utf8_lossy(&entry.key[STATES.len()..]).into_owned()))
+}
+
+/// Returns whether one of the nodes can read from the store within `limit`.
+async fn has_quorum(world: &World, nodes: &[NodeId], limit: Duration) -> bool {
+    for node in nodes {
+        let read = async { first_state(world.system(*node).await.store()?, STATES).await };
+        let result = world.within(limit / nodes.len() as u32, read).await;
+        if matches!(result, Some(Ok(_))) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns whether the faults may leave the healed nodes without a quorum of voters that have data.
@@ -137,67 +308,4 @@ fn may_lose_the_store(plan: &Plan) -> bool {
             || episode.fault == Fault::Crash { wipe_disk: true }
             || matches!(episode.fault.extended(), Some(ExtendedFault::Corrupt(_)))
     })
-}
-
-/// Describes a stored actor or child that this node cannot serve.
-async fn find_problem(
-    world: &World,
-    system: &System,
-    is_upgraded: bool,
-) -> Result<Option<String>, TestError> {
-    let Ok(store) = system.store() else {
-        let had_actors = world
-            .shared_state::<Mutex<Releases>>()
-            .lock()
-            .old_has_actors;
-        let problem = "the nodes have no store, so the states of the old actors are stranded";
-        return Ok((is_upgraded && had_actors).then(|| problem.to_owned()));
-    };
-    let cluster = system.cluster().ok();
-    let known = cluster.map(Cluster::__actor_types).unwrap_or_default();
-    for actor_type in &known {
-        let checked = system.cluster()?.check_states(actor_type, CHECK_LIMIT);
-        let report = match checked.await {
-            Err(ChildError::ListUnsupported) => continue,
-            report => report?,
-        };
-        if let Some((key, cause)) = report.problems.first() {
-            return Ok(Some(format!(
-                "the state of {actor_type}/{key} cannot be read: {cause}"
-            )));
-        }
-    }
-    // An earlier release cannot be expected to have the types of a later one.
-    let policy = world.shared().lock().findings.policy.clone();
-    let mut start = STATES.to_owned();
-    while is_upgraded
-        && let Some(entry) = first_state(store, &start).await?
-        && let Some((name, _)) = entry.split_once('/')
-    {
-        let site = Site::named(name.to_owned());
-        let is_allowed = policy.as_ref().is_some_and(|policy| policy.allows(&site));
-        if !is_allowed && !known.iter().any(|known| known == name) {
-            return Ok(Some(format!(
-                "no node runs the actor type {name:?}, which has states\n\
-                 if it is retired, add `.allow_site({name:?})`"
-            )));
-        }
-        start = format!("{STATES}{name}0");
-    }
-    let children = cluster.map(Cluster::children).unwrap_or_default();
-    Ok(children.into_iter().find_map(|child| {
-        let problem = child
-            .problem
-            .filter(|_| !known.contains(&child.child_type))?;
-        let name = format!("{}/{}", child.child_type, child.name);
-        let is_pending = child.location == ChildLocation::Pending;
-        is_pending.then(|| format!("{name} cannot start: {problem}"))
-    }))
-}
-
-/// Returns `TYPE/KEY` of the first state whose key in the store is not before `start`.
-async fn first_state(store: &Store, start: &str) -> Result<Option<String>, TestError> {
-    let range = KeyRange::between(start, STATES_END);
-    let entry = store.read(Read::new(range).limit(1)).await?.into_first();
-    Ok(entry.map(|entry| String::from_utf8_lossy(&entry.key[STATES.len()..]).into_owned()))
 }

@@ -2,22 +2,26 @@
 //!
 //! Each deployment is an operation of the plan, so a capsule stores it and shrinking removes it. A
 //! node runs the release of its last deployment from its next start, whatever causes that.
+//!
+//! `check` decides the result from the stored states and from the [`ReleaseLog`], which has the
+//! library's evidence of failed requests. `actors` is its step for each stored actor.
 
+mod actors;
 mod check;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::collections::{CompactSort, SortedMap};
-use steadfast::runtime::{BoxFuture, NodeId, Observer as _};
-use steadfast::{System, SystemBuilder};
+use steadfast::SystemBuilder;
+use steadfast::collections::CompactSort;
+use steadfast::runtime::{NodeId, Observer as _};
 
+pub(super) use self::actors::Probe;
 use super::Test;
-use super::actors::{self, DURATION};
+use super::actors::{DURATION, add_faults};
 use crate::fault::{Episode, ExtendedFault, Target};
 use crate::plan::{Key, Operation, Plan};
-use crate::run::runtime::SimRuntime;
-use crate::run::{ScenarioBuilder, TestError, World};
+use crate::run::runtime::{ReleaseLog, SimRuntime};
+use crate::run::{ScenarioBuilder, World};
 use crate::sync::Mutex;
 
 /// The actions of deployments. They cannot be mistaken for those of clients.
@@ -27,6 +31,9 @@ const ROLL_BACK: &str = "@rollback";
 /// The longest time for which a deployment keeps a node down.
 const DOWNTIME_MAX: Duration = Duration::from_secs(1);
 
+/// The delay before a step of the final check is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
 /// The deployments that a test has requested.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Upgrade {
@@ -34,20 +41,20 @@ pub(super) struct Upgrade {
     is_final: bool,
 }
 
-/// Calls an actor of the new release with the message for a number.
-pub(super) type Probe =
-    Arc<dyn Fn(System, u64) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync>;
-
-/// The state of a run's releases.
+/// The properties of a run's releases.
 #[derive(Default)]
 struct Releases {
-    /// Whether each node's last start used the new release.
-    is_upgraded: SortedMap<NodeId, bool>,
     old_has_actors: bool,
     probe: Option<Probe>,
 }
 
-/// Makes the final check of an upgrade require a successful call.
+fn with_log<T>(world: &World, access: impl FnOnce(&mut ReleaseLog) -> T) -> T {
+    let shared = world.shared();
+    let mut state = shared.lock();
+    access(&mut state.journal.releases)
+}
+
+/// Makes the final check of an upgrade require a successful call to each actor of a type.
 pub(super) fn set_probe(world: &World, probe: Probe) {
     world.shared_state::<Mutex<Releases>>().lock().probe = Some(probe);
 }
@@ -66,10 +73,10 @@ impl Upgrade {
         self.is_requested
     }
 
-    /// Adds the check of the stored states.
+    /// Adds the final check.
     pub(super) fn check_in(self, scenario: ScenarioBuilder) -> ScenarioBuilder {
         if self.is_requested {
-            scenario.after_settle(check::check_states)
+            scenario.after_settle(check::run)
         } else {
             scenario
         }
@@ -81,7 +88,7 @@ impl Upgrade {
             return;
         }
         if !has_faults && plan.episodes.is_empty() {
-            actors::add_faults(plan);
+            add_faults(plan);
         }
         let steps = self.steps(plan);
         // The middle of the run, so that the workload also meets the states before and after.
@@ -135,10 +142,9 @@ fn starts_upgraded(node: NodeId) -> bool {
     });
     let is_upgraded = last.is_some_and(|operation| operation.action == UPGRADE);
     runtime.sometimes("a node starts with the new release", is_upgraded);
-    let release = if is_upgraded { "new" } else { "old" };
+    let release = ReleaseLog::name(is_upgraded);
     runtime.note(format!("{node} starts with the {release} release"));
-    let releases = runtime.shared_state::<Mutex<Releases>>();
-    releases.lock().is_upgraded.insert(node, is_upgraded);
+    shared.lock().journal.releases.start_node(node, is_upgraded);
     is_upgraded
 }
 
@@ -149,8 +155,19 @@ impl Test {
     /// stopped gracefully one after another, and start again with `new`. In odd seeds, some or all
     /// of them are upgraded and then rolled back; see [`without_rollback`](Self::without_rollback).
     ///
-    /// At the end, the test fails if the release that all nodes run cannot read a stored state, or
-    /// if the new one lacks an actor type that has states.
+    /// The test fails, even if the workload ignores its errors, if:
+    ///
+    /// - A request fails because of the change of release: a node lacks the type or the `VERSION`
+    ///   of a message from the other release, or cannot decode that or a reply; or all nodes run a
+    ///   release that cannot load the actor's state.
+    /// - At the end, a stored actor cannot be read or started, or with
+    ///   [`run_actor`](Self::run_actor) serves no call. This check has half of
+    ///   `plan.limits.liveness`.
+    /// - At the end, a child or actor is given up, and fails again after a restart.
+    /// - The new release lacks an actor type that has states or is still called.
+    ///
+    /// [`allow_site`](Self::allow_site) with the `NAME` of a type, or the Rust type of an actor,
+    /// allows all of these for that type, except the second.
     ///
     /// Unless the test sets them, it gets the duration and the faults of
     /// [`run_actor`](Self::run_actor). Pass `|_| Vec::new()` to [`faults`](Self::faults) for none.
@@ -215,7 +232,6 @@ impl World {
     /// [rolling upgrade](Test::rolling_upgrade).
     #[must_use]
     pub fn is_upgraded(&self, node: NodeId) -> bool {
-        let releases = self.shared_state::<Mutex<Releases>>();
-        releases.lock().is_upgraded.get(&node) == Some(&true)
+        with_log(self, |log| log.is_upgraded(node))
     }
 }
