@@ -1,5 +1,6 @@
 //! A simulated test passes, or fails with its seed and reproduction instructions.
 
+mod broken_releases;
 mod determinism;
 mod failure;
 mod kept;

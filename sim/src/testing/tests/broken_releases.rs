@@ -1,0 +1,281 @@
+//! A rolling upgrade finds a release whose stored actors, children or requests fail.
+
+use std::future::pending;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{
+    Actor, ActorContext, ActorResult, ActorType, Checkpoint, CheckpointStore, ClusterActor,
+};
+use steadfast::cluster::{Child, ChildType};
+use steadfast::coordination::FencingToken;
+use steadfast::process::ExitReason;
+use steadfast::runtime::NodeId;
+use steadfast::{Context, SystemBuilder};
+
+use super::failure;
+use crate::sync::Mutex;
+use crate::testing::{Test, this_test};
+use crate::{TestError, World};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The treatments of a state that another release has created.
+const WORKS: u8 = 0;
+const START_FAILS: u8 = 1;
+const START_HANGS: u8 = 2;
+const CALL_FAILS: u8 = 3;
+
+#[derive(Serialize, Deserialize)]
+struct Account<const RELEASE: u8> {
+    created_by: u8,
+    calls: u64,
+}
+
+impl<const RELEASE: u8> Default for Account<RELEASE> {
+    fn default() -> Self {
+        Self {
+            created_by: RELEASE,
+            calls: 0,
+        }
+    }
+}
+
+impl<const RELEASE: u8> Actor for Account<RELEASE> {
+    type Message = ();
+    type Reply = u64;
+
+    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+        match RELEASE {
+            START_FAILS if self.created_by != RELEASE => Err("unknown currency".into()),
+            START_HANGS if self.created_by != RELEASE => pending().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn handle(&mut self, (): (), context: &mut ActorContext<Self>) -> ActorResult<u64> {
+        if RELEASE == CALL_FAILS && self.created_by != RELEASE {
+            return Err("unknown currency".into());
+        }
+        self.calls += 1;
+        context.checkpoint();
+        Ok(self.calls)
+    }
+}
+
+impl<const RELEASE: u8> ClusterActor for Account<RELEASE> {
+    const NAME: &str = "account";
+}
+
+/// Returns a test without faults. With one node, seed 0 upgrades it at 10 s, and seed 1 also rolls
+/// it back at 25 s.
+fn test(nodes: u32, seed: u64) -> Test {
+    let test = this_test().nodes(nodes).seeds(seed..seed + 1);
+    test.shrink(Duration::ZERO).faults(|_| Vec::new())
+}
+
+fn upgrade<Old: ClusterActor, New: ClusterActor>(nodes: u32, seed: u64) -> Test {
+    test(nodes, seed).rolling_upgrade(SystemBuilder::actors::<Old>, SystemBuilder::actors::<New>)
+}
+
+async fn open_account(world: World) -> Result<(), TestError> {
+    let system = world.system(NodeId(1)).await;
+    system.actor::<Account<WORKS>>("a")?.call(()).await?;
+    Ok(())
+}
+
+#[track_caller]
+fn assert_fails(parts: &[&str], run: impl FnOnce()) {
+    let report = failure(run);
+    assert!(parts.iter().all(|part| report.contains(part)), "{report}");
+}
+
+#[test]
+fn stored_actor_that_cannot_start_fails_even_if_its_type_is_allowed() {
+    let test = upgrade::<Account<WORKS>, Account<START_FAILS>>(1, 0).allow_site("account");
+    let parts = ["after the upgrade", "account/a", "unknown currency"];
+    assert_fails(&parts, || test.run(open_account));
+}
+
+#[test]
+fn stored_actor_that_cannot_start_after_a_rollback_fails() {
+    let test = upgrade::<Account<START_FAILS>, Account<WORKS>>(1, 1);
+    assert_fails(&["after the rollback", "unknown currency"], || {
+        test.run(async |world| {
+            world.sleep_until(SECOND * 15).await;
+            open_account(world).await
+        });
+    });
+}
+
+#[test]
+fn start_that_exceeds_the_limit_of_the_check_names_it() {
+    let test = upgrade::<Account<WORKS>, Account<START_HANGS>>(1, 0);
+    let parts = ["plan.limits.liveness", "account/a"];
+    assert_fails(&parts, || test.run(open_account));
+}
+
+/// A database for one actor, without `list`.
+struct OneRow;
+
+static ROW: Mutex<Option<Vec<u8>>> = Mutex::new(None);
+
+impl CheckpointStore for OneRow {
+    async fn load(&self, _: &str, _: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        Ok(ROW.lock().clone())
+    }
+
+    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+        ROW.lock().clone_from(&checkpoints[0].state);
+        Ok(())
+    }
+}
+
+#[test]
+fn inactive_actor_in_a_database_that_cannot_start_fails() {
+    fn release<A: ClusterActor>(builder: SystemBuilder) -> SystemBuilder {
+        let actors = ActorType::<A>::new().passivate_after(SECOND);
+        builder.actors_with(actors.checkpoints(OneRow))
+    }
+    let test =
+        test(1, 0).rolling_upgrade(release::<Account<WORKS>>, release::<Account<START_FAILS>>);
+    assert_fails(&["account/a", "unknown currency"], || {
+        test.run(open_account)
+    });
+}
+
+#[test]
+fn handler_that_fails_only_for_stored_actors_fails() {
+    let test = upgrade::<Account<WORKS>, Account<CALL_FAILS>>(3, 0);
+    assert_fails(&["after the upgrade", "unknown currency"], || {
+        test.run_actor::<Account<CALL_FAILS>>(|_| ());
+    });
+}
+
+#[test]
+fn child_that_is_given_up_fails_unless_allowed() {
+    let upgrade = || {
+        let works = |_: Context, _: Child| pending::<Result<(), ExitReason>>();
+        let fails = |_: Context, _: Child| async { Err::<(), _>(ExitReason::from("no setting")) };
+        test(1, 0).rolling_upgrade(
+            move |old| old.child_type(ChildType::new("job", works)),
+            move |new| new.child_type(ChildType::new("job", fails)),
+        )
+    };
+    async fn start_job(world: World) -> Result<(), TestError> {
+        let system = world.system(NodeId(1)).await;
+        system
+            .cluster()?
+            .start_child("job", "a", SECOND * 5, ())
+            .await?;
+        Ok(())
+    }
+    assert_fails(&["job/a is given up", "no setting"], || {
+        upgrade().run(start_job)
+    });
+    upgrade().allow_site("job").run(start_job);
+}
+
+/// Defines a release of an actor that ignores its messages.
+macro_rules! meter {
+    ($name:ident, $message:ty, $reply:ty, $version:literal, $state_version:literal) => {
+        #[derive(Default, Serialize, Deserialize)]
+        struct $name(bool);
+
+        impl Actor for $name {
+            type Message = $message;
+            type Reply = $reply;
+
+            async fn handle(
+                &mut self,
+                _: $message,
+                context: &mut ActorContext<Self>,
+            ) -> ActorResult<$reply> {
+                self.0 = true;
+                context.checkpoint();
+                Ok(Default::default())
+            }
+        }
+
+        impl ClusterActor for $name {
+            const NAME: &str = "meter";
+            const VERSION: u32 = $version;
+            const STATE_VERSION: u32 = $state_version;
+        }
+    };
+}
+
+meter!(Meter, u8, u8, 1, 1);
+meter!(LongerMessage, (u8, u8), u8, 1, 1);
+meter!(LongerReply, u8, (u8, u8), 1, 1);
+meter!(NextVersion, u8, u8, 2, 1);
+meter!(NextStateVersion, u8, u8, 1, 2);
+
+/// Calls several actors from the first upgraded node, and ignores the errors.
+async fn call_meters<A: ClusterActor<Message: Default>>(world: World) -> Result<(), TestError> {
+    world.sleep_until(SECOND * 15).await;
+    let node = (1..=3).map(NodeId).find(|node| world.is_upgraded(*node));
+    let system = world.system(node.ok_or("no node is upgraded")?).await;
+    for key in 0..8 {
+        let meter = system.actor::<A>(key.to_string())?.within(SECOND / 2);
+        drop(meter.call(Default::default()).await);
+    }
+    Ok(())
+}
+
+const REJECTED: [&str; 2] = ["because of the change of release", ".allow_site("];
+
+#[test]
+fn message_that_the_old_release_cannot_decode_fails() {
+    let test = upgrade::<Meter, LongerMessage>(3, 0);
+    assert_fails(&REJECTED, || test.run(call_meters::<LongerMessage>));
+}
+
+#[test]
+fn reply_that_the_new_release_cannot_decode_fails() {
+    let test = upgrade::<Meter, LongerReply>(3, 0);
+    assert_fails(&REJECTED, || test.run(call_meters::<LongerReply>));
+}
+
+#[test]
+fn rejected_version_fails_unless_allowed() {
+    let upgrade = || upgrade::<Meter, NextVersion>(3, 0);
+    assert_fails(&REJECTED, || upgrade().run(call_meters::<NextVersion>));
+    for site in ["meter", "NextVersion"] {
+        upgrade().allow_site(site).run(call_meters::<NextVersion>);
+    }
+}
+
+#[test]
+fn state_that_only_the_old_release_loads_fails_despite_the_rollback() {
+    assert_fails(&["the new release cannot load the state"], || {
+        upgrade::<Meter, NextStateVersion>(1, 1).run(async |world| {
+            let system = world.system(NodeId(1)).await;
+            system.actor::<Meter>("0")?.call(0).await?;
+            world.sleep_until(SECOND * 15).await;
+            let system = world.system(NodeId(1)).await;
+            let meter = system.actor::<NextStateVersion>("0")?;
+            drop(meter.within(SECOND * 2).call(0).await);
+            Ok(())
+        });
+    });
+}
+
+#[test]
+fn call_to_a_removed_actor_type_without_states_fails() {
+    let test = upgrade::<Meter, Account<WORKS>>(1, 0);
+    assert_fails(&["which is still called"], || {
+        test.run(async |world| {
+            let system = world.system(NodeId(1)).await;
+            system.actor::<Meter>("0")?.stop().await?;
+            call_meters::<Meter>(world).await
+        });
+    });
+}
+
+#[test]
+fn actor_type_that_only_the_new_release_runs_passes() {
+    let new = |new: SystemBuilder| new.actors::<Account<WORKS>>().actors::<Meter>();
+    let test = test(3, 0).rolling_upgrade(SystemBuilder::actors::<Account<WORKS>>, new);
+    test.run(call_meters::<Meter>);
+}
