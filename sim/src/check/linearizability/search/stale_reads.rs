@@ -61,7 +61,7 @@ pub(crate) struct Overwrite {
 pub(crate) struct Changes {
     /// Completed operations, in invocation order.
     completed: Vec<Change>,
-    /// Indeterminate operations, which may take effect at any later time.
+    /// Indeterminate operations, which may take effect at any later time, in invocation order.
     indeterminate: Vec<Change>,
     /// The completion position of each overwrite, ascending, with the latest-invoked overwrite that
     /// had completed by then.
@@ -105,6 +105,7 @@ impl Changes {
             }
         }
         completed.compact_sort_by_key(|change| change.invoked);
+        indeterminate.compact_sort_by_key(|change| change.invoked);
         let mut max_completed_at = 0;
         for change in &mut completed {
             max_completed_at = max_completed_at.max(change.completed_at);

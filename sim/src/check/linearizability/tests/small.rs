@@ -287,6 +287,28 @@ fn assert_weakening_is_sound<M: Model>(
     assert!(has_order(model, &weaker) || !has_order(model, &strong));
 }
 
+#[test]
+fn indeterminate_operations_need_not_be_in_invocation_order() {
+    let operation = |call, outcome, invoked| {
+        let operation = Operation {
+            process: Label::from(format!("{invoked}")),
+            key: Label::from(""),
+            call,
+            outcome,
+            invoked: Moment::at(invoked),
+            completed: Some(Moment::at(invoked + 10)),
+        };
+        (operation, End::Ok)
+    };
+    let read = Outcome::Ok(RegisterAnswer::Value(Value::Int(2)));
+    let history = vec![
+        operation(RegisterCall::Read, read, 1),
+        operation(RegisterCall::Write(Value::Int(1)), Outcome::Unknown, 20),
+        operation(RegisterCall::Write(Value::Int(2)), Outcome::Unknown, 5),
+    ];
+    assert_matches_reference(&Register, &history);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
 
