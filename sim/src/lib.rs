@@ -121,7 +121,7 @@ pub use run::real;
 /// Implementation detail of `steadfast-tokio`; not public API.
 #[doc(hidden)]
 pub use run::runtime::tokio_support as __tokio;
-pub use run::runtime::{SimRuntime, sockets};
+pub use run::runtime::{Census, SimRuntime, sockets};
 pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, run_plan};
 #[doc(hidden)]
 pub use search::AnnotatedRun;

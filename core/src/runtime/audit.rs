@@ -15,7 +15,7 @@ use super::identity::Observer as _;
 use crate::label::Label;
 use crate::types::{ExitReason, FailureId, Incarnation, Key, LeaseId, Member, NodeId, ProcessId};
 
-pub use super::result::{error_in, inner_error_in};
+pub use super::result::{error_in, inner_error_in, message_in};
 
 /// The `tracing` target that turns on [`ActorEvidence::Step`].
 pub const STEPS_TARGET: &str = "steadfast::simulation";

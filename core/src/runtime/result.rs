@@ -16,7 +16,7 @@ pub fn error_in<T: 'static>(value: &T) -> Option<String> {
     if !name.starts_with("core::result::Result<") || variant(value) != variant(&Err::<(), ()>(())) {
         return None;
     }
-    Some(message(value).unwrap_or_else(|| format!("the `Err` of a `{}`", without_paths(name))))
+    Some(message_in(value).unwrap_or_else(|| format!("the `Err` of a `{}`", without_paths(name))))
 }
 
 /// Like [`error_in`], for the inner result of a `Result<Result<(), E>, Outer>` with a common `E`.
@@ -43,7 +43,9 @@ fn variant<T>(value: &T) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(discriminant(value))
 }
 
-fn message(result: &dyn Any) -> Option<String> {
+/// Returns the message of the error if `result` is a `Result::Err` of a common type.
+#[must_use]
+pub fn message_in(result: &dyn Any) -> Option<String> {
     let describers = [
         message_of::<()>,
         message_of::<bool>,

@@ -15,6 +15,7 @@ use crate::record::Outcome;
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static LAST_PANIC: RefCell<Option<Caught>> = const { RefCell::new(None) };
+    static OBSERVER: Cell<Option<fn(&Caught)>> = const { Cell::new(None) };
     // Code that catches a panic reports only its message, so the location is looked up
     // here.
     static RECENT_PANICS: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
@@ -101,12 +102,18 @@ pub(crate) fn catch_poll<T>(poll: impl FnOnce() -> Poll<T>) -> Poll<Result<T, Ca
     catch(poll).map_or_else(|caught| Poll::Ready(Err(caught)), |polled| polled.map(Ok))
 }
 
-/// Runs `work` and returns the last panic that was caught inside it, for example by a tokio
-/// runtime.
-pub(crate) fn last_caught_panic(work: impl FnOnce()) -> Option<Caught> {
-    LAST_PANIC.take();
+/// Runs `work`, which catches its panics as a tokio runtime does, and calls `observer` at the start of
+/// each.
+pub(crate) fn observe_panics(observer: fn(&Caught), work: impl FnOnce()) {
+    OBSERVER.set(Some(observer));
     work();
-    LAST_PANIC.take()
+    OBSERVER.set(None);
+    LAST_PANIC.take();
+}
+
+/// Returns the last panic that has started on this thread.
+pub(crate) fn latest_panic() -> Option<Caught> {
+    RECENT_PANICS.with_borrow(|recent| recent.back().cloned())
 }
 
 fn record_panic(info: &PanicHookInfo<'_>) {
@@ -120,6 +127,9 @@ fn record_panic(info: &PanicHookInfo<'_>) {
         None => text.clone(),
     });
     let caught = Caught { text, place };
+    if let Some(observer) = OBSERVER.get() {
+        observer(&caught);
+    }
     RECENT_PANICS.with_borrow_mut(|recent| {
         if recent.len() == RECENT_MAX {
             recent.pop_front();

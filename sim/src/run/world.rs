@@ -12,7 +12,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::incident::{Incident, Incidents};
-use super::runtime::{Shared, SimRuntime, WorldSleep, nanoseconds};
+use super::runtime::{Census, Shared, SimRuntime, WorldSleep, nanoseconds};
 use crate::plan::Plan;
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -38,25 +38,36 @@ use crate::trace::{RunEvent, TraceEvent};
 /// steadfast_sim::test("time_passes").seeds(0..3).run(workload);
 /// ```
 #[derive(Clone)]
-pub struct World(Arc<Shared>);
+pub struct World {
+    shared: Arc<Shared>,
+    /// The origin of its times. A repetition of the workload in a census run starts at zero again.
+    origin: Duration,
+}
 
 impl World {
     /// The polling interval of [`until`](Self::until), in simulated time.
     pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
     pub(crate) const fn new(shared: Arc<Shared>) -> Self {
-        Self(shared)
+        let origin = Duration::ZERO;
+        Self { shared, origin }
+    }
+
+    /// Returns a handle whose time starts now.
+    pub(crate) fn restarted(self) -> Self {
+        let origin = Duration::from_nanos(self.shared.now());
+        Self { origin, ..self }
     }
 
     pub(crate) fn shared(&self) -> Arc<Shared> {
-        Arc::clone(&self.0)
+        Arc::clone(&self.shared)
     }
 
     /// Returns the run's value of type `T`, which is shared by the workload and all nodes.
     /// See [`SimRuntime::shared_state`].
     #[must_use]
     pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.0.shared_state.get()
+        self.shared.shared_state.get()
     }
 
     /// Renamed to [`shared_state`](Self::shared_state).
@@ -69,14 +80,14 @@ impl World {
     /// Returns the plan of the run.
     #[must_use]
     pub fn plan(&self) -> &Arc<Plan> {
-        &self.0.plan
+        &self.shared.plan
     }
 
     /// Returns the simulated time since the start of the run. Nodes cannot observe this
     /// clock.
     #[must_use]
     pub fn time(&self) -> Duration {
-        Duration::from_nanos(self.0.now())
+        Duration::from_nanos(self.shared.now()).saturating_sub(self.origin)
     }
 
     /// Waits for `duration` of simulated time.
@@ -95,8 +106,8 @@ impl World {
     ///
     /// Dropping the future cancels the timer.
     pub fn sleep_until(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
-        let deadline = nanoseconds(time);
-        WorldSleep::new(self.0.clone(), deadline)
+        let deadline = nanoseconds(time.saturating_add(self.origin));
+        WorldSleep::new(self.shared.clone(), deadline)
     }
 
     /// Waits until `condition` holds, for at most `limit` of simulated time, and returns
@@ -145,21 +156,21 @@ impl World {
     /// have no effect.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<Node<SimRuntime>> {
-        self.0.lock().find(node)?.processes.clone()
+        self.shared.lock().find(node)?.processes.clone()
     }
 
     /// Returns the node's most recently started incarnation, or `None` if the node has
     /// never started or does not exist.
     #[must_use]
     pub fn incarnation(&self, node: NodeId) -> Option<Incarnation> {
-        let last = self.0.lock().find(node)?.incarnation;
+        let last = self.shared.lock().find(node)?.incarnation;
         (last > 0).then_some(Incarnation(last))
     }
 
     /// Returns whether the node is up. A paused node counts as up.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
-        let state = self.0.lock();
+        let state = self.shared.lock();
         state.find(node).is_some_and(|node| node.instance.is_some())
     }
 
@@ -167,7 +178,7 @@ impl World {
     /// before that phase.
     #[must_use]
     pub fn core(&self) -> Vec<NodeId> {
-        self.0.lock().injector.core()
+        self.shared.lock().injector.core()
     }
 
     /// Returns the incidents that all nodes have reported so far, oldest first, including those
@@ -178,28 +189,34 @@ impl World {
     /// Panics if there were more than 10,000.
     #[must_use]
     pub fn incidents(&self) -> Vec<Incident> {
-        let incidents = self.0.lock().journal.incidents.all();
+        let incidents = self.shared.lock().journal.incidents.all();
         incidents.unwrap_or_else(|| {
             let limit = Incidents::KEPT_MAX;
             panic!("the run has more than {limit} incidents, which is the limit of `incidents`")
         })
     }
 
+    /// Returns the number of live tasks and spawned actors, by host and `spawn` site.
+    #[must_use]
+    pub fn census(&self) -> Census {
+        Census::take(&self.shared.lock())
+    }
+
     /// Records a note in the trace. Scenario checkers can read notes, and faults can be
     /// triggered by them.
     pub fn note(&self, text: impl Into<Label>) {
         let text = text.into();
-        let now = self.0.now();
+        let now = self.shared.now();
         let event = TraceEvent::Run(RunEvent::Note { text });
-        self.0.lock().record(now, None, event);
+        self.shared.lock().record(now, None, event);
     }
 }
 
 impl fmt::Debug for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("World")
-            .field("scenario", &self.0.plan.scenario)
-            .field("seed", &self.0.plan.seed)
+            .field("scenario", &self.shared.plan.scenario)
+            .field("seed", &self.shared.plan.seed)
             .field("time", &self.time())
             .finish()
     }

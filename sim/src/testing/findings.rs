@@ -15,7 +15,7 @@ const SEEDS_PER_REPLAY: usize = 8;
 const REPLAYS_MIN: usize = 4;
 const REPLAYS_MAX: usize = 16;
 
-fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
+pub(super) fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
     let Some(list) = &policy.observations else {
         return Ok(Vec::new());
     };
@@ -41,7 +41,7 @@ pub(super) fn confirm_suspects<'a>(
     let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
     policy.is_confirming.store(true, Ordering::Relaxed);
     let mut replayed = SortedSet::new();
-    let mut confirmed = Vec::new();
+    let mut confirmed = leaking_sites(&first_findings(policy, |_| true)?);
     for (seed, site) in queue {
         if replayed.len() == budget || confirmed.contains(&site) || !replayed.insert(seed) {
             continue;
@@ -61,15 +61,15 @@ pub(super) fn confirm_suspects<'a>(
             )));
         }
         let findings = first_findings(policy, |other| other == seed)?.into_iter();
-        let orphans = findings.filter(|(_, finding)| {
-            matches!(
-                finding.problem,
-                Problem::OrphanedTask | Problem::OrphanedActor
-            )
-        });
+        let orphans = findings.filter(|(_, finding)| finding.problem.is_orphan());
         confirmed.extend(orphans.map(|(_, finding)| finding.site));
     }
     Ok(None)
+}
+
+fn leaking_sites(findings: &[(u64, Finding)]) -> Vec<Site> {
+    let leaks = findings.iter().filter(|(_, it)| it.problem.is_leak());
+    leaks.map(|(_, finding)| finding.site.clone()).collect()
 }
 
 /// Orders the seeds with suspects. The kinds of suspects take turns, and each starts with its highest
@@ -126,27 +126,26 @@ pub(super) fn first_findings(
 /// Returns the warnings of a test that has passed.
 pub(super) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let warning = |(seed, finding): (u64, Finding)| {
+        let method = if finding.problem == Problem::ExitError {
+            "allow_failure"
+        } else {
+            "allow_site"
+        };
         let allow = format!(
-            "if it is intended, add `.allow_site({:?})`",
+            "if it is intended, add `.{method}({:?})`",
             &*finding.site.place
         );
-        let deny = match finding.problem {
-            Problem::Panic
-            | Problem::OrphanedTask
-            | Problem::OrphanedActor
-            | Problem::SwallowedError
-            | Problem::DroppedReply => "`.check_tasks()` makes this a failure; ",
-            Problem::Undecodable
-            | Problem::FailedOperation
-            | Problem::FailedProcess
-            | Problem::SystemError => "",
+        let deny = match finding.problem.checked_invariant() {
+            Some(_) => "`.check_tasks()` makes this a failure; ",
+            None => "",
         };
         format!("seed {seed}: {finding}\n  {deny}{allow}")
     };
-    let mut warnings: Vec<String> = first_findings(policy, |_| true)?
-        .into_iter()
-        .map(warning)
-        .collect();
+    let mut findings = first_findings(policy, |_| true)?;
+    // The remedy for a single orphan, such as keepalive, would leave the leak of its site in place.
+    let leaking = leaking_sites(&findings);
+    findings.retain(|(_, it)| !(it.problem.is_orphan() && leaking.contains(&it.site)));
+    let mut warnings: Vec<String> = findings.into_iter().map(warning).collect();
     if policy.observations.is_none() {
         warnings.push(
             "its warnings are lost, because the temporary directory is not writable".to_owned(),

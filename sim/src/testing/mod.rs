@@ -2,6 +2,7 @@
 
 #[cfg(not(steadfast_minimal))]
 mod actors;
+mod census;
 mod clients;
 mod determinism;
 mod failure;

@@ -254,14 +254,17 @@ impl Test {
         self
     }
 
-    /// Fails a run that orphans a task or swallows an error. By default, the test passes with one
-    /// warning for each `spawn` site.
+    /// Fails the test if it leaks or orphans a task, or swallows an error. By default, it passes with
+    /// one warning for each `spawn` site.
     ///
+    /// - A site *leaks* if the number of its live tasks or actors keeps growing while the same work is
+    ///   repeated or time passes, and does not fall afterwards. To see that, some seeds run again with
+    ///   their clients repeated.
+    /// - A single task is an *orphan* if its owner has stopped waiting for it, or its connection has
+    ///   ended, and it still waits 150 simulated seconds after the faults and the clients. So is an
+    ///   actor whose spawner and address are gone.
     /// - An error is *swallowed* if a task of `steadfast-tokio` returns `Err` and no code reads its
     ///   result, or if an actor replies with `Err` to a message without a caller.
-    /// - A task is an *orphan* if its owner has stopped waiting for it, or its connection has ended, and
-    ///   it still waits 150 simulated seconds after the faults and the clients. So is an actor whose
-    ///   spawner and address are gone.
     ///
     /// It also fails a run in which actors of one type panic three times.
     ///
@@ -283,9 +286,25 @@ impl Test {
     ///
     /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an
     /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
-    /// contains it. Leading directories and modules may be omitted.
+    /// contains it. Leading directories and modules may be omitted. `"libraries"` stands for the tasks
+    /// on the real tokio, and the `file:line` of a panic allows it in those tasks.
     pub fn allow_site(mut self, site: &'static str) -> Self {
         self.policy.allowed.push(site);
+        self
+    }
+
+    /// Makes findings show the message of the error when a task returns this type of `Result`. Without
+    /// it, they show only the messages of common error types, because `spawn` does not require
+    /// `Display`.
+    ///
+    /// ```
+    /// let test = steadfast_sim::test("parses").describe_errors::<(), std::num::ParseIntError>();
+    /// ```
+    pub fn describe_errors<T: 'static, E: Display + 'static>(mut self) -> Self {
+        self.policy.describers.push(|output| {
+            let error = output.downcast_ref::<Result<T, E>>()?.as_ref().err()?;
+            Some(format!("{error:#}"))
+        });
         self
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::census::{Leaks, find_leaks, for_census, seeds_to_examine};
 use super::clients::Tally;
 use super::failure::{Failure, describe};
 use super::findings::{confirm_suspects, first_findings, warnings};
@@ -15,8 +16,9 @@ use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
+use crate::plan::Plan;
 use crate::record::Outcome;
-use crate::run::runtime::ownership::{Policy, Site};
+use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::run::{Quiet, Scenario, catch};
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
@@ -89,6 +91,13 @@ impl Runs {
         if let Some(seeds) = self.seeds
             && let Some(planned) = self.first_failure(seeds, watchdog, &mut summary)?
         {
+            // The remedy for a single orphan, such as keepalive, would leave a leak in place.
+            if is_orphan(&planned.run.report.outcome)
+                && let Leaks::Denied(leak) =
+                    self.find_leaks(vec![planned.plan.clone()], watchdog)?
+            {
+                return Ok(self.leak_failure(*leak, watchdog));
+            }
             let seed = planned.plan.seed;
             let failure = self.failure(planned, Some(seed), watchdog);
             return Ok(TestResult::Failed(describe(&failure)));
@@ -106,6 +115,16 @@ impl Runs {
             .collect();
         summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
         summary.run_warnings = self.monitor.warnings();
+        let seeds = seeds_to_examine(&self.policy)?.into_iter();
+        let plans = seeds.map(|seed| self.source(seed).plan(&*self.scenario));
+        // A kept failure must fail again, even if it was recorded as a single orphan.
+        let kept = self.stored.iter().filter(|_| self.policy.checks_tasks);
+        let plans = plans.chain(kept.map(|stored| stored.plan.clone()));
+        match self.find_leaks(plans.collect(), watchdog)? {
+            Leaks::Allowed => {}
+            Leaks::Denied(leak) => return Ok(self.leak_failure(*leak, watchdog)),
+            Leaks::Unknown(warning) => summary.run_warnings.push(warning),
+        }
         // A replay on a thread would repeat the test's side effects in its own process.
         if separation == Separation::Process {
             let failure = confirm_suspects(
@@ -118,6 +137,23 @@ impl Runs {
         }
         summary.run_warnings.extend(warnings(&self.policy)?);
         Ok(TestResult::Passed(Box::new(summary)))
+    }
+
+    fn find_leaks(&self, plans: Vec<Plan>, watchdog: Watchdog) -> Result<Leaks, String> {
+        // On a thread, the repetitions would have side effects in the test's own process.
+        if watchdog.separation == Separation::Thread || self.has_processes {
+            return Ok(Leaks::Allowed);
+        }
+        find_leaks(&self.policy, &*self.scenario, plans, watchdog)
+    }
+
+    fn leak_failure(&self, planned: PlannedRun, watchdog: Watchdog) -> TestResult {
+        let seed = planned.plan.seed;
+        let seed = matches!(self.source(seed), Source::Seed(_)).then_some(seed);
+        let mut failure = self.failure(planned, seed, for_census(watchdog));
+        // Census runs are long, and most have no faults to remove.
+        failure.shrink = Some(Duration::ZERO);
+        TestResult::Failed(describe(&failure))
     }
 
     /// Returns a seed of the test, or else the stored plan with that seed.

@@ -72,7 +72,7 @@ impl Mentions {
             },
             // Only the first line describes the event.
             Outcome::Diverged { found, .. } => {
-                mentions.read(found.lines().next().unwrap_or_default())
+                mentions.read(found.lines().next().unwrap_or_default());
             }
             Outcome::Panicked { text, .. } => mentions.read_names(text),
         }

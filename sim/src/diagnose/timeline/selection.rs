@@ -313,7 +313,7 @@ impl Focus {
             {
                 match change {
                     TaskChange::Spawned => self.anchors.push(position),
-                    TaskChange::Failed(_) | TaskChange::Abandoned => {
+                    TaskChange::Failed(_) | TaskChange::Panicked(_) | TaskChange::Abandoned => {
                         self.anchors.push(position);
                         self.end = position + 1;
                     }
@@ -353,7 +353,9 @@ impl Focus {
             ProgramEvent::Output { .. } => Class::Info,
             ProgramEvent::Connection { is_error: true, .. }
             | ProgramEvent::TimedOut { .. }
-            | ProgramEvent::Task(TaskChange::Failed(_) | TaskChange::Abandoned) => Class::Warning,
+            | ProgramEvent::Task(
+                TaskChange::Failed(_) | TaskChange::Panicked(_) | TaskChange::Abandoned,
+            ) => Class::Warning,
             ProgramEvent::Wrote { .. } if annotation.source.node.is_none() => Class::Request,
             ProgramEvent::Wrote { .. } => Class::Traffic,
             ProgramEvent::Actor { key, .. } if self.keys.contains(key) => Class::Actor,
@@ -381,7 +383,12 @@ pub(crate) fn cause_time(timeline: &Timeline<'_>) -> Option<u64> {
     let cause = timeline.annotations.iter().copied().rfind(|annotation| {
         let is_cause = matches!(
             annotation.event,
-            ProgramEvent::Task(TaskChange::Spawned | TaskChange::Failed(_) | TaskChange::Abandoned)
+            ProgramEvent::Task(
+                TaskChange::Spawned
+                    | TaskChange::Failed(_)
+                    | TaskChange::Panicked(_)
+                    | TaskChange::Abandoned
+            )
         );
         is_cause && task(annotation) == Some(reported)
     });

@@ -102,7 +102,8 @@ pub(crate) enum TaskChange {
     Spawned,
     Returned,
     Failed(String),
-    /// It was aborted, or has panicked.
+    Panicked(String),
+    /// It was aborted, or has panicked in a test that ignores lost panics.
     Dropped,
     /// Its handle was awaited, and then dropped.
     Abandoned,
@@ -268,6 +269,7 @@ impl fmt::Display for TaskChange {
             Self::Spawned => f.write_str("is spawned"),
             Self::Returned => f.write_str("returns"),
             Self::Failed(error) => write!(f, "returns an error: {}", OneLine(error)),
+            Self::Panicked(text) => write!(f, "panics: {}", OneLine(text)),
             Self::Dropped => f.write_str("is aborted or panics"),
             Self::Abandoned => f.write_str("keeps running, although its owner has stopped waiting"),
             Self::Waiting(wait) => write!(f, "is still waiting for {}", OneLine(wait)),

@@ -40,7 +40,10 @@ const GRACE_PERIOD: Duration = Duration::from_secs(5);
 const CONTROLLED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// The simulated time in which woken tasks determine what they are waiting for.
-const INSPECTION_TIME: Duration = Duration::from_millis(10);
+pub(super) const INSPECTION_TIME: Duration = Duration::from_millis(10);
+
+/// The number of events within which an apparent orphan can turn out to be a long job.
+const JOB_EVENTS: u64 = 20_000;
 
 /// The interval at which the director checks the recovering programs, in simulated time.
 const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,7 +54,7 @@ const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(
 
 /// A point in simulated time, measured from the start of the run.
 #[derive(Clone, Copy)]
-struct Deadline(Duration);
+pub(super) struct Deadline(Duration);
 
 impl Deadline {
     fn as_nanos(self) -> u64 {
@@ -65,8 +68,8 @@ pub(super) struct Aborted;
 /// The driver of one run. Lives on madsim's node 0, inside the future that madsim blocks
 /// on.
 pub(super) struct Director<'a> {
-    scenario: &'a dyn Scenario,
-    shared: Arc<Shared>,
+    pub(super) scenario: &'a dyn Scenario,
+    pub(super) shared: Arc<Shared>,
     /// The host on which the workload runs.
     host: Arc<NodeInstance>,
     madsim: Handle,
@@ -151,6 +154,9 @@ impl<'a> Director<'a> {
         self.safety().await?;
         self.liveness().await?;
         self.recovery().await?;
+        if self.shared.lock().census_run.is_some() {
+            return self.take_census().await;
+        }
         let suspects = Suspects::new(&mut self.shared.lock());
         let policy = self.shared.lock().findings.policy.clone();
         if !policy.is_some_and(|policy| policy.lingers()) {
@@ -183,8 +189,19 @@ impl<'a> Director<'a> {
         }
         suspects.inspect(&self.shared);
         self.sleep(INSPECTION_TIME).await?;
+        let orphans = suspects.orphans(&self.shared.lock(), waited);
+        let inspected_at = self.shared.now();
+        // Only a run that would report these waits longer, so all others keep their digests.
+        if orphans.may_include_jobs(&self.shared.lock()) {
+            self.wait_while(|state, _, events| {
+                let has_room = events < JOB_EVENTS && state.journal.records() < records_max;
+                has_room && orphans.may_include_jobs(state)
+            })
+            .await?;
+        }
         let now = self.shared.now();
-        suspects.report_orphans(&mut self.shared.lock(), now, waited);
+        let waited = waited + Duration::from_nanos(now - inspected_at);
+        orphans.report(&mut self.shared.lock(), now, waited);
         Ok(())
     }
 
@@ -270,6 +287,16 @@ impl<'a> Director<'a> {
         };
         workload.abort();
         result
+    }
+
+    /// Returns the time after which the workload is stopped, or has stalled.
+    pub(super) fn workload_limit(&self) -> Duration {
+        let limit = self.shared.plan.limits.safety;
+        if self.scenario.drive_must_end() {
+            limit.saturating_add(GRACE_PERIOD)
+        } else {
+            limit
+        }
     }
 
     async fn liveness(&self) -> Result<(), Aborted> {
@@ -373,13 +400,13 @@ impl<'a> Director<'a> {
     }
 
     /// Waits for `duration` of simulated time.
-    async fn sleep(&self, duration: Duration) -> Result<(), Aborted> {
+    pub(super) async fn sleep(&self, duration: Duration) -> Result<(), Aborted> {
         self.wait_until(self.after(duration), |_| false).await?;
         Ok(())
     }
 
     /// Waits until `condition` is true or the deadline is reached. Returns `false` on timeout.
-    async fn wait_until(
+    pub(super) async fn wait_until(
         &self,
         deadline: Deadline,
         mut condition: impl FnMut(&mut State) -> bool,
@@ -443,11 +470,11 @@ impl<'a> Director<'a> {
     }
 
     /// Returns the deadline that is `duration` from now.
-    fn after(&self, duration: Duration) -> Deadline {
+    pub(super) fn after(&self, duration: Duration) -> Deadline {
         Deadline(Duration::from_nanos(self.shared.now()).saturating_add(duration))
     }
 
-    fn apply(&self, change: impl FnOnce(&mut State, u64, &mut Vec<NodeCommand>)) {
+    pub(super) fn apply(&self, change: impl FnOnce(&mut State, u64, &mut Vec<NodeCommand>)) {
         let now = self.shared.now();
         let mut commands = Vec::new();
         change(&mut self.shared.lock(), now, &mut commands);
@@ -457,7 +484,7 @@ impl<'a> Director<'a> {
     }
 
     /// Starts the workload of a phase.
-    fn start_workload(
+    pub(super) fn start_workload(
         &self,
         make: impl FnOnce(World) -> BoxFuture<'static, Result<(), String>>,
     ) -> Result<AbortHandle, Aborted> {

@@ -1,8 +1,9 @@
 //! Runs a plan inside madsim and builds its report.
 //!
-//! `director` steps through the phases of the run, `hosted` polls the scenario's futures, `systems`
-//! ends the nodes' systems, and `hang` finds the task that keeps a run from finishing.
+//! `director` steps through the phases of the run, `census` extends it to find leaks, `hosted` polls
+//! the scenario's futures, `systems` ends the nodes' systems, and `hang` finds the task that keeps a run from finishing.
 
+mod census;
 mod director;
 mod hang;
 mod hosted;
@@ -21,6 +22,7 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
+use super::runtime::ownership::census_run::{records_max, without_census};
 use super::runtime::ownership::{check_encodings, conclude_findings};
 use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
@@ -88,7 +90,7 @@ fn simulate(
     reseed: Option<Reseed>,
     slot: &Slot,
 ) {
-    let journal = Journal::new(capture, plan.limits.records_max, scenario.checkers());
+    let journal = Journal::new(capture, records_max(plan), scenario.checkers());
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
     // Dropped before the runtime, so that the destructors of remaining tasks have no
     // effect.
@@ -107,7 +109,11 @@ fn simulate(
         state.reseed = reseed;
         state.start_date = scenario.start_date();
         state.ignores_lost_panics = scenario.ignores_lost_panics();
-        let shared = Arc::new(Shared::new(Arc::new(plan.clone()), time, state));
+        let shared = Arc::new(Shared::new(
+            Arc::new(without_census(plan.clone())),
+            time,
+            state,
+        ));
         shared.lock().event_queue.set_alarm(Alarm::waker(&shared));
         madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
         slot.replace(Some(shared.clone()));

@@ -189,6 +189,11 @@ impl EventQueue {
         self.pump.wake_by_ref();
     }
 
+    /// Returns the number of entries that were ever added.
+    pub(crate) const fn entries(&self) -> u64 {
+        self.sequence
+    }
+
     /// Adds an entry and returns its sequence number. A `due` of `u64::MAX` means never.
     pub(crate) fn push(&mut self, now: u64, due: u64, event: QueuedEvent) -> u64 {
         self.sequence += 1;

@@ -144,6 +144,16 @@ impl Journal {
         self.end_on_findings(checked);
     }
 
+    /// Removes the checkers, whose rules do not hold for a workload that is repeated.
+    pub(crate) fn stop_checking(&mut self) {
+        self.checkers.clear();
+    }
+
+    /// Returns the outcome, if the run has failed.
+    pub(crate) const fn outcome(&self) -> Option<&Outcome> {
+        self.recorded_outcome.as_ref()
+    }
+
     /// Stops recording.
     pub(crate) const fn close(&mut self) {
         self.closed = true;

@@ -14,7 +14,7 @@
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
 //! | `task` | Steadfast and tokio tasks |
-//! | `ownership` | orphans and swallowed errors in the user's code |
+//! | `ownership` | leaks, orphans and swallowed errors in the user's code |
 //! | `annotate` | the program's own events, for the report of a failure |
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
 //! | `network`, `sockets` | links and messages; TCP and UDP over those links |
@@ -56,6 +56,7 @@ pub(crate) use node::{
     request_exit, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
+pub use ownership::Census;
 pub(crate) use real_node::{
     DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
 };

@@ -9,7 +9,7 @@ use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
-use steadfast::event::{Event, ProcessEvent};
+use steadfast::event::{Event, ProcessEvent, RegistryEvent};
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
@@ -22,14 +22,17 @@ use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
-use super::ownership::{Actors, Findings, Tasks, on_exit, on_spawn};
+use super::ownership::census_run::{CensusRun, is_census};
+use super::ownership::{
+    Actors, Counts, Findings, Tasks, clear_counts, on_exit, on_register, on_spawn,
+};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
 use crate::record::{Outcome, StallBound};
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::panic::unseen_panic;
-use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, TaskEvent, TraceEvent};
+use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
 /// The state of one node. Per-incarnation fields are empty while the node is down.
 pub(crate) struct NodeState {
@@ -83,6 +86,9 @@ pub(crate) struct State {
     pub(crate) tasks: u64,
     pub(super) tracked: Tasks,
     pub(super) actors: Actors,
+    pub(super) counts: Counts,
+    /// Set if the plan is that of a census run.
+    pub(crate) census_run: Option<CensusRun>,
     pub(crate) findings: Findings,
     /// Set in the replay of a failure.
     pub(crate) annotator: Option<Annotator>,
@@ -155,6 +161,8 @@ impl State {
             tasks: 0,
             tracked: Tasks::default(),
             actors: Actors::default(),
+            counts: Counts::default(),
+            census_run: is_census(plan).then(CensusRun::default),
             findings: Findings::default(),
             annotator: Annotator::take(),
             must_check_systems: false,
@@ -235,6 +243,12 @@ impl State {
         if self.journal.is_closed() {
             return;
         }
+        // The notes of a census run's repetitions would bury those of the test's own run.
+        if matches!(event, TraceEvent::Run(RunEvent::Note { .. }))
+            && self.census_run.as_ref().is_some_and(CensusRun::has_begun)
+        {
+            return;
+        }
         // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
         if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) =
@@ -247,6 +261,12 @@ impl State {
             self.must_check_systems |= self
                 .find(process.node)
                 .is_some_and(|node| node.program.system.is_some());
+        }
+        if let TraceEvent::Core(Event::Registry(RegistryEvent::NameRegistered {
+            process, ..
+        })) = &event
+        {
+            on_register(self, *process);
         }
         let transitions = self.injector.triggered(node, &event);
         if self.journal.record(now, node, event) {
@@ -441,6 +461,7 @@ impl State {
     /// if the node was down.
     pub(crate) fn take_incarnation(
         &mut self,
+        now: u64,
         node: NodeId,
     ) -> Option<(Incarnation, DeadIncarnation)> {
         let state = self.node_mut(node);
@@ -455,6 +476,7 @@ impl State {
         wakers.extend(waiting);
         wakers.extend(self.tracked.remove_host(node, self.is_stopping));
         self.actors.remove_host(node);
+        clear_counts(self, now, node);
         self.wake_director();
         let dead = DeadIncarnation {
             processes,

@@ -140,7 +140,7 @@ fn inactive_actor_in_a_database_that_cannot_start_fails() {
     let test =
         test(1, 0).rolling_upgrade(release::<Account<WORKS>>, release::<Account<START_FAILS>>);
     assert_fails(&["account/a", "unknown currency"], || {
-        test.run(open_account)
+        test.run(open_account);
     });
 }
 
@@ -171,7 +171,7 @@ fn child_that_is_given_up_fails_unless_allowed() {
         Ok(())
     }
     assert_fails(&["job/a is given up", "no setting"], || {
-        upgrade().run(start_job)
+        upgrade().run(start_job);
     });
     upgrade().allow_site("job").run(start_job);
 }

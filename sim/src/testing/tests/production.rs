@@ -166,6 +166,19 @@ fn helper_of_a_failed_instance_is_an_orphan() {
 }
 
 #[test]
+fn helper_for_each_request_leaks() {
+    let test = || {
+        let test = quick().system(SystemBuilder::actors::<Till>);
+        test.check_tasks().run(async |world| {
+            let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
+            till.call(Request::SpawnHelper).await??;
+            Ok(())
+        });
+    };
+    assert_fails(test, &["actors", "leak: 1, 2, 3"]);
+}
+
+#[test]
 fn actor_that_keeps_panicking_fails() {
     let panics = || [Request::Panic, Request::Panic, Request::Panic];
     assert_fails(|| send(panics), &["panicked 3 times", "the till is broken"]);

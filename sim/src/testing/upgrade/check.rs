@@ -12,7 +12,7 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::{Label, System};
 
 use super::actors::ActorCheck;
-use super::{RETRY_DELAY, Releases, with_log};
+use super::{RETRY_DELAY, Releases, has_new_release, with_log};
 use crate::fault::{ExtendedFault, Fault, Start};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
@@ -33,12 +33,16 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
     } else {
         Vec::from_iter(world.plan().topology.ids())
     };
-    // Only shrinking, which removes deployments, leaves the healed nodes on different releases.
-    if healed
-        .iter()
-        .all(|node| world.is_upgraded(*node) == is_upgraded)
-        && let Some(problem) = check_release(&world, &nodes, is_upgraded).await
-    {
+    // Shrinking removes deployments, and a slow stop can outlast the test.
+    let is_deployed = |node: &NodeId| {
+        world.is_upgraded(*node) == is_upgraded
+            && has_new_release(world.plan(), *node, Duration::MAX) == is_upgraded
+    };
+    let is_complete = healed.iter().all(is_deployed);
+    if let Some(runtime) = SimRuntime::current() {
+        runtime.sometimes("the deployments complete within the test", is_complete);
+    }
+    if is_complete && let Some(problem) = check_release(&world, &nodes, is_upgraded).await {
         let remedy = "if a rollback is not supported, add `.without_rollback()`";
         return Err(if is_upgraded {
             format!("after the upgrade, {problem}").into()

@@ -129,6 +129,15 @@ impl Upgrade {
     }
 }
 
+/// Returns whether the last deployment to a node up to the time `at` is an upgrade.
+fn has_new_release(plan: &Plan, node: NodeId, at: Duration) -> bool {
+    let last = plan.operations.iter().rfind(|operation| {
+        let is_deployment = [UPGRADE, ROLL_BACK].contains(&&*operation.action);
+        is_deployment && operation.node == node && operation.at <= at
+    });
+    last.is_some_and(|operation| operation.action == UPGRADE)
+}
+
 /// Returns whether a node that is starting runs the new release, and records that.
 fn starts_upgraded(node: NodeId) -> bool {
     let Some(runtime) = SimRuntime::current() else {
@@ -136,11 +145,7 @@ fn starts_upgraded(node: NodeId) -> bool {
     };
     let shared = &runtime.0.shared;
     let now = Duration::from_nanos(shared.now());
-    let last = shared.plan.operations.iter().rfind(|operation| {
-        let is_deployment = [UPGRADE, ROLL_BACK].contains(&&*operation.action);
-        is_deployment && operation.node == node && operation.at <= now
-    });
-    let is_upgraded = last.is_some_and(|operation| operation.action == UPGRADE);
+    let is_upgraded = has_new_release(&shared.plan, node, now);
     runtime.sometimes("a node starts with the new release", is_upgraded);
     let release = ReleaseLog::name(is_upgraded);
     runtime.note(format!("{node} starts with the {release} release"));

@@ -4,6 +4,8 @@
     reason = "the tests do what libraries do that know nothing of a simulator"
 )]
 
+use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
@@ -11,6 +13,9 @@ use real_tokio as tokio;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, test};
 use steadfast_tokio::time::{Instant, sleep};
+
+use crate::hosts::failure;
+use crate::ownership::{host, server};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -71,6 +76,49 @@ fn library_tasks_run_as_soon_as_they_are_woken() {
         .run_programs();
 }
 
+async fn fail() {
+    sleep(MILLISECOND).await;
+    panic!("a bad job");
+}
+
+#[test]
+fn panic_is_not_lost_if_it_is_joined_or_caught() {
+    host(|| tokio::spawn(fail())).run_programs();
+    let catching = || async { drop(catch_unwind(|| panic!("a bad job"))) };
+    host(move || async move { drop(tokio::spawn(catching())) }).run_programs();
+}
+
+#[test]
+fn panic_of_a_detached_task_is_lost_even_if_it_wakes_another() {
+    let program = async || {
+        let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
+        tokio::spawn(async move {
+            let _sender = sender;
+            fail().await;
+        });
+        drop(tokio::join!(receiver, tokio::spawn(sleep(MILLISECOND))));
+        pending::<()>().await;
+    };
+    let report = failure(AssertUnwindSafe(|| host(program).run_programs()));
+    assert!(
+        report.contains("a bad job") && report.contains("allow_site"),
+        "{report}"
+    );
+    host(program).allow_site("library_tasks.rs").run_programs();
+}
+
+#[test]
+fn panic_that_a_handler_catches_and_resumes_is_lost() {
+    let test = server(async |stream| {
+        tokio::spawn(async move {
+            let _stream = stream;
+            resume_unwind(catch_unwind::<_, ()>(|| panic!("a bad job")).unwrap_err());
+        });
+    });
+    let report = failure(AssertUnwindSafe(|| test.run_programs()));
+    assert!(report.contains("a bad job"), "{report}");
+}
+
 /// When a task of a library ran, in each incarnation. A run has a process of its own.
 static BEATS: Mutex<Vec<Vec<Duration>>> = Mutex::new(Vec::new());
 
@@ -92,7 +140,7 @@ fn library_tasks_stop_when_the_program_crashes() {
                 BEATS.lock().unwrap()[incarnation].push(START.elapsed());
             }
         });
-        std::future::pending::<Result<(), TestError>>().await
+        pending::<Result<(), TestError>>().await
     };
     let crash = MILLISECOND * 1000;
     let end = MILLISECOND * 1500;

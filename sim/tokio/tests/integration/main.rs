@@ -22,6 +22,7 @@ mod files;
 mod hosts;
 mod intervals;
 mod join_sets;
+mod leaks;
 mod library_tasks;
 mod node_limits;
 mod ownership;

@@ -4,6 +4,8 @@ use std::future::pending;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::process::Command;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use steadfast_sim::{Test, this_test};
@@ -15,10 +17,12 @@ use tokio::time::{sleep, timeout};
 
 use crate::hosts::failure;
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns a test whose host runs `main` and then stays up, holding its result.
-fn host<F: Future + 'static>(main: impl Fn() -> F + Send + Sync + Copy + 'static) -> Test {
+pub(crate) fn host<F: Future + 'static>(
+    main: impl Fn() -> F + Send + Sync + Copy + 'static,
+) -> Test {
     let test = this_test().seeds(0..2).jobs(1).shrink(Duration::ZERO);
     test.host("server", move || async move {
         let _kept = main().await;
@@ -26,8 +30,8 @@ fn host<F: Future + 'static>(main: impl Fn() -> F + Send + Sync + Copy + 'static
     })
 }
 
-/// Returns a test in which a client opens and closes two connections to `handle`.
-fn server<F: Future<Output: Send> + Send + 'static>(
+/// Returns a test whose host spawns `handle` for each connection.
+pub(crate) fn server_only<F: Future<Output: Send> + Send + 'static>(
     handle: impl Fn(TcpStream) -> F + Send + Sync + Copy + 'static,
 ) -> Test {
     let serve = move || async move {
@@ -36,7 +40,14 @@ fn server<F: Future<Output: Send> + Send + 'static>(
             tokio::spawn(handle(stream));
         }
     };
-    host(serve).client("client", || async {
+    host(serve)
+}
+
+/// Returns a test in which a client opens and closes two connections to `handle`.
+pub(crate) fn server<F: Future<Output: Send> + Send + 'static>(
+    handle: impl Fn(TcpStream) -> F + Send + Sync + Copy + 'static,
+) -> Test {
+    server_only(handle).client("client", || async {
         for _ in 0..2 {
             let mut stream = TcpStream::connect("server:80").await?;
             stream.write_u8(1).await?;
@@ -47,10 +58,12 @@ fn server<F: Future<Output: Send> + Send + 'static>(
 }
 
 #[track_caller]
-fn assert_found(test: Test, parts: &[&str]) {
+pub(crate) fn assert_found(test: Test, parts: &[&str]) {
     let report = failure(AssertUnwindSafe(|| test.check_tasks().run_programs()));
+    // Where a line wraps depends on the length of the test's name.
+    let unwrapped = report.replace("\n    ", " ");
     for part in parts {
-        assert!(report.contains(part), "{part}: {report}");
+        assert!(unwrapped.contains(part), "{part}: {report}");
     }
 }
 
@@ -59,7 +72,7 @@ async fn refuse() -> io::Result<()> {
     Err(io::Error::other("refused"))
 }
 
-async fn tick() {
+pub(crate) async fn tick() {
     loop {
         sleep(SECOND).await;
     }
@@ -129,7 +142,7 @@ fn unread_error_is_found_however_its_handle_ends() {
         sleep(SECOND).await;
         set.shutdown().await;
     });
-    assert_found(panicked, &["it panicked: broken"]);
+    assert_found(panicked, &[") panicked", "on server: broken"]);
 
     let local = host(async || {
         let set = LocalSet::new();
@@ -166,6 +179,26 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
         .host("other", at_shutdown)
         .check_tasks()
         .run_programs();
+}
+
+#[test]
+fn error_that_main_returns_after_the_signal_is_swallowed_if_it_occurred_before() {
+    let late = async || {
+        let task = tokio::spawn(refuse());
+        tokio::signal::ctrl_c().await?;
+        task.await?
+    };
+    let test = || host(pending::<()>).host("app", late);
+    assert_found(test(), &["ownership::refuse", "`main` returned: refused"]);
+    test().allow_failure("app").check_tasks().run_programs();
+}
+
+#[test]
+fn message_of_a_custom_error_is_shown_if_its_type_is_named() {
+    let test = || host(async || drop(tokio::spawn(async { "x".parse::<u8>() })));
+    assert_found(test(), &["Result<u8, ParseIntError>", ".describe_errors"]);
+    let test = test().describe_errors::<u8, std::num::ParseIntError>();
+    assert_found(test, &["invalid digit"]);
 }
 
 #[test]
@@ -232,14 +265,16 @@ fn service_that_is_detached_after_a_check_of_its_start_is_not_an_orphan() {
 
 #[test]
 fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
-    let of_connection = server(async |_stream| drop(tokio::spawn(tick())));
+    static IS_FIRST: AtomicBool = AtomicBool::new(true);
+    let of_connection = server(async |mut stream| {
+        stream.read_u8().await.unwrap();
+        if IS_FIRST.swap(false, Ordering::Relaxed) {
+            tick().await;
+        }
+    });
     assert_found(
         of_connection,
-        &[
-            "orphan: 2 tasks",
-            "ownership::tick",
-            "the connection for which",
-        ],
+        &["orphan: 1 task", "the connection for which"],
     );
 
     let of_session = host(async || {
@@ -251,21 +286,25 @@ fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
     });
     assert_found(
         of_session,
-        &["orphan: 1 task", "the task that spawned it has ended"],
+        &["orphan: 1 task", "the task that spawned it has failed"],
     );
 }
 
 #[test]
 fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
     let test = server(async |stream| {
-        let (sender, mut jobs) = mpsc::channel::<TcpStream>(1);
-        tokio::spawn(async move {
-            while let Some(mut stream) = jobs.recv().await {
-                stream.read_u8().await.unwrap();
-            }
+        // A run has a process of its own.
+        static WORKER: OnceLock<mpsc::Sender<TcpStream>> = OnceLock::new();
+        let sender = WORKER.get_or_init(|| {
+            let (sender, mut jobs) = mpsc::channel::<TcpStream>(1);
+            tokio::spawn(async move {
+                while let Some(mut stream) = jobs.recv().await {
+                    stream.read_u8().await.unwrap();
+                }
+            });
+            sender
         });
         sender.send(stream).await.unwrap();
-        std::mem::forget(sender);
     });
     let background = async || {
         let start = tokio::spawn(async { drop([tokio::spawn(tick()), tokio::spawn(tick())]) });
@@ -303,17 +342,25 @@ fn findings_do_not_fail_a_test_by_default() {
         tokio::spawn(refuse());
         tokio::spawn(pending::<()>());
     });
+    let fails_to_flush = async || {
+        tokio::signal::ctrl_c().await?;
+        refuse().await
+    };
+    let test = test.host("cache", fails_to_flush);
     test.allow_site("Pending").run_programs();
+}
+
+/// Runs another test, and returns its warnings.
+pub(crate) fn stderr_of(test: &str) -> String {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    String::from_utf8(command.arg(test).output().unwrap().stderr).unwrap()
 }
 
 #[test]
 fn each_site_that_is_not_allowed_gets_one_warning() {
-    let output = Command::new(std::env::current_exe().unwrap())
-        .arg("findings_do_not_fail_a_test_by_default")
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(text.matches("warning: ").count(), 2, "{text}");
-    assert!(text.contains("seed 0: orphan: 2 tasks"), "{text}");
+    let text = stderr_of("findings_do_not_fail_a_test_by_default");
+    assert_eq!(text.matches("warning: ").count(), 3, "{text}");
+    assert!(text.contains("`cache` returned an error after"), "{text}");
+    assert!(text.contains("leak: 2, 4, 6"), "{text}");
     assert!(text.contains("seed 0: swallowed error: "), "{text}");
 }

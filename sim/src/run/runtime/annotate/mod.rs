@@ -11,6 +11,7 @@ use tracing::dispatcher::{DefaultGuard, set_default};
 use tracing::subscriber::NoSubscriber;
 
 use self::subscriber::LogSubscriber;
+use super::ownership::census_run::CensusRun;
 use super::{SimRuntime, State};
 use crate::run::os::SharedList;
 use crate::trace::annotation::{Annotation, Level, ProgramEvent, Source};
@@ -119,6 +120,12 @@ pub(crate) fn annotate(
 
 /// Adds an annotation, even after the end of the run.
 pub(super) fn annotate_as(state: &mut State, time: u64, source: Source, event: ProgramEvent) {
+    // The repetitions of a census run would bury the test's own run.
+    if state.census_run.as_ref().is_some_and(CensusRun::has_begun)
+        && !matches!(event, ProgramEvent::Task(_) | ProgramEvent::Count { .. })
+    {
+        return;
+    }
     let index = state.journal.records();
     if let Some(annotator) = &mut state.annotator {
         annotator.push(Annotation {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use steadfast::runtime::{BoxFuture, Clock, Timestamp};
 
 use crate::run::runtime::event_queue::TimerId;
+use crate::run::runtime::ownership::on_timer;
 use crate::run::runtime::{NodeInstance, Shared, SimRuntime};
 use crate::sync::Mutex;
 
@@ -92,6 +93,7 @@ impl Future for NodeSleep {
         }
         let instance = &this.instance;
         if instance.is_alive() && this.is_elapsed_fast() {
+            on_timer();
             return Poll::Ready(());
         }
         let now = instance.shared.now();
@@ -108,6 +110,7 @@ impl Future for NodeSleep {
         let state = &mut *state;
         let clock = &state.nodes[instance.node.0 as usize - 1].clock;
         if clock.read(now) >= this.deadline {
+            on_timer();
             return Poll::Ready(());
         }
         let node = Some(instance.node);

@@ -147,7 +147,7 @@ pub(crate) fn crash(
     node: NodeId,
     wiped: bool,
 ) -> Option<DeadIncarnation> {
-    let (incarnation, mut dead) = state.take_incarnation(node)?;
+    let (incarnation, mut dead) = state.take_incarnation(now, node)?;
     lose_page_cache(state, now, node, incarnation.0);
     if wiped {
         state.node_mut(node).disk.wipe();

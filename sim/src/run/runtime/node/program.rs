@@ -13,7 +13,8 @@ use super::instance::{NodeInstance, SimRuntime};
 use super::service::{ManagedSystem, Service, restart_or_fail};
 use crate::run::invariants;
 use crate::run::panic::catch_poll;
-use crate::run::runtime::ownership::track_program;
+use crate::run::runtime::ownership::leaks::on_host_error;
+use crate::run::runtime::ownership::{report_exit_error, track_program};
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{QueuedEvent, State, WorldSleep, nanoseconds};
@@ -196,11 +197,14 @@ fn program_ended(
 ) {
     let error = result.as_ref().err().map(String::as_str);
     record_exit(state, now, node, name, error);
-    if let Err(error) = result
-        && !state.is_stopping
-        && restart_or_fail(state, now, node, &error)
-        && is_fatal
-    {
+    let Err(error) = result else { return };
+    on_host_error(state, now, &error);
+    if state.is_stopping {
+        let service = state.node(node).program.service.as_ref();
+        if service.is_some_and(|service| !service.may_fail) {
+            report_exit_error(state, node, &error);
+        }
+    } else if restart_or_fail(state, now, node, &error) && is_fatal {
         let detail = format!("{name} on {node}: {error}");
         let invariant = invariants::host::NO_ERROR_WITHOUT_FAULTS;
         state.journal.violate(now, "host", invariant, detail);
@@ -266,7 +270,7 @@ pub(crate) fn terminate_program(
         begin_stop(state, now, node);
         end_detached(state, now, node);
     }
-    let (_, mut dead) = state.take_incarnation(node)?;
+    let (_, mut dead) = state.take_incarnation(now, node)?;
     let event = if crashes {
         let wiped = false;
         NodeEvent::Crashed { incarnation, wiped }

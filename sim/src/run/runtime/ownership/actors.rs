@@ -1,11 +1,13 @@
 //! Turns the evidence about the user's actors and workers into findings and annotations.
 
 use steadfast::Label;
-use steadfast::collections::SortedMap;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ActorEvidence, EncodedValue};
 
+use super::census::{Group, recount};
+use super::census_run::CensusRun;
 use super::finding::{Problem, REPEATS_MIN, Site, report};
 use super::tasks::source;
 use crate::run::runtime::annotate::annotate;
@@ -31,6 +33,11 @@ pub(crate) struct Actors {
     helpers: SortedMap<(NodeId, u64), Helper>,
     /// Those processes, each with whether it has left its helpers behind.
     spawners: SortedMap<ProcessId, bool>,
+    /// The processes that have started after the workload of a census run. A repetition of the test's
+    /// body may have started them, so their helpers are not counted.
+    repeated: SortedSet<ProcessId>,
+    /// The types of the actors that have registered a name, and so need no address.
+    named: SortedSet<&'static str>,
     /// The messages and replies that have yet to be decoded, and their size.
     encoded: Vec<EncodedMessage>,
     encoded_bytes: usize,
@@ -47,9 +54,23 @@ struct Helper {
     actor: &'static str,
     spawner: ProcessId,
     is_referenced: bool,
+    /// The time at which it was spawned, if it is counted.
+    counted_since: Option<u64>,
 }
 
 impl Actors {
+    /// Returns the spawn times of the counted actors of a site, and of those that are unreachable.
+    pub(super) fn spawn_times(&self, host: NodeId, of: &Site) -> (Vec<u64>, Vec<u64>) {
+        let helpers = self.helpers.range((host, 0)..=(host, u64::MAX));
+        let helpers = Vec::from_iter(helpers.map(|(_, it)| it).filter(|it| site(it.actor) == *of));
+        let is_unreachable = |it: &&&Helper| !it.is_referenced && !self.named.contains(it.actor);
+        let unreachable = helpers.iter().filter(is_unreachable);
+        (
+            helpers.iter().filter_map(|it| it.counted_since).collect(),
+            unreachable.filter_map(|it| it.counted_since).collect(),
+        )
+    }
+
     pub(crate) fn remove_host(&mut self, host: NodeId) {
         self.instances.retain(|process, _| process.node != host);
         self.paths.retain(|process, _| process.node != host);
@@ -92,13 +113,7 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
             report(state, Problem::FailedOperation, &site(actor), source, error);
         }
         ActorEvidence::Spawned { actor, number, by } => {
-            let helper = Helper {
-                actor,
-                spawner: *by,
-                is_referenced: true,
-            };
-            actors.helpers.insert((node, *number), helper);
-            actors.spawners.insert(*by, false);
+            on_helper(state, now, (node, *number), actor, *by);
         }
         ActorEvidence::Unreferenced(number) => {
             if let Some(helper) = actors.helpers.get_mut(&(node, *number)) {
@@ -106,7 +121,11 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
             }
         }
         ActorEvidence::Stopped(number) => {
-            actors.helpers.remove(&(node, *number));
+            let helper = actors.helpers.remove(&(node, *number));
+            if let Some(helper) = helper.filter(|it| it.counted_since.is_some()) {
+                let group = Group::Actors(site(helper.actor));
+                recount(state, now, node, group, |count| count.saturating_sub(1));
+            }
         }
         ActorEvidence::Mode(text) => annotate(state, now, node, || {
             ProgramEvent::Log(Log {
@@ -130,6 +149,21 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
             }
         }),
     }
+}
+
+fn on_helper(state: &mut State, now: u64, id: (NodeId, u64), actor: &'static str, by: ProcessId) {
+    let actors = &mut state.actors;
+    let is_counted = !actors.repeated.contains(&by);
+    let helper = Helper {
+        counted_since: is_counted.then_some(now),
+        actor,
+        spawner: by,
+        is_referenced: true,
+    };
+    actors.helpers.insert(id, helper);
+    actors.spawners.insert(by, false);
+    let group = Group::Actors(site(actor));
+    recount(state, now, id.0, group, |it| it + usize::from(is_counted));
 }
 
 /// Reports the messages and replies that another node could not have received.
@@ -170,11 +204,20 @@ pub(crate) fn on_spawn(state: &mut State, process: ProcessId, path: &Label) {
     if state.findings.policy.is_some() {
         state.actors.paths.insert(process, path.clone());
     }
+    if state.census_run.as_ref().is_some_and(CensusRun::has_begun) {
+        state.actors.repeated.insert(process);
+    }
+}
+
+pub(crate) fn on_register(state: &mut State, process: ProcessId) {
+    let actors = &mut state.actors;
+    actors.named.extend(actors.instances.get(&process));
 }
 
 pub(crate) fn on_exit(state: &mut State, now: u64, process: ProcessId, reason: &ExitReason) {
     let path = state.actors.paths.remove(&process);
     let actor = state.actors.instances.remove(&process);
+    state.actors.repeated.remove(&process);
     if let Some(has_left) = state.actors.spawners.get_mut(&process) {
         // A worker that returns may only have had the job of spawning actors.
         *has_left = reason.is_abnormal() || actor.is_some();

@@ -1,8 +1,10 @@
 //! Problems that need not fail a run, grouped by their site, and a test's policy for them.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
@@ -26,9 +28,13 @@ const DETAIL_MAX: usize = 500;
 pub(crate) enum Problem {
     Undecodable,
     Panic,
+    LeakedTasks,
+    LeakedActors,
+    LeakedLibraryTasks,
     OrphanedTask,
     OrphanedActor,
     SwallowedError,
+    SwallowedPanic,
     DroppedReply,
     /// An operation of a client, or a request to an actor, has failed with no fault to explain it.
     FailedOperation,
@@ -36,6 +42,49 @@ pub(crate) enum Problem {
     FailedProcess,
     /// `SystemBuilder::run` would have returned an error, with no fault to explain it.
     SystemError,
+    /// A program has returned an error after the final signal. The stop of its peers may explain it.
+    ExitError,
+    /// A count has grown, and a failure has kept the census run from examining it.
+    UnexaminedGrowth,
+}
+
+impl Problem {
+    pub(crate) const fn is_leak(self) -> bool {
+        matches!(
+            self,
+            Self::LeakedTasks | Self::LeakedActors | Self::LeakedLibraryTasks
+        )
+    }
+
+    pub(crate) const fn is_orphan(self) -> bool {
+        matches!(self, Self::OrphanedTask | Self::OrphanedActor)
+    }
+
+    /// Returns the invariant that it violates under `check_tasks`.
+    pub(crate) const fn checked_invariant(self) -> Option<&'static str> {
+        match self {
+            Self::Panic => Some(invariants::program::NO_REPEATED_PANICS),
+            Self::LeakedTasks
+            | Self::LeakedActors
+            | Self::LeakedLibraryTasks
+            | Self::OrphanedTask
+            | Self::OrphanedActor => Some(invariants::program::NO_ORPHANED_TASK),
+            Self::SwallowedError | Self::SwallowedPanic | Self::DroppedReply => {
+                Some(invariants::program::NO_SWALLOWED_ERROR)
+            }
+            Self::Undecodable
+            | Self::FailedOperation
+            | Self::FailedProcess
+            | Self::SystemError
+            | Self::ExitError
+            | Self::UnexaminedGrowth => None,
+        }
+    }
+}
+
+/// Returns `true` if a run has failed because of a leak or an orphan.
+pub(crate) fn is_orphan(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Violated(it) if it.invariant == invariants::program::NO_ORPHANED_TASK)
 }
 
 /// The code that a finding is about.
@@ -57,7 +106,7 @@ impl Site {
     }
 
     /// Returns `true` if `pattern` is the end of the place, of its file or of the function.
-    fn matches(&self, pattern: &str) -> bool {
+    pub(super) fn matches(&self, pattern: &str) -> bool {
         let file = self
             .place
             .rsplit_once(".rs:")
@@ -76,6 +125,8 @@ pub(crate) struct Finding {
     pub(crate) problem: Problem,
     pub(crate) site: Site,
     count: u64,
+    /// The successive counts of a site that has grown.
+    growth: String,
     /// The source and the description of the first occurrence.
     source: Source,
     detail: String,
@@ -83,7 +134,7 @@ pub(crate) struct Finding {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let place = &self.site.place;
+        let (place, growth) = (&self.site.place, &self.growth);
         let counted = |noun: &str| match self.count {
             1 => format!("1 {noun}"),
             count => format!("{count} {noun}s"),
@@ -100,6 +151,24 @@ impl fmt::Display for Finding {
                 format!("no other node can decode a message or reply of the actor `{place}`")
             }
             Problem::Panic => format!("the actor `{place}` panicked {}", counted("time")),
+            Problem::LeakedTasks => format!("orphan: {} leak: {growth}", tasks()),
+            Problem::LeakedActors => {
+                format!(
+                    "orphan: {} of the type `{place}` leak: {growth}",
+                    counted("actor")
+                )
+            }
+            Problem::LeakedLibraryTasks => {
+                format!(
+                    "orphan: {} that libraries spawned leak: {growth}",
+                    counted("task")
+                )
+            }
+            Problem::UnexaminedGrowth => {
+                format!("cannot determine whether {place} leaks; its count was {growth}")
+            }
+            Problem::ExitError => format!("`{place}` returned an error after the final signal"),
+            Problem::SwallowedPanic => format!("swallowed error: {} panicked", tasks()),
             Problem::OrphanedTask => format!("orphan: {} never finished", tasks()),
             Problem::OrphanedActor => format!(
                 "orphan: {} of the type `{place}` never stopped",
@@ -137,6 +206,8 @@ impl fmt::Display for Finding {
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Observation {
     Finding(Finding),
+    /// The workload ended with this number of live tasks and spawned actors.
+    LiveTasks(u64),
     /// The run ended with tasks that may be orphans. Runs with an equal `site`, `reason` and `count`
     /// probably have the same findings.
     Suspects {
@@ -154,6 +225,8 @@ pub(crate) struct Policy {
     /// Whether the first panic of an actor fails the run.
     pub(crate) denies_panics: bool,
     pub(crate) allowed: Vec<&'static str>,
+    /// Each returns the message of the error in one type of `Result`.
+    pub(crate) describers: Vec<fn(&dyn Any) -> Option<String>>,
     /// Set for the replays that examine suspects.
     pub(crate) is_confirming: AtomicBool,
     /// The observations with their seeds, unless no file could be created.
@@ -172,18 +245,11 @@ impl Policy {
 
     /// Returns the invariant that a problem violates, if it fails the run.
     fn invariant(&self, problem: Problem, nodes: usize) -> Option<&'static str> {
-        match problem {
-            Problem::Undecodable => (nodes > 1).then_some(invariants::program::DECODABLE),
-            Problem::Panic => (self.checks_tasks || self.denies_panics)
-                .then_some(invariants::program::NO_REPEATED_PANICS),
-            Problem::OrphanedTask | Problem::OrphanedActor => self
-                .checks_tasks
-                .then_some(invariants::program::NO_ORPHANED_TASK),
-            Problem::SwallowedError | Problem::DroppedReply => self
-                .checks_tasks
-                .then_some(invariants::program::NO_SWALLOWED_ERROR),
-            Problem::FailedOperation | Problem::FailedProcess | Problem::SystemError => None,
+        if problem == Problem::Undecodable {
+            return (nodes > 1).then_some(invariants::program::DECODABLE);
         }
+        let is_denied = self.checks_tasks || problem == Problem::Panic && self.denies_panics;
+        problem.checked_invariant().filter(|_| is_denied)
     }
 }
 
@@ -204,17 +270,16 @@ pub(crate) fn report(
     detail: &str,
 ) {
     let findings = &mut state.findings;
-    if findings
-        .policy
-        .as_ref()
-        .is_none_or(|policy| policy.allows(site))
-    {
+    let policy = findings.policy.as_ref();
+    // The test's own runs report everything but leaks.
+    if policy.is_none_or(|policy| policy.allows(site)) || state.census_run.is_some() {
         return;
     }
     let first = || Finding {
         problem,
         site: site.clone(),
         count: 0,
+        growth: String::new(),
         source,
         detail: detail.chars().take(DETAIL_MAX).collect(),
     };
@@ -223,6 +288,27 @@ pub(crate) fn report(
         .entry((problem, site.clone()))
         .or_insert_with(first)
         .count += 1;
+}
+
+/// Reports the growth of a site. Of several hosts, the first is kept.
+pub(super) fn report_growth(
+    state: &mut State,
+    problem: Problem,
+    site: Site,
+    source: Source,
+    count: u64,
+    growth: String,
+    detail: &str,
+) {
+    let entry = state.findings.found.entry((problem, site.clone()));
+    entry.or_insert_with(|| Finding {
+        problem,
+        site,
+        count,
+        growth,
+        source,
+        detail: detail.chars().take(DETAIL_MAX).collect(),
+    });
 }
 
 /// Passes an observation to the test. A warning that cannot be passed on fails the run.
@@ -263,6 +349,16 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
             }
             Some(_) | None => observe(state, Observation::Finding(finding)),
         }
+    }
+}
+
+/// Returns the length of a wait, in a unit that suits it.
+pub(super) fn duration_text(duration: Duration) -> String {
+    match duration.as_secs() {
+        0..10 => format!("{duration:.1?}"),
+        seconds @ 10..600 => format!("{seconds} s"),
+        seconds @ 600..36_000 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3_600),
     }
 }
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use steadfast::collections::{SortedMap, SortedSet};
 
-use super::finding::{Observation, Problem, Site, observe, report};
+use super::finding::{Observation, Problem, Site, duration_text, observe, report};
 use super::tasks::{Handle, Task, report_error, source};
-use super::verdict::{Facts, Operation};
+use super::verdict::{Cause, Facts, Operation};
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::{Shared, State, nanoseconds};
 use crate::trace::annotation::{ProgramEvent, TaskChange};
@@ -34,8 +34,13 @@ pub(crate) struct Suspects {
 }
 
 impl Suspects {
-    pub(crate) const fn new(state: &mut State) -> Self {
+    pub(crate) fn new(state: &mut State) -> Self {
         state.tracked.is_workload_over = true;
+        let count = state.counts.total() as u64;
+        // A program may spawn its first task later.
+        if count > 0 || !state.tracked.all.is_empty() {
+            observe(state, Observation::LiveTasks(count));
+        }
         Self {
             last_number: state.tracked.last_number,
         }
@@ -97,8 +102,8 @@ impl Suspects {
         inspect(shared, numbers, INSPECTED_MAX);
     }
 
-    /// Reports the inspected suspects that are orphans. They have had the time `waited` to finish.
-    pub(crate) fn report_orphans(&self, state: &mut State, now: u64, waited: Duration) {
+    /// Returns the inspected suspects that are orphans. They have had the time `waited` to finish.
+    pub(crate) fn orphans(&self, state: &State, waited: Duration) -> Orphans {
         let idle_min = nanoseconds(IDLE_MIN.min(waited / 2));
         let has_deadline = |task: &Task| {
             let will_time_out = task
@@ -118,7 +123,7 @@ impl Suspects {
             .filter_map(|task| Some(task.origin?.end))
             .collect();
         let mut orphans = Vec::new();
-        for (number, site, _) in self.tasks(state) {
+        for (number, ..) in self.tasks(state) {
             let task = &state.tracked.all[&number];
             let may_end =
                 has_deadline(task) || task.origin.is_some_and(|link| timed.contains(&link.end));
@@ -126,16 +131,54 @@ impl Suspects {
                 && let Some(facts) = facts(state, task)
                 && let Some(cause) = facts.verdict(&wait.operations, wait.idle >= idle_min, may_end)
             {
-                let detail = format!(
-                    "{}; {} s after the faults and clients ended, it still waits for {}",
-                    cause.describe(),
-                    waited.as_secs(),
-                    wait.description
-                );
-                orphans.push((site.clone(), source(state, task.host, Some(number)), detail));
+                orphans.push((number, cause));
             }
         }
-        for (site, source, detail) in orphans {
+        Orphans(orphans)
+    }
+
+    /// Reports the errors that not even the shutdown of their programs has read.
+    pub(crate) fn report_unread_errors(&self, state: &mut State) {
+        let numbers: Vec<u64> = self.tasks(state).map(|(number, ..)| number).collect();
+        for number in numbers {
+            if state.tracked.all[&number].error.is_some() {
+                report_error(state, number);
+            }
+        }
+    }
+}
+
+/// The numbers of the orphaned tasks, with their causes.
+pub(crate) struct Orphans(Vec<(u64, Cause)>);
+
+impl Orphans {
+    fn running<'a>(&'a self, state: &'a State) -> impl Iterator<Item = (u64, &'a Task, Cause)> {
+        self.0.iter().filter_map(|(number, cause)| {
+            let task = state.tracked.all.get(number)?;
+            task.error.is_none().then_some((*number, task, *cause))
+        })
+    }
+
+    pub(crate) fn may_include_jobs(&self, state: &State) -> bool {
+        self.running(state).any(|(.., cause)| cause.fits_a_job())
+    }
+
+    /// Reports those that are still running after the time `waited`, and the orphaned actors.
+    pub(crate) fn report(&self, state: &mut State, now: u64, waited: Duration) {
+        let describe = |(number, task, cause): (u64, &Task, Cause)| {
+            let detail = format!(
+                "{}; {} after the faults and clients ended, it still waits for {}",
+                cause.describe(),
+                duration_text(waited),
+                task.wait.as_ref()?.description
+            );
+            Some((
+                task.site.clone()?,
+                source(state, task.host, Some(number)),
+                detail,
+            ))
+        };
+        for (site, source, detail) in Vec::from_iter(self.running(state).filter_map(describe)) {
             report(state, Problem::OrphanedTask, &site, source, &detail);
         }
         for (host, site) in super::actors::suspects(state) {
@@ -150,16 +193,6 @@ impl Suspects {
             );
         }
         describe_waits(state, now);
-    }
-
-    /// Reports the errors that not even the shutdown of their programs has read.
-    pub(crate) fn report_unread_errors(&self, state: &mut State) {
-        let numbers: Vec<u64> = self.tasks(state).map(|(number, ..)| number).collect();
-        for number in numbers {
-            if state.tracked.all[&number].error.is_some() {
-                report_error(state, number);
-            }
-        }
     }
 }
 
@@ -180,8 +213,6 @@ fn facts(state: &State, task: &Task) -> Option<Facts> {
         upstream: upstream.map(|link| state.sockets.status(link.end)),
         is_singleton: history.spawned == 1,
         has_finished_sibling: history.succeeded > 0,
-        accumulates: history.running > 1 && history.batches.count > 1,
-        has_recurring_spawner: history.spawner_batches.count > 1,
     })
 }
 
@@ -191,7 +222,7 @@ pub(crate) fn inspect_all(shared: &Shared) {
     inspect(shared, numbers, STALLED_MAX);
 }
 
-fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
+pub(super) fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
     shared.inspects_tasks.store(true, Ordering::Relaxed);
     let mut state = shared.lock();
     let mut counts = SortedMap::<_, usize>::new();

@@ -7,6 +7,7 @@ use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
+use super::census::{Activity, Group, recount};
 use super::finding::{Problem, Site, report};
 use super::tracked::current_task;
 use super::verdict::Spawner;
@@ -15,9 +16,6 @@ use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::sockets::EndpointId;
 use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
-
-/// The time between two spawns, in nanoseconds, within which they belong to one batch.
-const BATCH_INTERVAL: u64 = 100_000_000;
 
 /// The state of a task's join handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,14 +37,28 @@ pub(crate) struct Link {
     pub(crate) opened_at: u64,
 }
 
+/// The result of a task that has failed.
+#[derive(Debug, Clone)]
+pub(super) struct TaskError {
+    pub(super) message: String,
+    pub(super) is_panic: bool,
+}
+
 /// A task that is running, or whose error has yet to be read.
 pub(super) struct Task {
     pub(super) host: NodeId,
     /// `None` for the main task or a thread of a program.
     pub(super) site: Option<Site>,
-    program: Option<Label>,
+    pub(super) program: Option<Label>,
     parent: Option<u64>,
-    spawned_at: u64,
+    pub(super) spawned_at: u64,
+    /// The activity of its site or program, and of its spawner's.
+    pub(super) activity: Activity,
+    pub(super) spawner_activity: Activity,
+    /// In a census run, the last time at which something other than its own timers woke it.
+    pub(super) served_at: u64,
+    /// The time at which its handle was dropped.
+    pub(super) detached_at: Option<u64>,
     pub(super) spawner: Spawner,
     pub(super) handle: Handle,
     /// The connection for which it was spawned.
@@ -58,7 +70,7 @@ pub(super) struct Task {
     pub(super) is_replaced: bool,
     pub(super) has_timed_out: bool,
     pub(super) is_sending: bool,
-    pub(super) error: Option<String>,
+    pub(super) error: Option<TaskError>,
     /// Whether the program has seen that it has finished with that error.
     pub(super) was_seen_finished: bool,
     pub(super) waker: Option<Waker>,
@@ -71,31 +83,12 @@ pub(super) struct Task {
 #[derive(Default)]
 pub(super) struct SiteHistory {
     pub(super) spawned: u64,
-    pub(super) running: u64,
     /// The number of tasks that have returned without an error.
     pub(super) succeeded: u64,
     /// The number of times that the program has checked whether they have finished.
     pub(super) checks: u64,
-    /// The batches in which the tasks were spawned, and those in which their spawners were.
-    pub(super) batches: Batches,
-    pub(super) spawner_batches: Batches,
     /// The latest task that was spawned for a connection to each address.
     latest: SortedMap<SocketAddr, u64>,
-}
-
-#[derive(Default)]
-pub(super) struct Batches {
-    pub(super) count: u64,
-    started_at: u64,
-}
-
-impl Batches {
-    const fn add(&mut self, time: u64) {
-        if self.count == 0 || time > self.started_at + BATCH_INTERVAL {
-            self.count += 1;
-            self.started_at = time;
-        }
-    }
 }
 
 /// Orders tasks by spawner and then by spawn time, for range queries.
@@ -130,12 +123,22 @@ pub(crate) struct Tasks {
     library_links: SortedMap<NodeId, Link>,
     /// The time of the last poll in which a task's error was read.
     error_read_at: Option<u64>,
+    /// The first task of each host that failed before the final signal, and was joined after it.
+    joined_at_exit: SortedMap<NodeId, (Source, Task)>,
+}
+
+/// Records that the running code has used a connection.
+#[inline]
+pub(crate) fn used(state: &mut State, now: u64, host: NodeId, link: Link) {
+    if current_task().is_none() {
+        state.counts.activity(host, Group::Libraries).set(now);
+    }
+    state.tracked.used(host, link);
 }
 
 impl Tasks {
-    /// Records that the running code has used a connection.
     #[inline]
-    pub(crate) fn used(&mut self, host: NodeId, link: Link) {
+    fn used(&mut self, host: NodeId, link: Link) {
         let Some(task) = current_task().and_then(|number| self.all.get_mut(&number)) else {
             if link.is_accepted {
                 self.library_links.insert(host, link);
@@ -258,18 +261,24 @@ fn annotate_task(state: &mut State, now: u64, number: u64, event: ProgramEvent) 
     }
 }
 
-/// Registers a task that the running code spawns, and returns its number.
+/// Registers a task that the running code spawns, and returns its number and its activity.
 pub(super) fn spawned(
     state: &mut State,
     now: u64,
     host: NodeId,
     site: Option<Site>,
     name: Option<Label>,
-) -> u64 {
+) -> (u64, Activity) {
     let is_main = name.is_some();
     let parent = current_task();
     let origin = inherited_link(state, host, parent);
+    let mut activity_of = |group| state.counts.activity(host, group).clone();
+    let activity = site.clone().map(Group::Tasks).map(&mut activity_of);
+    let activity = activity.unwrap_or_default();
     let tasks = &mut state.tracked;
+    let spawner = parent.and_then(|parent| tasks.all.get(&parent));
+    let spawner_activity =
+        spawner.map_or_else(|| activity_of(Group::Libraries), |it| it.activity.clone());
     tasks.last_number += 1;
     let number = tasks.last_number;
     let task = Task {
@@ -278,6 +287,10 @@ pub(super) fn spawned(
         program: name.or_else(|| tasks.program(parent)),
         parent,
         spawned_at: now,
+        activity: activity.clone(),
+        spawner_activity,
+        served_at: 0,
+        detached_at: None,
         spawner: Spawner::Running,
         handle: Handle::Held,
         origin,
@@ -297,21 +310,16 @@ pub(super) fn spawned(
         if is_main && host == state.workload_host() {
             annotate_task(state, now, number, ProgramEvent::Started);
         }
-        return number;
+        return (number, activity);
     };
-    let history = tasks.sites.entry((host, site)).or_default();
+    let history = tasks.sites.entry((host, site.clone())).or_default();
     history.spawned += 1;
-    history.running += 1;
-    history.batches.add(now);
     if let Some(parent) = parent {
         tasks.children.insert(ChildKey {
             parent,
             spawned_at: now,
             task: number,
         });
-    }
-    if let Some(parent) = parent.and_then(|parent| tasks.all.get(&parent)) {
-        history.spawner_batches.add(parent.spawned_at);
     }
     if let Some(link) = origin.filter(|link| !link.is_accepted)
         && let Some(previous) = history.latest.insert(link.remote, number)
@@ -321,7 +329,8 @@ pub(super) fn spawned(
         previous.is_replaced = !state.sockets.status(old.end).is_connected;
     }
     annotate_task(state, now, number, ProgramEvent::Task(TaskChange::Spawned));
-    number
+    recount(state, now, host, Group::Tasks(site), |count| count + 1);
+    (number, activity)
 }
 
 /// Returns the connection on whose behalf `parent` is running.
@@ -351,16 +360,19 @@ pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) 
     };
     task.waker = None;
     // The simulator stops all hosts at once, so errors are then expected.
-    if let TaskChange::Failed(error) = end
+    if let TaskChange::Failed(message) | TaskChange::Panicked(message) = end
         && !state.is_stopping
     {
-        task.error = Some(error.clone());
+        task.error = Some(TaskError {
+            message: message.clone(),
+            is_panic: matches!(end, TaskChange::Panicked(_)),
+        });
     }
+    let host = task.host;
     let has_failed = task.error.is_some();
     let is_detached = matches!(task.handle, Handle::Detached | Handle::Abandoned);
     let has_succeeded = *end == TaskChange::Returned;
-    if let Some(history) = tasks.sites.get_mut(&(task.host, site)) {
-        history.running -= 1;
+    if let Some(history) = tasks.sites.get_mut(&(host, site.clone())) {
         history.succeeded += u64::from(has_succeeded);
     }
     if let Some(parent) = task.parent {
@@ -377,6 +389,9 @@ pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) 
     };
     tasks.update_children(number, 0, |child| child.spawner = spawner);
     annotate_task(state, now, number, ProgramEvent::Task(end.clone()));
+    recount(state, now, host, Group::Tasks(site), |count| {
+        count.saturating_sub(1)
+    });
     if !has_failed {
         state.tracked.all.remove(&number);
     } else if is_detached {
@@ -390,6 +405,7 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
         return;
     };
     task.handle = handle;
+    task.detached_at = (handle != Handle::Held).then_some(now);
     if task.error.is_none() {
         if handle == Handle::Abandoned {
             annotate_task(
@@ -413,32 +429,56 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
         }
         Handle::Joined | Handle::Detached | Handle::Abandoned => {
             tasks.error_read_at = Some(now);
-            tasks.all.remove(&number);
+            if let Some((source, task)) = remove(state, number).filter(|_| state.is_stopping) {
+                let joined = state.tracked.joined_at_exit.entry(task.host);
+                joined.or_insert((source, task));
+            }
         }
     }
 }
 
+fn remove(state: &mut State, number: u64) -> Option<(Source, Task)> {
+    let source = source(state, state.tracked.all.get(&number)?.host, Some(number));
+    Some((source, state.tracked.all.remove(&number)?))
+}
+
 /// Reports the error of a task as swallowed, and forgets the task.
 pub(super) fn report_error(state: &mut State, number: u64) {
-    let source = source(state, state.tracked.all[&number].host, Some(number));
-    if let Some(Task {
-        site: Some(site),
-        error: Some(error),
-        handle,
-        ..
-    }) = state.tracked.all.remove(&number)
-    {
-        let reason = match handle {
+    if let Some((source, task)) = remove(state, number) {
+        let reason = match task.handle {
             Handle::Abandoned => "its owner had stopped waiting for it",
             Handle::Detached => "its handle or `JoinSet` was dropped",
             Handle::Held | Handle::Joined => "its handle or `JoinSet` was never joined",
         };
+        report_swallowed(state, source, task, reason);
+    }
+}
+
+/// Reports the error that a program has returned after the final signal.
+pub(crate) fn report_exit_error(state: &mut State, host: NodeId, error: &str) {
+    // That task failed while all hosts were running, so their stop does not explain the error.
+    if let Some((source, task)) = state.tracked.joined_at_exit.remove(&host) {
+        let reason = format!("it was joined only at the shutdown, and `main` returned: {error}");
+        return report_swallowed(state, source, task, &reason);
+    }
+    let source = source(state, host, None);
+    let site = Site::named(source.name.clone());
+    report(state, Problem::ExitError, &site, source, error);
+}
+
+fn report_swallowed(state: &mut State, source: Source, task: Task, reason: &str) {
+    if let (Some(site), Some(TaskError { message, is_panic })) = (task.site, task.error) {
+        let problem = if is_panic {
+            Problem::SwallowedPanic
+        } else {
+            Problem::SwallowedError
+        };
         report(
             state,
-            Problem::SwallowedError,
+            problem,
             &site,
             source,
-            &format!("{error} ({reason})"),
+            &format!("{message} ({reason})"),
         );
     }
 }

@@ -10,8 +10,9 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 use steadfast::Label;
-use steadfast::runtime::audit::error_in;
+use steadfast::runtime::audit::{error_in, message_in};
 
+use super::census::Activity;
 use super::finding::Site;
 use super::tasks::{self, Handle};
 use super::wait::poll_and_inspect;
@@ -27,6 +28,19 @@ thread_local! {
 
     /// The connection that the current task used last.
     static LAST_USED: Cell<Option<EndpointId>> = const { Cell::new(None) };
+
+    /// Whether a timer has elapsed in the current poll.
+    static HAS_TIMER_ELAPSED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The time after a task's own timer, in nanoseconds, within which a wake-up may be the reply to
+/// what it did then.
+const REPLY_TIME: u64 = 200_000_000;
+
+/// Notes that a timer of the running code has elapsed.
+#[inline]
+pub(crate) fn on_timer() {
+    HAS_TIMER_ELAPSED.set(true);
 }
 
 /// Returns the number of the tracked task that is being polled.
@@ -74,7 +88,10 @@ type InnerError = fn(&dyn Any) -> Option<String>;
 struct Running {
     instance: Arc<NodeInstance>,
     number: u64,
+    activity: Activity,
     polled_at: Option<u64>,
+    /// In a census run, the time of its start or of its last timer.
+    timer_at: Option<u64>,
     last_used: Option<EndpointId>,
     end: TaskChange,
     inner_error: InnerError,
@@ -86,16 +103,29 @@ impl Running {
         if instance.shared.real().is_some() {
             return None;
         }
-        let number = with_state(&instance, |state, now| {
-            tasks::spawned(state, now, instance.node, site, name)
+        let ((number, activity), timer_at) = with_state(&instance, |state, now| {
+            let task = tasks::spawned(state, now, instance.node, site, name);
+            (task, state.census_run.is_some().then_some(now))
         })?;
         Some(Self {
             instance,
             number,
+            activity,
             polled_at: None,
+            timer_at,
             last_used: None,
             end: TaskChange::Dropped,
             inner_error: |_| None,
+        })
+    }
+
+    /// Returns the message of the error in `output`, or else `fallback` with the way to get it.
+    fn describe(&self, output: &dyn Any, fallback: &str) -> String {
+        let policy = with_state(&self.instance, |state, _| state.findings.policy.clone()).flatten();
+        let mut describers = policy.iter().flat_map(|policy| &policy.describers);
+        let message = describers.find_map(|it| it(output));
+        message.or_else(|| message_in(output)).unwrap_or_else(|| {
+            format!("{fallback}, whose message needs `.describe_errors::<T, E>()`")
         })
     }
 
@@ -103,7 +133,7 @@ impl Running {
     fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
             if with_state(&self.instance, |state, _| state.ignores_lost_panics) == Some(false) {
-                self.end = TaskChange::Failed(format!("it panicked: {}", payload_text(&*payload)));
+                self.end = TaskChange::Panicked(payload_text(&*payload));
             }
             resume_unwind(payload);
         }
@@ -120,11 +150,22 @@ impl Running {
         let shared = &self.instance.shared;
         let now = shared.now();
         let polled_at = self.polled_at.replace(now);
-        if polled_at.is_some() && !shared.inspects_tasks.load(Ordering::Relaxed) {
-            return poll(waker);
-        }
-        if !shared.lock().tracked.before_poll(self.number, waker) {
-            return poll(waker);
+        let needs_lock = polled_at.is_none() || shared.inspects_tasks.load(Ordering::Relaxed);
+        if !(needs_lock && shared.lock().tracked.before_poll(self.number, waker)) {
+            self.activity.set(now);
+            let Some(timer_at) = &mut self.timer_at else {
+                return poll(waker);
+            };
+            HAS_TIMER_ELAPSED.set(false);
+            poll(waker);
+            if HAS_TIMER_ELAPSED.get() {
+                *timer_at = now;
+            } else if now > *timer_at + REPLY_TIME
+                && let Some(task) = shared.lock().tracked.all.get_mut(&self.number)
+            {
+                task.served_at = now;
+            }
+            return;
         }
         let wait = poll_and_inspect(shared, waker, now - polled_at.unwrap_or(now), poll);
         if let Some(task) = shared.lock().tracked.all.get_mut(&self.number) {
@@ -163,7 +204,8 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
         });
         if let Poll::Ready(output) = &polled {
-            let error = error_in(output).or_else(|| (running.inner_error)(output));
+            let error = error_in(output).map(|text| running.describe(output, &text));
+            let error = error.or_else(|| (running.inner_error)(output));
             running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;
         }

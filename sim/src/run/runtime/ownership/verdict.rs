@@ -1,4 +1,5 @@
-//! The rules that distinguish an orphan from an intended background task.
+//! The rules that find a single orphan, which a fault has left behind. Leaks that grow are counted
+//! instead.
 //!
 //! A task is a *suspect* if the reason for which it was spawned may have ended. It is an orphan if it
 //! is still a suspect long after the faults and the clients, and does not behave like a worker that a
@@ -37,20 +38,28 @@ pub(super) enum Cause {
     Abandoned,
     Replaced,
     ConnectionEnded,
-    SpawnerEnded,
+    SpawnerFailed,
     SpawnerTimedOut,
     PeerVanished,
-    /// It is detached, and its site spawns tasks again and again.
+    /// It is detached, and other tasks of its site have finished.
     Straggler,
 }
 
 impl Cause {
+    /// Returns `true` if it also holds for a long job that a request has started on purpose.
+    pub(super) const fn fits_a_job(self) -> bool {
+        matches!(
+            self,
+            Self::ConnectionEnded | Self::SpawnerFailed | Self::Straggler
+        )
+    }
+
     pub(super) const fn describe(self) -> &'static str {
         match self {
             Self::Abandoned => "its owner stopped waiting for it without aborting it",
             Self::Replaced => "its connection has ended, and a new task serves the next one",
             Self::ConnectionEnded => "the connection for which it was spawned has ended",
-            Self::SpawnerEnded => "the task that spawned it has ended",
+            Self::SpawnerFailed => "the task that spawned it has failed",
             Self::SpawnerTimedOut => "the operation that spawned it has timed out",
             Self::PeerVanished => "its peer has vanished, and it has no timeout or keepalive",
             Self::Straggler => "its handle was dropped, and it has no timeout",
@@ -78,23 +87,13 @@ pub(super) struct Facts {
     pub(super) is_singleton: bool,
     /// Whether another task of its site has returned without an error.
     pub(super) has_finished_sibling: bool,
-    /// Whether several tasks of its site are running, and the site spawned at different times.
-    pub(super) accumulates: bool,
-    /// Whether their spawners were also spawned at different times.
-    pub(super) has_recurring_spawner: bool,
 }
 
 impl Facts {
     /// Returns the reasons for suspicion, strongest first.
     pub(super) fn causes(&self) -> impl Iterator<Item = Cause> + use<> {
-        let has_lost_spawner = match self.spawner {
-            Spawner::Running => false,
-            Spawner::Returned => self.accumulates && self.has_recurring_spawner,
-            Spawner::Failed => true,
-        };
         let is_unowned = self.is_detached && self.request.is_none();
         let may_straggle = self.is_detached && !self.serves_request;
-        let is_recurring = self.has_finished_sibling || self.accumulates;
         let causes = [
             (self.is_abandoned, Cause::Abandoned),
             (self.is_replaced, Cause::Replaced),
@@ -108,12 +107,15 @@ impl Facts {
                 self.request.is_some_and(|status| !status.is_connected),
                 Cause::ConnectionEnded,
             ),
-            (is_unowned && has_lost_spawner, Cause::SpawnerEnded),
+            (
+                is_unowned && self.spawner == Spawner::Failed,
+                Cause::SpawnerFailed,
+            ),
             (
                 self.is_detached && self.has_timed_out,
                 Cause::SpawnerTimedOut,
             ),
-            (may_straggle && is_recurring, Cause::Straggler),
+            (may_straggle && self.has_finished_sibling, Cause::Straggler),
         ];
         causes
             .into_iter()
@@ -155,11 +157,9 @@ impl Facts {
                     || (self.serves_request || self.is_detached && !self.is_singleton)
                         && !self.is_worker(operations)
             }
-            Cause::SpawnerEnded => is_stuck || !self.is_worker(operations),
+            Cause::SpawnerFailed => is_stuck || !self.is_worker(operations),
             Cause::SpawnerTimedOut => {
-                is_stuck
-                    || (self.has_finished_sibling || self.accumulates)
-                        && !self.is_worker(operations)
+                is_stuck || self.has_finished_sibling && !self.is_worker(operations)
             }
             Cause::Straggler => is_stuck,
         })

@@ -8,7 +8,7 @@ use super::kernel::{Endpoint, Sockets};
 use super::packet::EndpointId;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
-use crate::run::runtime::ownership::{Link, current_task, is_repeated_use, source};
+use crate::run::runtime::ownership::{Link, current_task, is_repeated_use, source, used};
 use crate::trace::annotation::ProgramEvent;
 
 /// The number of bytes of a write that its annotation keeps.
@@ -27,6 +27,8 @@ pub(crate) struct ConnectionStatus {
     pub(crate) will_time_out: bool,
     /// Whether the program has written since it last read data.
     pub(crate) awaits_reply: bool,
+    /// Whether the program at the other end has.
+    pub(crate) owes_reply: bool,
 }
 
 impl Sockets {
@@ -47,7 +49,15 @@ impl Sockets {
             is_half_open: !has_peer && !end.connection.readiness().read_closed,
             will_time_out: !has_peer && end.connection.deadline().is_some(),
             awaits_reply: end.awaits_reply,
+            owes_reply: peer.is_some_and(|peer| peer.awaits_reply),
         }
+    }
+
+    /// Returns the number of connections that a host holds and has accepted.
+    pub(crate) fn connections(&self, host: NodeId) -> usize {
+        let ends = self.ends.iter().map(|(_, end)| end);
+        ends.filter(|end| end.host == host && !end.owns_port && !end.connection.is_released())
+            .count()
     }
 
     /// Returns `true` if a task is waiting for a connection or a datagram.
@@ -75,6 +85,10 @@ fn peer_name(state: &State, end: &Endpoint) -> String {
     let program = peer.and_then(|peer| peer.program.clone());
     let name = program.unwrap_or_else(|| state.program_name(end.peer_host));
     format!("{name}:{}", end.remote.port())
+}
+
+pub(crate) fn connection_peer(state: &State, id: EndpointId) -> Option<String> {
+    state.sockets.get(id).map(|end| peer_name(state, end))
 }
 
 /// Describes the socket events that a task is waiting for.
@@ -113,13 +127,13 @@ pub(crate) fn socket_waits(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> V
 
 /// Records that the running task has used a connection.
 #[inline]
-pub(super) fn on_use(state: &mut State, id: EndpointId) {
+pub(super) fn on_use(state: &mut State, now: u64, id: EndpointId) {
     if !is_repeated_use(id) {
-        record_use(state, id);
+        record_use(state, now, id);
     }
 }
 
-fn record_use(state: &mut State, id: EndpointId) {
+fn record_use(state: &mut State, now: u64, id: EndpointId) {
     if let Some(end) = state.sockets.get(id) {
         let link = Link {
             end: id,
@@ -127,7 +141,7 @@ fn record_use(state: &mut State, id: EndpointId) {
             remote: end.remote,
             opened_at: end.opened_at,
         };
-        state.tracked.used(end.host, link);
+        used(state, now, end.host, link);
     }
 }
 

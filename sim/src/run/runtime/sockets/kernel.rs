@@ -307,7 +307,7 @@ impl<'a> Kernel<'a> {
                 end.task = task;
                 let remote = end.remote;
                 self.note(id, "accepted");
-                on_use(self.state, id);
+                on_use(self.state, self.now, id);
                 return Some(Ok((id, remote)));
             }
         }
@@ -708,6 +708,13 @@ impl<'a> Kernel<'a> {
             }
             self.flush(id);
         }
+    }
+
+    /// Closes the connections that a host has opened at or after the time `since`.
+    pub(crate) fn close_since(&mut self, host: NodeId, since: u64) {
+        self.release_matching(false, |end| {
+            end.host == host && end.opened_at >= since && !end.connection.is_released()
+        });
     }
 
     /// Annotates the crash that is the last record.

@@ -33,7 +33,7 @@ mod variation;
 
 pub use address::{address, lookup, name_host};
 pub(crate) use address::{address_of, host_names};
-pub(crate) use inspect::{ConnectionStatus, socket_waits};
+pub(crate) use inspect::{ConnectionStatus, connection_peer, socket_waits};
 pub(crate) use kernel::{Kernel, Sockets};
 pub(crate) use packet::{EndpointId, SocketPacket};
 #[doc(hidden)]

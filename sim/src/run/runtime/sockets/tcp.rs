@@ -14,6 +14,7 @@ use super::packet::EndpointId;
 use super::readiness::Readiness;
 use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::task::on_unwind;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
 /// sockets cannot bind the address until the reservation is dropped.
@@ -193,7 +194,7 @@ impl TcpStream {
             };
             if end.connection.is_open() {
                 kernel.note(self.end, "connected");
-                on_use(kernel.state, self.end);
+                on_use(kernel.state, kernel.now, self.end);
                 return Some(Ok(()));
             }
             if end.connection.is_broken() {
@@ -254,7 +255,7 @@ impl TcpStream {
             } else if end.connection.must_acknowledge(now) {
                 kernel.flush(self.end);
             }
-            on_use(kernel.state, self.end);
+            on_use(kernel.state, kernel.now, self.end);
             if len > 0 && !keep {
                 on_read(kernel.state, now, self.end, len);
             }
@@ -287,7 +288,7 @@ impl TcpStream {
                 }
                 Some(Err(_)) => {}
             }
-            on_use(kernel.state, self.end);
+            on_use(kernel.state, kernel.now, self.end);
             written.map(|written| written.map_err(io::Error::from))
         });
         written.map_or(Poll::Pending, Poll::Ready)
@@ -348,7 +349,7 @@ impl TcpStream {
         is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
     ) -> Poll<()> {
         let is_ready = with_kernel(&self.runtime, |kernel| {
-            on_use(kernel.state, self.end);
+            on_use(kernel.state, kernel.now, self.end);
             let end = kernel.state.sockets.end(self.end);
             end.is_none_or(|end| is_ready(kernel.wakers, end))
         });
@@ -429,6 +430,9 @@ impl TcpStream {
 
 impl Drop for TcpStream {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            on_unwind();
+        }
         with_kernel(&self.runtime, |kernel| kernel.close(self.end));
     }
 }

@@ -1,9 +1,11 @@
 //! Tasks on madsim, each with an identity, an owner and a source location.
 //!
 //! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
-//! `tokio_task` and `tokio_runtime` run plain tokio code on a node.
+//! `tokio_task` and `tokio_runtime` run plain tokio code on a node, and `library_panics` finds the lost
+//! panics of the latter.
 
 mod current;
+mod library_panics;
 mod live_tasks;
 mod tokio_runtime;
 mod tokio_task;
@@ -30,6 +32,7 @@ use crate::run::panic::portable_path;
 use crate::trace::{TaskEvent, TaskId};
 
 pub(crate) use current::{current, run_on};
+pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
 pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
@@ -99,7 +102,8 @@ where
     }
     let owner = instance.polled.load(Ordering::Relaxed);
     let ordinal = register_task(instance, (owner != 0).then_some(owner), name, place, false);
-    run(instance, ordinal, task, handle.end_is_seen());
+    // Dropping madsim's handle detaches the task.
+    drop(run(instance, ordinal, task, handle.end_is_seen()));
     with_drop_marker(handle, instance, ordinal)
 }
 
@@ -115,7 +119,16 @@ pub(crate) fn start_detached<F>(
 {
     if instance.is_alive() {
         let ordinal = register_task(instance, None, name, place, true);
-        run(instance, ordinal, task, is_seen);
+        let handle = run(instance, ordinal, task, is_seen);
+        let mut state = instance.shared.lock();
+        if instance.node == state.workload_host()
+            && let Some(run) = state
+                .census_run
+                .as_mut()
+                .filter(|run| run.repeating_since.is_some())
+        {
+            run.client_tasks.push(handle.abort_handle());
+        }
     }
 }
 
@@ -124,7 +137,8 @@ fn run<F>(
     ordinal: u64,
     task: F,
     is_seen: impl Fn() -> bool + Send + Unpin + 'static,
-) where
+) -> madsim::task::JoinHandle<()>
+where
     F: Future<Output = TaskEnd> + Send + Unpin + 'static,
 {
     let task = SimTask {
@@ -136,8 +150,7 @@ fn run<F>(
         waker: None,
         known_waker: WakerId::default(),
     };
-    // Dropping madsim's handle detaches the task.
-    drop(instance.handle.spawn(task));
+    instance.handle.spawn(task)
 }
 
 /// Registers a new task, emits its spawn event and returns its ordinal.

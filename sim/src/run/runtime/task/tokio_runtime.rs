@@ -20,13 +20,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 
 use super::current::{current, run_on, swap_current};
+use super::library_panics::{self, check_panics};
 use crate::plan::SimulationModel;
-use crate::run::panic::{last_caught_panic, unseen_panic};
-use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep};
+use crate::run::runtime::ownership::{Group, recount};
+use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
 use crate::sync::Mutex;
 
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
@@ -34,6 +36,9 @@ const POLL_INTERVAL_MIN: u64 = 1_000_000;
 
 /// The maximum timer lateness on an idle node, and for a library's first timer.
 const POLL_INTERVAL_MAX: u64 = 10_000_000;
+
+/// The maximum timer lateness in a long wait, if a library has ever used the runtime.
+const RESOLUTION_IN_USE_MAX: u64 = 1_000_000_000;
 
 /// The time for which a runtime counts as in use after one of its timers woke a task.
 const IN_USE_DURATION: u64 = 1_000_000_000;
@@ -96,9 +101,20 @@ pub(crate) struct TokioRuntimes {
     /// Whether there are any; most worlds have none.
     any: AtomicBool,
     runtimes: Mutex<Vec<Arc<TokioRuntime>>>,
+    /// The minimum interval of periodic polls.
+    resolution: AtomicU64,
 }
 
 impl TokioRuntimes {
+    /// Lets the timers of libraries be late by `resolution`, so that a long wait takes few polls.
+    pub(crate) fn set_timer_resolution(&self, resolution: Duration) {
+        self.resolution
+            .store(nanoseconds(resolution), Ordering::Relaxed);
+        for runtime in self.runtimes.lock().iter() {
+            runtime.wake_driver();
+        }
+    }
+
     /// Wakes the drivers that have ready tasks. Call this after waking wakers of any node.
     pub(crate) fn wakers_ran(&self) {
         if self.any.load(Ordering::Relaxed) {
@@ -185,6 +201,7 @@ fn create(instance: &Arc<NodeInstance>) {
         runtime: Some(runtime),
         parked,
         poll_timer: None,
+        counted: 0,
     };
     // Dropping madsim's handle detaches the task; it stops with the incarnation.
     drop(instance.handle.spawn(driver));
@@ -219,6 +236,7 @@ impl Wake for TaskWaker {
             self.runtime
                 .used_until
                 .store(now + IN_USE_DURATION, Ordering::Relaxed);
+            library_panics::on_wake();
         }
         self.task.wake_by_ref();
     }
@@ -252,6 +270,8 @@ struct Driver {
     runtime: Option<Runtime>,
     parked: Arc<ParkSignal>,
     poll_timer: Option<WorldSleep>,
+    /// The number of the runtime's tasks in the census.
+    counted: usize,
 }
 
 impl Future for Driver {
@@ -279,25 +299,34 @@ impl Future for Driver {
         tokio_runtime
             .poll_start
             .store(now.max(1), Ordering::Relaxed);
-        let panic =
-            last_caught_panic(|| runtime.block_on(this.parked.until_idle(&tokio_runtime.metrics)));
+        let metrics = &tokio_runtime.metrics;
+        check_panics(instance, metrics, || {
+            runtime.block_on(this.parked.until_idle(metrics));
+        });
         tokio_runtime.poll_start.store(0, Ordering::Relaxed);
         swap_current(&mut this.current);
-        if let Some(panic) = panic {
-            let mut state = shared.lock();
-            if !state.ignores_lost_panics {
-                let description = format!("a task on {} that a library started", instance.node);
-                state.end(unseen_panic(&panic.text, &description));
-            }
+        let alive = metrics.num_alive_tasks();
+        if std::mem::replace(&mut this.counted, alive) != alive && instance.is_alive() {
+            recount(
+                &mut shared.lock(),
+                now,
+                instance.node,
+                Group::Libraries,
+                |_| alive,
+            );
         }
         shared.restore_time(outer_time);
         let idle = now.saturating_sub(tokio_runtime.active.load(Ordering::Relaxed));
-        let next_poll = now
-            + if tokio_runtime.is_used(now) {
-                (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
-            } else {
-                POLL_INTERVAL_MAX
-            };
+        let interval = if tokio_runtime.is_used(now) {
+            (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
+        } else {
+            POLL_INTERVAL_MAX
+        };
+        let mut resolution = shared.tokio.resolution.load(Ordering::Relaxed);
+        if alive > 0 || tokio_runtime.used_until.load(Ordering::Relaxed) > 0 {
+            resolution = resolution.min(RESOLUTION_IN_USE_MAX);
+        }
+        let next_poll = now + interval.max(resolution);
         tokio_runtime.next_poll.store(next_poll, Ordering::Relaxed);
         let poll_timer = this
             .poll_timer
@@ -329,6 +358,7 @@ struct ParkSignal {
 impl ParkSignal {
     /// Called when the runtime is about to park. The wake-up keeps it from blocking.
     fn on_park(&self) {
+        library_panics::on_park();
         self.times.fetch_add(1, Ordering::Relaxed);
         if let Some(waiting) = self.waiting.lock().take() {
             waiting.wake();
