@@ -53,6 +53,10 @@ deny:
 packages *args:
     .ci/packages {{args}}
 
+# Build the release archives of `steadfast` and `steadfastctl` for this platform.
+dist:
+    .ci/dist
+
 # Run the checks that a change must pass.
 ready: check test
     cargo run --release -- run --seeds 0..50
