@@ -8,9 +8,25 @@ check:
     cargo clippy --workspace --all-targets --features steadfast-benches/cluster,steadfast-benches/local-actors -- -D warnings
     RUSTDOCFLAGS="-D warnings --cfg madsim" cargo doc --workspace --no-deps
 
-# Run the tests.
-test:
-    cargo test --workspace
+# Run all tests, or the tests and scenarios of one domain of `steadfast list`.
+test domain="":
+    #!/usr/bin/env bash
+    set -euo pipefail
+    domain={{quote(domain)}}
+    case $domain in
+    "") exec cargo test --workspace ;;
+    supervision) others="boot:: failure:: process:: tasks::" ;;
+    cluster) others="actor conformance::encodings conformance::lifecycle system::" ;;
+    registry) others="successor_names" ;;
+    coordination | membership | runtime | store) others="" ;;
+    *) echo "error: the domains are cluster, coordination, membership, registry, runtime, store and supervision" >&2; exit 2 ;;
+    esac
+    # With `--package`, the features would differ from those of `just test`, and cause a second build.
+    # The target `cli` also builds the command.
+    cargo test --workspace --lib --test suite --test cli -- --quiet "$domain::" "::${domain}_" "${domain}_traces" $others
+    if [ "$domain" = store ]; then cargo test --workspace --test raft; fi
+    steadfast=${CARGO_TARGET_DIR:-target}/debug/steadfast
+    "$steadfast" run --seeds 0..2 $("$steadfast" list | sed -n "/^SCENARIOS: $domain\$/,/^\$/s/^\([a-z0-9_]*\) .*/\1/p")
 
 # Test the etcd engine against a real etcd, which must be installed.
 etcd:
@@ -59,4 +75,5 @@ dist:
 
 # Run the checks that a change must pass.
 ready: check test
+    STEADFAST_ALL_SEEDS=1 cargo test --workspace --test suite seeds::
     cargo run --release -- run --seeds 0..50
