@@ -117,6 +117,11 @@ pub(crate) enum Command {
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
+    /// Write the manual pages of all commands.
+    Man {
+        /// An existing directory, such as ~/.local/share/man/man1.
+        directory: PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]

@@ -306,3 +306,13 @@ fn interrupted_backup_leaves_the_previous_file_and_no_other() {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2);
     }
 }
+
+#[test]
+fn man_writes_a_page_for_each_command() {
+    let directory = TempDir::new().unwrap();
+    let run = |line| finish(&mut command(directory.path(), line));
+    run("man .").expect(0, "");
+    let page = fs::read_to_string(directory.path().join("steadfastctl-member-list.1")).unwrap();
+    assert!(page.contains(".SH SYNOPSIS"), "{page}");
+    run("man missing").expect(3, "missing");
+}

@@ -88,6 +88,8 @@ pub(crate) fn run(
             );
             output.raw(&script)
         }
+        Command::Man { directory } => clap_mangen::generate_to(Arguments::command(), &directory)
+            .map_err(|error| offline::file_error("write to", &directory, &error)),
     }?;
     Ok(ExitCode::SUCCESS)
 }
