@@ -24,6 +24,7 @@ use crate::trace::annotation::ProgramEvent;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use crate::isolation::replace_getaddrinfo;
 
+pub use super::os::{OperationCounts, OperationLog, set_operation_counts};
 pub use super::phases::{
     disable_stop_timeout, fail, has_effective_fault, heal_faults, host_outage, node,
     restarts_on_failure, running_incarnation, sometimes, start_faults, world,

@@ -9,7 +9,7 @@ use nix::unistd::{dup2_stderr, dup2_stdout};
 
 use super::driver::{busy_tasks, run_plan_reseeded};
 use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
-use super::os::SharedList;
+use super::os::{SharedList, publish_operation_counts};
 use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
 use crate::explain::explain;
@@ -237,6 +237,7 @@ fn run_on_this_thread(
         Keep::Tail(_) | Keep::Trace => Capture::All,
     };
     let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
+    publish_operation_counts(plan.seed);
     if let Keep::Tail(lines) = keep {
         run.report.tail = if run.report.outcome == Outcome::Passed {
             event_log_tail(&run, lines)

@@ -53,6 +53,7 @@ pub(super) struct WorkloadTable {
     pub(super) model: Option<Spanned<Model>>,
     duration: Option<Length>,
     pub(super) timeout: Option<Length>,
+    pub(super) allow_unavailability: bool,
     env: BTreeMap<Text, Text>,
     files: BTreeMap<Text, Spanned<Contents>>,
     visible: Vec<Text>,

@@ -71,6 +71,9 @@ fn scenario(
     if let Some(timeout) = file.workload.timeout {
         workload = workload.timeout(timeout.0);
     }
+    if file.workload.allow_unavailability {
+        workload = workload.allow_unavailability();
+    }
     if let Some(model) = &file.workload.model {
         workload = match model.get_ref() {
             Model::Set => workload.set_model(),

@@ -125,8 +125,8 @@ struct Step {
 /// 5. The [check](Self::check) runs.
 ///
 /// A run fails if a host exits, if another program fails, if an assertion of an Antithesis SDK
-/// fails, or if the history that the programs print violates the model. The manual page
-/// `docs/test-files.md` has the details.
+/// fails, if the history that the programs print violates the model, or if the system
+/// [stops serving](Self::allow_unavailability). The manual page `docs/test-files.md` has the details.
 ///
 /// ```no_run
 /// use steadfast_host::{Host, Process, Workload, servers};
@@ -148,6 +148,7 @@ pub struct Workload {
     model: Option<(Judgement, AddChecker)>,
     duration: Duration,
     timeout: Duration,
+    allows_unavailability: bool,
 }
 
 impl Default for Workload {
@@ -198,6 +199,7 @@ impl Workload {
             model: None,
             duration: Duration::from_secs(10),
             timeout: Duration::from_secs(60),
+            allows_unavailability: false,
         }
     }
 
@@ -269,6 +271,16 @@ impl Workload {
         self
     }
 
+    /// Allows the system to stop serving the clients.
+    ///
+    /// By default, if the last read or the last write of a history has failed, the clients run again
+    /// after the check. The run fails unless such an operation succeeds within the
+    /// [timeout](Self::timeout).
+    pub const fn allow_unavailability(mut self) -> Self {
+        self.allows_unavailability = true;
+        self
+    }
+
     /// Runs the workload with the seeds, faults and other settings of `test`.
     ///
     /// # Panics
@@ -295,6 +307,7 @@ impl Workload {
         let mut schedule = Schedule {
             hosts: Vec::new(),
             steps: Vec::new(),
+            repeatable: Vec::new(),
             judgement: None,
             duration: self.duration,
             timeout: self.timeout,
@@ -336,6 +349,9 @@ impl Workload {
         } in self.steps
         {
             let process = complete(name, process, reader(role, None))?;
+            if role == Role::Client && !self.allows_unavailability {
+                schedule.repeatable.push((name, process.clone()));
+            }
             test = test.client(name, move || run_step(name, role, process.clone()));
             schedule.steps.push((name, role));
         }

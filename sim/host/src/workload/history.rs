@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Map, Value};
+use steadfast_sim::__host::OperationCounts;
+
+use super::availability::{Access, Availability};
 
 /// The number of characters of a program's output that a report quotes.
 pub(super) const QUOTED_MAX: usize = 200;
@@ -61,9 +64,27 @@ pub(super) struct Tally {
     pub(super) has_repeated_value: bool,
     /// For each key that the check has used: a success if it had one, or else its last error.
     checked: BTreeMap<String, Result<(), String>>,
+    /// The keys and values of a set that the check has read.
+    present: BTreeSet<(String, String)>,
+    pub(super) counts: OperationCounts,
+    pub(super) availability: Availability,
 }
 
 impl Pending {
+    fn new(event: &Event<'_>) -> Self {
+        Self {
+            operation: (event.text("op").or(event.text("f")).unwrap_or_default()).to_owned(),
+            key: match event.fields.get("key") {
+                None | Some(Value::Null) => String::new(),
+                Some(Value::String(key)) => key.clone(),
+                Some(number) => number.to_string(),
+            },
+            argument: event.value().clone(),
+            overwrites: matches!(event.text("op"), Some("delete" | "put" | "write")),
+            invoked: event.time,
+        }
+    }
+
     fn is_read(&self) -> bool {
         matches!(&*self.operation, "read" | "get")
     }
@@ -97,6 +118,25 @@ pub(super) struct Event<'a> {
 }
 
 impl Event<'_> {
+    fn text(&self, name: &str) -> Option<&str> {
+        self.fields.get(name).and_then(Value::as_str)
+    }
+
+    fn kind(&self) -> String {
+        let kind = self.text("type").unwrap_or_default();
+        kind.trim().to_ascii_lowercase()
+    }
+
+    /// Returns the error of a completion, unless it is `ok`.
+    fn result(&self) -> Result<(), String> {
+        let kind = self.kind();
+        if kind == "ok" {
+            return Ok(());
+        }
+        let error = self.text("error").unwrap_or(&kind);
+        Err(error.chars().take(QUOTED_MAX).collect())
+    }
+
     fn value(&self) -> &Value {
         self.fields.get("value").unwrap_or(&Value::Null)
     }
@@ -158,21 +198,9 @@ impl Tally {
         event: Event<'_>,
         judgement: Judgement,
     ) -> Result<(), &'static str> {
-        let text = |name: &str| event.fields.get(name).and_then(Value::as_str);
-        let kind = text("type").unwrap_or_default().trim().to_ascii_lowercase();
+        let kind = event.kind();
         if kind == "invoke" {
-            let key = match event.fields.get("key") {
-                None | Some(Value::Null) => String::new(),
-                Some(Value::String(key)) => key.clone(),
-                Some(number) => number.to_string(),
-            };
-            let pending = Pending {
-                operation: text("op").or(text("f")).unwrap_or_default().to_owned(),
-                key,
-                argument: event.value().clone(),
-                overwrites: matches!(text("op"), Some("delete" | "put" | "write")),
-                invoked: event.time,
-            };
+            let pending = Pending::new(&event);
             if judgement == Judgement::Set && !pending.is_read() {
                 let member = (pending.key.clone(), pending.argument.to_string());
                 self.adders
@@ -189,14 +217,14 @@ impl Tally {
                 );
             }
         } else if let Some(pending) = self.pending.remove(&event.process) {
+            match &*kind {
+                "ok" => self.counts.ok += 1,
+                "fail" => self.counts.fail += 1,
+                _ => self.counts.info += 1,
+            }
+            self.add_completion(&pending, &event, false);
             if event.role == Role::Check && self.checked.get(&pending.key) != Some(&Ok(())) {
-                let error = text("error").unwrap_or(&kind).chars().take(QUOTED_MAX);
-                let result = if kind == "ok" {
-                    Ok(())
-                } else {
-                    Err(error.collect())
-                };
-                self.checked.insert(pending.key.clone(), result);
+                self.checked.insert(pending.key.clone(), event.result());
             }
             if kind != "ok" {
                 return Ok(());
@@ -210,6 +238,35 @@ impl Tally {
             self.add_success(pending, &event, judgement);
         }
         Ok(())
+    }
+
+    /// Counts an event of a client that runs again, which is no part of the history.
+    pub(super) fn add_repeated(&mut self, event: Event<'_>) {
+        if event.kind() == "invoke" {
+            let pending = Pending::new(&event);
+            self.pending.insert(event.process, pending);
+        } else if let Some(pending) = self.pending.remove(&event.process) {
+            self.add_completion(&pending, &event, true);
+        }
+    }
+
+    fn add_completion(&mut self, pending: &Pending, event: &Event<'_>, is_repeated: bool) {
+        // A system that serves may refuse a conditional write, or a value that it has already.
+        let is_conditional = matches!(&*pending.operation, "cas" | "acquire" | "release");
+        let member = (pending.key.clone(), pending.argument.to_string());
+        let is_duplicate = pending.operation == "add" && self.present.contains(&member);
+        let result = event.result();
+        let is_refused = is_duplicate || is_conditional && event.kind() == "fail";
+        // Clients that never succeed make the sweep inconclusive, whatever the setup has achieved.
+        if event.role == Role::Setup || result.is_err() && is_refused {
+            return;
+        }
+        let access = if pending.is_read() {
+            Access::Read
+        } else {
+            Access::Write
+        };
+        self.availability.add(access, result, is_repeated);
     }
 
     fn add_success(&mut self, pending: Pending, event: &Event<'_>, judgement: Judgement) {
@@ -227,6 +284,9 @@ impl Tally {
         if is_set && pending.is_read() {
             for value in result.as_array().into_iter().flatten() {
                 let member = (pending.key.clone(), value.to_string());
+                if event.role == Role::Check {
+                    self.present.insert(member.clone());
+                }
                 if !self.adders.contains_key(&member) {
                     let reader = self.early_readers.entry(member);
                     reader.or_insert_with(|| event.process.clone());

@@ -1,7 +1,8 @@
 //! Tests in phases: the hosts start, a setup runs, clients run under faults, and a check follows.
 //!
 //! `builder` describes such a test, and `phases` runs it, with `readiness` for the hosts. `output`
-//! reads what the programs print, which `assertion` and `history` interpret.
+//! reads what the programs print, which `assertion` and `history` interpret. `availability`
+//! decides whether the system still serves.
 
 #![cfg_attr(
     not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
@@ -9,6 +10,7 @@
 )]
 
 mod assertion;
+mod availability;
 mod builder;
 mod history;
 mod output;

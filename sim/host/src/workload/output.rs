@@ -109,6 +109,14 @@ impl Reader {
         if printed > OUTPUT_MAX {
             return Err(format!("a run may print at most {} MiB", OUTPUT_MAX >> 20));
         }
+        // The assertions of a client need not hold for the state that its first run has left.
+        if self.role == Role::Client && Progress::with(runtime, |it| it.repeats_clients) {
+            if let (Stream::Output, Ok(mut fields)) = (stream, serde_json::from_str(line)) {
+                let event = self.event(runtime, name, &mut fields);
+                Progress::with(runtime, |progress| progress.history.add_repeated(event));
+            }
+            return Ok(false);
+        }
         let may_be_event = stream == Stream::Output && self.role != Role::Host;
         let judgement = if may_be_event { self.judgement } else { None };
         let is_object = line.trim_start().starts_with('{');
@@ -153,6 +161,21 @@ impl Reader {
         }
     }
 
+    fn event<'a>(
+        &self,
+        runtime: &SimRuntime,
+        name: &'static str,
+        fields: &'a mut Map<String, Value>,
+    ) -> Event<'a> {
+        Event {
+            program: name,
+            role: self.role,
+            process: qualify_process(name, fields),
+            fields,
+            time: __host::world(runtime).time(),
+        }
+    }
+
     /// Adds an event to the history.
     fn record(
         &self,
@@ -164,14 +187,12 @@ impl Reader {
         if !fields.contains_key("type") {
             return Err("an event needs a `type`; print other JSON to standard error".to_owned());
         }
-        let event = Event {
-            program: name,
-            role: self.role,
-            process: qualify_process(name, &mut fields),
-            fields: &fields,
-            time: __host::world(runtime).time(),
-        };
-        Progress::with(runtime, |progress| progress.history.add(event, judgement))?;
+        let event = self.event(runtime, name, &mut fields);
+        let counts = Progress::with(runtime, |progress| {
+            let added = progress.history.add(event, judgement);
+            added.map(|()| progress.history.counts)
+        })?;
+        __host::set_operation_counts(counts);
         runtime.note(format!("history {HISTORY} {}", Value::Object(fields)));
         Ok(())
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::{join_all, select};
 use steadfast_sim::{__host, SimRuntime};
 
 use super::history::{Judgement, Role, Tally};
@@ -31,6 +32,9 @@ pub(super) const OVERLAPPED: &str = "a fault takes effect while a client is runn
 
 /// The time for which the simulator watches a restarted host after the faults.
 const PROBATION: Duration = Duration::from_secs(2);
+
+/// The pause before a client that has ended runs once more.
+const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -133,6 +137,16 @@ pub(super) async fn run_step(
     Ok(())
 }
 
+/// Runs a client again and again, whatever its result.
+async fn repeat(runtime: &SimRuntime, name: &'static str, process: &Arc<Process>) {
+    loop {
+        if let Err(error) = platform::run(name, process.clone()).await {
+            runtime.note(format!("{name} has ended: {error}"));
+        }
+        __host::world(runtime).sleep(REPEAT_PAUSE).await;
+    }
+}
+
 const fn success_of(role: Role) -> &'static str {
     match role {
         Role::Setup => invariants::SETUP_SUCCEEDS,
@@ -156,6 +170,8 @@ fn outage(runtime: &SimRuntime) -> Option<Violation> {
 pub(super) struct Schedule {
     pub(super) hosts: Vec<Startup>,
     pub(super) steps: Vec<(&'static str, Role)>,
+    /// The clients that run again if their last operations have failed.
+    pub(super) repeatable: Vec<(&'static str, Arc<Process>)>,
     pub(super) judgement: Option<Judgement>,
     pub(super) duration: Duration,
     pub(super) timeout: Duration,
@@ -223,6 +239,9 @@ impl Schedule {
                 invariant: invariants::CHECKABLE_HISTORY,
                 detail,
             })?;
+        if tally.availability.is_in_doubt() && !self.repeatable.is_empty() {
+            self.await_service(runtime, tally).await?;
+        }
         // An exit in this time would otherwise get the simulator's report, with hints for Rust.
         let is_stable = |progress: &mut Progress| {
             let restart = progress.last_restart;
@@ -230,6 +249,31 @@ impl Schedule {
         };
         world.within(self.timeout, until(runtime, is_stable)).await;
         Ok(())
+    }
+
+    /// Runs the clients again until the kinds of operation that failed last have succeeded.
+    async fn await_service(&self, runtime: &SimRuntime, tally: Tally) -> Result<(), Violation> {
+        runtime.note("the clients run again, because their last operations have failed");
+        Progress::with(runtime, |progress| {
+            progress.history = tally;
+            progress.repeats_clients = true;
+        });
+        let world = __host::world(runtime);
+        let clients = self.repeatable.iter();
+        let clients = join_all(clients.map(|(name, process)| repeat(runtime, name, process)));
+        let served = pin!(until(runtime, |it| !it.history.availability.is_in_doubt()));
+        world.within(self.timeout, select(served, clients)).await;
+        let outage = Progress::with(runtime, |it| it.history.availability.describe_outage());
+        outage.map_or(Ok(()), |outage| {
+            Err(Violation {
+                invariant: invariants::SERVICE_RESUMES,
+                detail: format!(
+                    "{outage}\nif it needs more than {:?} to recover, raise `timeout`; if this is \
+                     intended, set `allow_unavailability`",
+                    self.timeout
+                ),
+            })
+        })
     }
 
     fn names(&self, role: Role) -> impl Iterator<Item = &'static str> {

@@ -22,6 +22,8 @@ pub(super) struct Progress {
     /// The time at which a host last started again, or failed.
     pub(super) last_restart: Option<Duration>,
     pub(super) history: Tally,
+    /// Whether the history has ended, and the clients run again to see if the system serves.
+    pub(super) repeats_clients: bool,
     /// The messages of the reachability assertions.
     pub(super) assertions: BTreeSet<&'static str>,
     pub(super) bytes_printed: usize,

@@ -1,6 +1,7 @@
 //! Operating-system facilities for the processes that execute runs.
 
 mod frame;
+mod operations;
 mod panic_message;
 mod reachability;
 mod shared_file;
@@ -9,6 +10,8 @@ mod stopwatch;
 pub(crate) use frame::{
     FRAME_MAX, FrameError, FrameReader, read_frame, wait_readable, write_frame,
 };
+pub(crate) use operations::publish_operation_counts;
+pub use operations::{OperationCounts, OperationLog, set_operation_counts};
 pub(crate) use panic_message::{PanicMessage, record_panic_message};
 pub use reachability::Reachability;
 pub(crate) use reachability::record_assertion;
