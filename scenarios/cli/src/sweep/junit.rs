@@ -95,6 +95,9 @@ fn document(summary: &Summary) -> String {
             failures: failures.len(),
             errors: 0,
         };
+        if let Some(counts) = summary.operations {
+            cases += &format!("    <system-out>operations: {counts}</system-out>\n");
+        }
         suites += &suite(name, suite_count, &cases);
         count.add(suite_count);
     }

@@ -9,6 +9,7 @@ use std::mem;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use steadfast_sim::__host::OperationCounts;
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{
     FaultFigures, Figures, ScenarioFigures, SeedResult, Seeds, SweepDigest,
@@ -35,6 +36,9 @@ pub(crate) struct Batch {
     /// The results of a test file's reachability assertions that earlier batches lack.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) assertions: Assertions,
+    /// The operations of a test file's histories.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    operations: Option<OperationCounts>,
     /// Wall-clock time of the batch.
     wall: Duration,
 }
@@ -49,6 +53,7 @@ pub(crate) struct BatchBuilder {
     figures: Figures,
     digests: Vec<Digest>,
     failed: Vec<FailedRun>,
+    operations: Option<OperationCounts>,
 }
 
 /// The results of all completed runs of a sweep.
@@ -63,6 +68,7 @@ pub(crate) struct Results {
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
     pub(crate) assertions: Assertions,
+    operations: Option<OperationCounts>,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
@@ -78,6 +84,7 @@ pub(crate) struct Totals {
     pub(crate) scenarios: Vec<ScenarioFigures>,
     pub(crate) faults: BTreeMap<String, FaultFigures>,
     pub(crate) assertions: Assertions,
+    pub(crate) operations: Option<OperationCounts>,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     pub(crate) digest: Digest,
@@ -90,6 +97,7 @@ impl BatchBuilder {
             names,
             digests: Vec::new(),
             failed: Vec::new(),
+            operations: None,
         }
     }
 
@@ -98,6 +106,10 @@ impl BatchBuilder {
         self.figures.add(result);
         self.digests.push(result.planned.run.report.digest);
         self.failed.extend(failed);
+    }
+
+    pub(crate) fn add_operations(&mut self, counts: Option<OperationCounts>) {
+        accumulate_operations(&mut self.operations, counts);
     }
 
     pub(crate) const fn count(&self) -> usize {
@@ -116,6 +128,7 @@ impl BatchBuilder {
                 .collect(),
             faults: figures.faults,
             assertions: Assertions::new(),
+            operations: self.operations.take(),
             wall,
         }
     }
@@ -134,6 +147,7 @@ impl Results {
             scenarios: figures.scenarios,
             faults: figures.faults,
             assertions: Assertions::new(),
+            operations: None,
             groups: FailureGroups::default(),
             wall: Duration::ZERO,
             outcomes: BTreeMap::new(),
@@ -201,6 +215,7 @@ impl Results {
         accumulate(&mut self.scenarios, &batch.scenarios);
         accumulate_faults(&mut self.faults, &batch.faults);
         accumulate_assertions(&mut self.assertions, batch.assertions);
+        accumulate_operations(&mut self.operations, batch.operations);
         Ok(())
     }
 }
@@ -225,6 +240,7 @@ impl Totals {
             scenarios: first.scenarios,
             faults: first.faults,
             assertions: first.assertions,
+            operations: first.operations,
             groups: first.groups,
             wall: first.wall,
             digest,
@@ -236,6 +252,7 @@ impl Totals {
             accumulate(&mut total.scenarios, &part.scenarios);
             accumulate_faults(&mut total.faults, &part.faults);
             accumulate_assertions(&mut total.assertions, part.assertions);
+            accumulate_operations(&mut total.operations, part.operations);
             total.groups.merge(part.groups, &names);
             total.wall += part.wall;
         }
@@ -278,6 +295,12 @@ fn accumulate_faults(
 fn accumulate_assertions(sums: &mut Assertions, assertions: Assertions) {
     for (name, has_held) in assertions {
         *sums.entry(name).or_default() |= has_held;
+    }
+}
+
+fn accumulate_operations(sum: &mut Option<OperationCounts>, counts: Option<OperationCounts>) {
+    if let Some(counts) = counts {
+        *sum.get_or_insert_default() += counts;
     }
 }
 

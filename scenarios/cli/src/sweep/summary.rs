@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::styling::{AnsiColor, Style};
 use serde::Serialize;
+use steadfast_sim::__host::OperationCounts;
 use steadfast_sim::report::{FailureReport, describe_key};
 use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
@@ -52,6 +53,9 @@ pub(crate) struct Summary {
     pub(super) scenarios: Vec<ScenarioFigures>,
     total: ScenarioFigures,
     faults: BTreeMap<String, FaultFigures>,
+    /// The operations of a test file's histories.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) operations: Option<OperationCounts>,
     pub(super) failures: Vec<Failure>,
     /// Digest of all runs, ordered by scenario and seed. Independent of the number of jobs.
     digest: Digest,
@@ -184,6 +188,7 @@ impl Summary {
             failures: total.groups.iter().map(Failure::new).collect(),
             scenarios: total.scenarios,
             faults: total.faults,
+            operations: total.operations,
             digest: total.digest,
             wall_seconds,
             seeds_per_second: per_second(sum.runs as f64),
@@ -271,17 +276,20 @@ impl Summary {
             }
         }
         output.line("");
+        if let Some(operations) = self.operations {
+            output.line(format!("operations: {operations}"));
+        }
         let shard = match self.shard {
             Some(shard) => format!(" in shard {shard}"),
             None => String::new(),
         };
         output.line(format!(
-            "{} of seeds {}{shard} in {:.1} s: {:.0} runs/s, {:.0}x real time",
+            "{} of seeds {}{shard} in {:.1} s: {} runs/s, {}x real time",
             pluralize(self.total.runs, "run"),
             self.seeds,
             self.wall_seconds,
-            self.seeds_per_second,
-            self.simulated_per_wall_second,
+            rate(self.seeds_per_second),
+            rate(self.simulated_per_wall_second),
         ));
         output.line(format!("digest of all runs: {}", self.digest));
         if let Some(shortfall) = self.shortfall() {
@@ -289,6 +297,9 @@ impl Summary {
         }
         let failed = self.total.runs - self.total.passed - self.undecided();
         let (style, verdict) = match failed {
+            0 if self.total.runs == 0 && self.worst() <= ExitCode::Interrupted => {
+                (RED, "no run has completed".to_owned())
+            }
             0 if self.worst() <= ExitCode::Interrupted => (GREEN, "passed".to_owned()),
             0 if self.worst() == ExitCode::Unknown => (RED, "INCONCLUSIVE".to_owned()),
             0 => (RED, "the sweep itself FAILED".to_owned()),
@@ -394,6 +405,12 @@ impl Summary {
     }
 }
 
+/// Formats a rate with at least two significant digits.
+fn rate(value: f64) -> String {
+    let decimals = (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize;
+    format!("{value:.decimals$}")
+}
+
 /// Returns the report for a failure group, at most 40 lines long. It describes the shrunk
 /// run if there is one, and otherwise the smallest failed run.
 fn failure_report(group: &FailureGroup) -> Option<String> {
@@ -425,4 +442,15 @@ fn failure_report(group: &FailureGroup) -> Option<String> {
         command: &failed.command("replay"),
     };
     Some(Replay::report(group.replay.as_deref(), report, &[]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_rate_is_not_rounded_to_zero() {
+        let rates = [1234.4, 12.4, 1.24, 0.0124].map(rate);
+        assert_eq!(rates, ["1234", "12", "1.2", "0.012"]);
+    }
 }

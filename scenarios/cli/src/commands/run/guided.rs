@@ -87,6 +87,7 @@ pub(super) fn run_guided(
         scenarios: figures.scenarios,
         faults: figures.faults,
         assertions: Assertions::new(),
+        operations: None,
         groups,
         wall,
     };

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast_sim::__host::OperationLog;
 use steadfast_sim::Scenario;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
@@ -180,6 +181,7 @@ struct SeedSweep<'a> {
     journal: Option<Journal>,
     failures: FailureHandler<'a>,
     reachability: Option<Reachability>,
+    operations: Option<OperationLog>,
     /// Time since the last batch.
     since: Stopwatch,
 }
@@ -208,6 +210,7 @@ impl<'a> SeedSweep<'a> {
             journal,
             failures,
             reachability: None,
+            operations: arguments.has_test_file().then(OperationLog::collect),
             since: Stopwatch::start(),
         })
     }
@@ -277,6 +280,8 @@ impl<'a> SeedSweep<'a> {
         output: &mut Output,
     ) -> Result<ControlFlow<()>, CommandError> {
         let planned = &result.planned;
+        let counts = self.operations.as_mut().and_then(|it| it.take(result.seed));
+        self.builder.add_operations(counts);
         let Some(failed) = self.failures.record(planned, true, &self.results.groups) else {
             self.builder.add(result, None);
             let is_due = self.since.elapsed() >= BATCH_INTERVAL;
