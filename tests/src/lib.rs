@@ -58,6 +58,18 @@ struct Coordination;
 struct Testing;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/faults.md")]
+struct Faults;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/linearizability.md")]
+struct Linearizability;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/testing-upgrades.md")]
+struct TestingUpgrades;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/tokio.md")]
 struct Tokio;
 
