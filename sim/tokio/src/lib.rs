@@ -1,10 +1,10 @@
 //! A replacement for tokio for programs that also run in the Steadfast simulator.
 //!
 //! ```toml
-//! tokio = { package = "steadfast-tokio", git = "REPOSITORY", features = ["full"] }
+//! tokio = { package = "steadfast-tokio", path = "../steadfast/sim/tokio", features = ["full"] }
 //! ```
 //!
-//! `REPOSITORY` is the git URL of Steadfast's repository.
+//! The path assumes a checkout in a directory `steadfast` beside your project.
 //!
 //! Without `--cfg madsim`, this crate re-exports tokio. With it, each call is dispatched at
 //! run time: to the simulator on a simulated node, and to tokio elsewhere. One test binary
