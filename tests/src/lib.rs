@@ -26,6 +26,10 @@ pub fn few_or_all<T>(few: T, all: T) -> T {
 struct Readme;
 
 #[cfg(doctest)]
+#[doc = include_str!("tutorial.md")]
+struct Tutorial;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/first-steps.md")]
 struct FirstSteps;
 

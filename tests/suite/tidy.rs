@@ -755,7 +755,15 @@ fn rust_code_of_the_manual_is_compiled() {
     let mut files = vec![root.join("README.md"), root.join("tests/src/fragments.md")];
     collect(&root.join("docs"), &mut files);
     files.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
-    let pages: Vec<_> = files.iter().map(|file| Page::parse(&read(file))).collect();
+    let parse = |file: &PathBuf| {
+        let mut text = read(file);
+        // `tests/src/tutorial.md` assembles and runs the blocks of this page.
+        if file.ends_with("docs/tutorial.md") {
+            text = text.replace("```rust,ignore", "```rust");
+        }
+        Page::parse(&text)
+    };
+    let pages: Vec<_> = files.iter().map(parse).collect();
 
     let blocks = pages.iter().flat_map(|page| page.compiled.clone());
     let sources = COMPILED_SNIPPETS.iter().map(|path| read(Path::new(path)));
