@@ -22,7 +22,7 @@ use crate::cluster::{
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, ExitReason, Loss, Node, Reply};
-use crate::runtime::audit::{FailureEvidence, Owner};
+use crate::runtime::audit::{ActorFact, FailureEvidence, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::telemetry::CallOutcome;
@@ -373,7 +373,10 @@ impl<A: Actor> ActorRef<A> {
         }
         let rejected = |cause| self.failure(RemoteError::NotDelivered(cause));
         Err(match cause {
-            NoResult::Failed(reason) => RemoteError::Failed(ReceiverError::Exited(*reason)),
+            NoResult::Failed(reason) => {
+                self.attest(|| ActorFact::Failed(reason.to_string().into()));
+                RemoteError::Failed(ReceiverError::Exited(*reason))
+            }
             NoResult::Unhandled => rejected(Rejection::NoReceiver),
             NoResult::Overloaded => rejected(Rejection::Overloaded),
         })
@@ -433,19 +436,22 @@ impl<A: Actor> ActorRef<A> {
         }
     }
 
+    /// Attests a fact, if this is a cluster actor.
+    fn attest(&self, fact: impl FnOnce() -> ActorFact) {
+        let target = self.target();
+        if let (Route::Cluster(_), Some(node)) = (&self.route, target.node) {
+            attest_fact::<A>(node.runtime(), target.actor_type, target.key, fact());
+        }
+    }
+
     /// Returns an error with its real cause, and attests it.
     #[cold]
     fn failure(&self, mut error: ActorError) -> ActorError {
-        let target = self.target();
-        if let (Route::Cluster(remote), Some(node)) = (&self.route, target.node) {
+        if let Route::Cluster(remote) = &self.route {
             error = remote.explain(error);
-            attest_fact::<A>(
-                node.runtime(),
-                target.actor_type,
-                target.key,
-                fact_of(&error),
-            );
+            self.attest(|| fact_of(&error));
         }
+        let target = self.target();
         if let Some(node) = target.node {
             request_failed::<A>(node.runtime(), target.key, &error);
         }

@@ -357,6 +357,7 @@ impl<A: ClusterActor> Instance<A> {
         }
         if result.is_ok() {
             self.activity.report(Report::Handled);
+            attest(&self.runner.context, ActorFact::Handled);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();

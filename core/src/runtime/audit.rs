@@ -74,6 +74,10 @@ pub enum ActorFact {
     Stored,
     /// Its `start` hook has succeeded.
     Started,
+    /// It has handled a message.
+    Handled,
+    /// A call has failed, because its handler returned an error or panicked. Contains the reason.
+    Failed(Label),
     /// This node cannot decode its state, or lacks its database.
     Unreadable,
     /// A request has failed, because it cannot start. Contains the cause.

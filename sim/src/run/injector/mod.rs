@@ -361,6 +361,14 @@ impl Injector {
             .any(|state| state.ended.is_none() || state.effective || state.effective_untraced)
     }
 
+    /// Returns `true` if a fault other than a graceful stop can explain an error at the past `time`.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn had_accident_at(&self, time: u64) -> bool {
+        let stop = ExtendedFault::Stop.into();
+        self.episodes_since(time.saturating_sub(AFTERMATH))
+            .any(|state| state.fired <= Some(time) && state.episode.fault != stop)
+    }
+
     fn episodes_since(&self, time: u64) -> impl Iterator<Item = &EpisodeState> {
         let fired = self.episodes.iter().filter(|state| state.fired.is_some());
         fired.filter(move |state| {

@@ -10,6 +10,17 @@ use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ActorFact, UpgradeEvidence};
 
+/// The number of failed requests that are kept for each actor type and release.
+const FAILED_MAX: usize = 1_000;
+
+/// The results of one release for the actors of a type that the other release has served.
+#[derive(Default)]
+pub(crate) struct Inherited {
+    pub(crate) has_served: bool,
+    /// The time of each request for which such an actor has failed, with its key and the reason.
+    pub(crate) failed: Vec<(u64, Label, Label)>,
+}
+
 /// The facts that the check of an upgrade needs. It stays empty in other runs.
 #[derive(Default)]
 pub(crate) struct ReleaseLog {
@@ -20,6 +31,10 @@ pub(crate) struct ReleaseLog {
     unreadable: SortedMap<RegistryKey, bool>,
     /// The release of each actor's last successful start.
     pub(crate) started: SortedMap<RegistryKey, bool>,
+    /// The last release under which each actor has handled a message.
+    handled: SortedMap<RegistryKey, bool>,
+    /// By the `NAME` of the type, and the release.
+    pub(crate) inherited: SortedMap<(Label, bool), Inherited>,
     /// The actors whose states `Cluster::check_states` has found.
     pub(crate) stored: SortedSet<RegistryKey>,
     /// The `NAME` of each actor type, with each of its Rust types.
@@ -80,6 +95,21 @@ impl ReleaseLog {
         } else if *fact == ActorFact::Started {
             self.unreadable.remove(actor);
             self.started.insert(actor.clone(), release);
+        } else if *fact == ActorFact::Handled {
+            if self.handled.insert(actor.clone(), release) == Some(!release) {
+                let inherited = self.inherited.entry((actor.scope.clone(), release));
+                inherited.or_default().has_served = true;
+            }
+        } else if let ActorFact::Failed(reason) = fact
+            // The caller's node may have another release than the actor's.
+            && let Some(release) = self.started.get(actor).copied()
+            && self.handled.get(actor) == Some(&!release)
+        {
+            let inherited = self.inherited.entry((actor.scope.clone(), release));
+            let failed = &mut inherited.or_default().failed;
+            if failed.len() < FAILED_MAX {
+                failed.push((time, actor.name.clone(), reason.clone()));
+            }
         } else if *fact == ActorFact::Unreadable {
             self.unreadable.insert(actor.clone(), release);
         } else if *fact == ActorFact::NoHost && release {

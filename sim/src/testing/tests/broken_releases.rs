@@ -153,6 +153,23 @@ fn handler_that_fails_only_for_stored_actors_fails() {
 }
 
 #[test]
+fn handler_that_fails_for_a_workload_that_ignores_errors_fails_unless_allowed() {
+    async fn call(world: World) -> Result<(), TestError> {
+        open_account(world.clone()).await?;
+        for step in 0..3 {
+            world.sleep_until(SECOND * (20 + 10 * step)).await;
+            let system = world.system(NodeId(1)).await;
+            drop(system.actor::<Account<CALL_FAILS>>("a")?.call(()).await);
+        }
+        Ok(())
+    }
+    let test = || upgrade::<Account<WORKS>, Account<CALL_FAILS>>(1, 0);
+    let parts = ["has served no actor", "unknown currency"];
+    assert_fails(&parts, || test().run(call));
+    test().allow_site("account").run(call);
+}
+
+#[test]
 fn child_that_is_given_up_fails_unless_allowed() {
     let upgrade = || {
         let works = |_: Context, _: Child| pending::<Result<(), ExitReason>>();

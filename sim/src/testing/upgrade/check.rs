@@ -15,14 +15,17 @@ use super::actors::ActorCheck;
 use super::{RETRY_DELAY, Releases, has_new_release, with_log};
 use crate::fault::{ExtendedFault, Fault, Start};
 use crate::plan::Plan;
-use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::Site;
+use crate::run::runtime::{ReleaseLog, SimRuntime};
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
 
 /// The range of the keys of actors' states.
 const STATES: &str = "steadfast-actors/";
 const STATES_END: &str = "steadfast-actors0";
+
+/// The number of failed requests from which a release does not serve. A test may send a bad one.
+const FAILED_MIN: usize = 3;
 
 /// Fails if the final release cannot serve an actor or child, or if the change has failed a request.
 pub(super) async fn run(world: World) -> Result<(), TestError> {
@@ -50,6 +53,9 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
             format!("after the rollback, {problem}\n{remedy}").into()
         });
     }
+    if let Some(problem) = find_unserved_type(&world) {
+        return Err(problem.into());
+    }
     let failures = with_log(&world, |log| std::mem::take(&mut log.failures));
     match failures.iter().find(|(name, _)| !is_allowed(&world, name)) {
         None => Ok(()),
@@ -60,6 +66,27 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
         )
         .into()),
     }
+}
+
+/// Describes a type whose actors have served under one release, and only fail under the other. This
+/// needs no message of its own, so it also covers a workload that ignores its errors.
+fn find_unserved_type(world: &World) -> Option<String> {
+    let inherited = with_log(world, |log| std::mem::take(&mut log.inherited));
+    inherited.iter().find_map(|((name, is_upgraded), results)| {
+        let is_unexplained = |time| !world.shared().lock().injector.had_accident_at(time);
+        let failed = Vec::from_iter(results.failed.iter().filter(|it| is_unexplained(it.0)));
+        if results.has_served || failed.len() < FAILED_MIN || is_allowed(world, name) {
+            return None;
+        }
+        let (_, key, reason) = failed[0];
+        let (release, count) = (ReleaseLog::name(*is_upgraded), failed.len());
+        Some(format!(
+            "the {release} release has served no actor of the type {name:?} that the other one had \
+             served, and {count} requests have failed without a fault\n\
+             {name}/{key}: {reason}\n\
+             if this is intended, add `.allow_site({name:?})`"
+        ))
+    })
 }
 
 /// Returns whether the test allows a type, by its `NAME` or by one of its Rust types.

@@ -165,6 +165,7 @@ impl Test {
     /// - A request fails because of the change of release: a node lacks the type or the `VERSION`
     ///   of a message from the other release, or cannot decode that or a reply; or all nodes run a
     ///   release that cannot load the actor's state.
+    /// - Without a fault, a release only fails for the actors that the other one has served.
     /// - At the end, a stored actor cannot be read or started, or with
     ///   [`run_actor`](Self::run_actor) serves no call. This check has half of
     ///   `plan.limits.liveness`.
@@ -172,7 +173,7 @@ impl Test {
     /// - The new release lacks an actor type that has states or is still called.
     ///
     /// [`allow_site`](Self::allow_site) with the `NAME` of a type, or the Rust type of an actor,
-    /// allows all of these for that type, except the second.
+    /// allows all of these for that type, except the third.
     ///
     /// Unless the test sets them, it gets the duration and the faults of
     /// [`run_actor`](Self::run_actor). Pass `|_| Vec::new()` to [`faults`](Self::faults) for none.
