@@ -8,7 +8,7 @@ use futures_util::future::poll_fn;
 use super::director::{Aborted, Director, INSPECTION_TIME};
 use crate::record::Outcome;
 use crate::run::panic::{catch, catch_poll};
-use crate::run::runtime::ownership::census_run::CensusRun;
+use crate::run::runtime::ownership::census_run::{CensusRun, WAIT_MAX};
 use crate::run::runtime::ownership::leaks::{
     has_kept_growth, has_risen, inspect_growth, may_leak, report_leaks,
 };
@@ -26,9 +26,6 @@ const LATE_MAX: usize = 252;
 /// The numbers of repetitions without growth that end each series.
 const EARLY_LEVEL: usize = 2;
 const LATE_LEVEL: usize = 4;
-
-/// The time in which tasks can end by a timeout. It exceeds a lifetime of one day.
-const WAIT_MAX: Duration = Duration::from_secs(48 * 3_600);
 
 /// The first step of a wait.
 const STEP_MIN: Duration = Duration::from_millis(100);

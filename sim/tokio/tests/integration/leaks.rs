@@ -263,7 +263,10 @@ fn task_for_each_lost_connection_leaks() {
         .host("app", move || async move {
             let () = reconnect().await;
         });
-    assert_found(test, &["on app:", "1, 2, 3 after each round"]);
+    assert_found(
+        test,
+        &["on app:", "1, 2, 3 after each round", "limit of events"],
+    );
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! A *census run* continues after its workload, to repeat it and to let time pass. It reports nothing
 //! but leaks. Its plan has an operation that requests this, so it replays like any other run.
 
+use std::time::Duration;
+
 use madsim::task::AbortHandle;
 use steadfast::runtime::NodeId;
 
@@ -11,6 +13,13 @@ use crate::plan::{Operation, Plan};
 
 /// The action of that operation. It cannot be mistaken for one of a client.
 const ACTION: &str = "@census";
+
+/// The time in which tasks can end by a timeout. It exceeds a lifetime of one day.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(48 * 3_600);
+
+/// The end of a finding whose tasks have had less than that time.
+pub(super) const CUT_SHORT: &str =
+    "; the wait has reached its limit of events, so a long job would look the same";
 
 /// The factor by which a census run may exceed the test's limit of trace records.
 const RECORDS_FACTOR: u64 = 8;

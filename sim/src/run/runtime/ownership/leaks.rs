@@ -5,6 +5,7 @@ use std::time::Duration;
 use steadfast::collections::CompactSort;
 
 use super::census::Group;
+use super::census_run::{CUT_SHORT, WAIT_MAX};
 use super::finding::{Problem, duration_text, report_growth};
 use super::growth::{Growth, Population, Repetitions};
 use super::orphans::inspect;
@@ -84,6 +85,9 @@ pub(crate) fn report_leaks(state: &mut State, now: u64, is_complete: bool) {
                 let waited =
                     Duration::from_nanos(run.repetitions.wait_end(now) - run.repetitions.start());
                 let mut detail = describe(state, &sample, waited);
+                if waited < WAIT_MAX {
+                    detail += CUT_SHORT;
+                }
                 if let Some(failure) = &run.repetitions.failure {
                     detail += &format!("; the clients failed when they were repeated: {failure}");
                 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use steadfast::collections::{SortedMap, SortedSet};
 
+use super::census_run::{CUT_SHORT, WAIT_MAX};
 use super::finding::{Observation, Problem, Site, duration_text, observe, report};
 use super::tasks::{Handle, Task, report_error, source};
 use super::verdict::{Cause, Facts, Operation};
@@ -166,12 +167,15 @@ impl Orphans {
     /// Reports those that are still running after the time `waited`, and the orphaned actors.
     pub(crate) fn report(&self, state: &mut State, now: u64, waited: Duration) {
         let describe = |(number, task, cause): (u64, &Task, Cause)| {
-            let detail = format!(
+            let mut detail = format!(
                 "{}; {} after the faults and clients ended, it still waits for {}",
                 cause.describe(),
                 duration_text(waited),
                 task.wait.as_ref()?.description
             );
+            if cause.fits_a_job() && waited < WAIT_MAX {
+                detail += CUT_SHORT;
+            }
             Some((
                 task.site.clone()?,
                 source(state, task.host, Some(number)),
