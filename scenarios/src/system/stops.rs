@@ -8,7 +8,7 @@ use steadfast::runtime::audit::{Evidence, FailureEvidence};
 use steadfast::{Label, SystemError};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings, Subject};
-use steadfast_sim::trace::{Record, TraceEvent};
+use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
 use super::ledger::{Ledger, member, member_of};
 use super::notes::{Excuse, Note, Topic};
@@ -44,6 +44,8 @@ pub(super) fn end(runtime: &SimRuntime, result: Result<(), SystemError>) {
 #[derive(Default)]
 pub(super) struct Stops {
     stopping: SortedSet<Member>,
+    /// Those that were paused between the signal and its arrival.
+    delayed: SortedSet<Member>,
     clean: SortedSet<Member>,
     /// The incarnations that count losses, each with the first that it has reported.
     reported: SortedMap<Member, Option<Label>>,
@@ -86,9 +88,23 @@ impl Checker for Stops {
                 self.losses.insert(*process, loss);
             }
         }
+        if let TraceEvent::Node(NodeEvent::Resumed) = record.event {
+            let own = self
+                .stopping
+                .iter()
+                .filter(|it| Some(it.node) == record.node);
+            self.delayed.extend(own.copied());
+        }
         match Note::of(record) {
             Some(Note::Stops(member)) => self.stopping.extend([member]),
-            Some(Note::CountsLosses(member)) => self.reported.extend([(member, None)]),
+            Some(Note::CountsLosses(member)) => {
+                self.reported.insert(member, None);
+                // After a pause, the timer of an expired lease can run before the signal's handler. No
+                // program can attribute those kills to a stop that it has yet to see.
+                if self.delayed.contains(&member) {
+                    self.stopped.retain(|process| member_of(*process) != member);
+                }
+            }
             Some(Note::NeedsStopHook(process)) => self.unfinished.extend([process]),
             Some(Note::RanStopHook(process)) => {
                 self.unfinished.remove(&process);
@@ -116,5 +132,57 @@ impl Checker for Stops {
         {
             first.get_or_insert_with(|| subject.clone());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::process::ExitReason;
+    use steadfast::runtime::{Incarnation, NodeId};
+    use steadfast_sim::trace::RunEvent;
+
+    use super::*;
+
+    const ACTOR: ProcessId = ProcessId {
+        node: NodeId(1),
+        incarnation: Incarnation(1),
+        local: 1,
+    };
+
+    /// Returns whether a clean stop with these events is a violation.
+    fn is_violation(events: &[&TraceEvent]) -> bool {
+        let member = member_of(ACTOR);
+        let before = [Note::NeedsStopHook(ACTOR), Note::Stops(member)].map(note);
+        let events = before.into_iter().chain(events.iter().copied().cloned());
+        let (mut stops, mut findings) = (Stops::default(), Findings::new());
+        for event in events.chain([note(Note::StoppedCleanly(member))]) {
+            let record = Record {
+                index: 0,
+                time: 0,
+                node: Some(ACTOR.node),
+                event,
+            };
+            stops.observe(&record, &mut findings);
+        }
+        !findings.violations().is_empty()
+    }
+
+    fn note(note: Note) -> TraceEvent {
+        TraceEvent::Run(RunEvent::Note { text: note.into() })
+    }
+
+    #[test]
+    fn kill_counts_unless_a_pause_has_delayed_the_signal_past_it() {
+        let resumed = TraceEvent::Node(NodeEvent::Resumed);
+        let arrives = note(Note::CountsLosses(member_of(ACTOR)));
+        let killed = TraceEvent::Core(Event::Process(ProcessEvent::Exited {
+            process: ACTOR,
+            reason: ExitReason::Killed,
+        }));
+        assert!(!is_violation(&[&resumed, &killed, &arrives]));
+        assert!(is_violation(&[&killed, &arrives]));
+        assert!(is_violation(&[&resumed, &arrives, &killed]));
+        assert!(is_violation(&[&arrives, &resumed, &killed]));
+        assert!(is_violation(&[&resumed, &killed]));
     }
 }
