@@ -55,10 +55,15 @@ pub(crate) const FILTERS_MAX: usize = FilterMask::BITS as usize;
 enum Item {
     Snapshot {
         slot: Slot,
-        missed: Option<u64>,
+        kind: SnapshotKind,
         snapshot: Snapshot,
     },
     Changes(Vec<(FilterMask, RegistryChange)>),
+}
+
+enum SnapshotKind {
+    Initial,
+    Resync,
 }
 
 struct FilterState {
@@ -75,6 +80,9 @@ struct State {
     queued: usize,
     /// Number of batches dropped since the last resync.
     missed: u64,
+    /// Number of earlier batches that the next [`Notice::Resync`] reports. It is not stored in
+    /// the queued resync, which an overflow or the removal of its filter can drop.
+    unreported: u64,
     waker: Option<Waker>,
     closed: bool,
 }
@@ -136,9 +144,14 @@ impl Queue {
             },
         );
         let missed = stale.map(|_| std::mem::take(&mut state.missed));
+        state.unreported += missed.unwrap_or(0);
+        let kind = match missed {
+            None => SnapshotKind::Initial,
+            Some(_) => SnapshotKind::Resync,
+        };
         state.items.push_back(Item::Snapshot {
             slot,
-            missed,
+            kind,
             snapshot,
         });
         missed
@@ -195,24 +208,30 @@ impl Queue {
     /// Queues the changes that match this subscriber's filters. Never waits.
     pub(crate) fn push(&self, changes: &[RegistryChange]) -> Option<Waker> {
         let mut state = self.state.lock();
-        let mut missed = false;
+        let mut is_missed = false;
         let mut batch = Vec::new();
         for change in changes {
-            let mut mask = 0;
-            let mut stale = false;
+            let mut mask: FilterMask = 0;
+            let mut matches_stale = false;
             for (slot, entry) in &state.filters {
-                if entry.filter.matches_change(change) {
-                    stale |= !entry.live;
-                    mask |= FilterMask::from(entry.live) << slot;
+                if !entry.filter.matches_change(change) {
+                    continue;
+                }
+                if entry.live {
+                    mask |= 1 << *slot;
+                } else {
+                    matches_stale = true;
                 }
             }
             if mask != 0 {
                 batch.push((mask, change.clone()));
-            } else {
-                missed |= stale;
+            } else if matches_stale {
+                is_missed = true;
             }
         }
-        state.missed += u64::from(missed);
+        if is_missed {
+            state.missed += 1;
+        }
         if state.closed || batch.is_empty() {
             return None;
         }
@@ -237,12 +256,13 @@ impl Queue {
             return Polled::Stale(*slot, entry.filter.clone());
         }
         match state.items.pop_front() {
-            Some(Item::Snapshot {
-                missed, snapshot, ..
-            }) => {
-                return Polled::Notice(match missed {
-                    None => Notice::Snapshot(snapshot),
-                    Some(missed) => Notice::Resync { snapshot, missed },
+            Some(Item::Snapshot { kind, snapshot, .. }) => {
+                return Polled::Notice(match kind {
+                    SnapshotKind::Initial => Notice::Snapshot(snapshot),
+                    SnapshotKind::Resync => Notice::Resync {
+                        snapshot,
+                        missed: std::mem::take(&mut state.unreported),
+                    },
                 });
             }
             Some(Item::Changes(changes)) => {
@@ -278,6 +298,7 @@ pub(crate) enum SlotSearch {
 }
 
 impl State {
+    /// Drops the queued items and the batch that did not fit, and makes every filter stale.
     fn overflow(&mut self) {
         let batches = self.items.drain(..);
         let batches = batches.filter(|item| matches!(item, Item::Changes(_)));
@@ -286,5 +307,32 @@ impl State {
         for entry in self.filters.values_mut() {
             entry.live = false;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::registry::data::Metadata;
+    use crate::registry::tests::mock_host::entry;
+
+    #[test]
+    fn resync_reports_the_missed_batches_of_a_dropped_resync() {
+        let queue = Queue::new(0, 1);
+        let filter = Filter::new("s".into(), Query::all()).unwrap();
+        let change = RegistryChange::Registered(entry("a", Metadata::new()));
+        queue.begin_snapshot(0, &filter);
+        // The second overflow drops the first resync before the subscriber has taken it.
+        for _ in 0..2 {
+            queue.push(std::slice::from_ref(&change));
+            queue.push(std::slice::from_ref(&change));
+            assert!(matches!(queue.take(Waker::noop()), Polled::Stale(0, _)));
+            assert_eq!(queue.begin_snapshot(0, &filter), Some(2));
+        }
+        assert!(matches!(
+            queue.take(Waker::noop()),
+            Polled::Notice(Notice::Resync { missed: 4, .. })
+        ));
+        assert!(matches!(queue.take(Waker::noop()), Polled::Pending));
     }
 }
