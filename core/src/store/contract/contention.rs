@@ -6,11 +6,12 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::Harness;
-use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
+use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::contract_cases;
 use crate::store::{Compare, Operation, Store, Transaction};
 
+// The IDs are released, so they keep the prefix `g21_`, which has no meaning for a caller.
 contract_cases! {
     "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;
     "contention.g21_conflict" "A compare-and-swap succeeds only if the key is \
@@ -46,11 +47,15 @@ async fn conflict<H: Harness>(harness: Arc<H>) -> Verdict {
             .then([Operation::put("a", value)]);
         store.transact(write)
     };
-    same("the first", write("2").await?.succeeded, true)?;
+    let first = write("2").await?;
+    same("the first", first.succeeded, true)?;
     same("the second", write("3").await?.succeeded, false)?;
     has_value(&store, "a", "2").await?;
-    // Writing the same value again creates a new revision.
     let read = store.put("a", "2").await?;
+    ensure(
+        read > first.revision,
+        "writing an equal value created no revision",
+    )?;
     let again =
         Transaction::when([Compare::mod_revision("a", read)]).then([Operation::put("a", "4")]);
     succeeds("on the latest", &store, again, true).await

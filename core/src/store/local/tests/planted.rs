@@ -8,9 +8,9 @@ use super::fixture::{Fixture, TTL, Wrap};
 use crate::store::contract::cases;
 use crate::store::interceptor::Interceptor;
 use crate::store::{
-    Changes, CompactError, Engine, Granted, Key, KeyRange, LeaseError, LeaseId, Operation, Pending,
-    Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Watch,
-    WatchError, WatchFrom, WatchSource,
+    Changes, CompactError, Compare, Engine, Granted, Key, KeyRange, LeaseError, LeaseId, Operation,
+    Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
+    Watch, WatchError, WatchFrom, WatchSource,
 };
 use crate::testing::{TestRuntime, run};
 
@@ -20,6 +20,7 @@ enum Bug {
     IgnoresCompares,
     LosesPuts,
     RepeatsWrites,
+    SkipsEqualValues,
     StaleReads,
     RenewsAnything,
     NeverRenews,
@@ -70,6 +71,14 @@ impl Interceptor for FaultyEngine {
         }
         if self.bug == Bug::LosesPuts && transaction.success.len() > 1 {
             transaction.success.pop();
+        }
+        if self.bug == Bug::SkipsEqualValues
+            && transaction.compares.is_empty()
+            && let [put @ Operation::Put { key, value, .. }] = transaction.success()
+        {
+            let is_equal = Compare::value(key, value.clone());
+            let unless_equal = Transaction::when([is_equal]).otherwise([put.clone()]);
+            return self.inner.transact(unless_equal, limit);
         }
         if self.bug == Bug::RepeatsWrites {
             return Box::pin(async move {
@@ -234,6 +243,14 @@ fn repeated_write_is_detected() {
     assert_detected(
         |engine| faulty(Bug::RepeatsWrites, engine),
         &["keys.revisions"],
+    );
+}
+
+#[test]
+fn skipped_write_of_an_equal_value_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::SkipsEqualValues, engine),
+        &["contention.g21_conflict"],
     );
 }
 
