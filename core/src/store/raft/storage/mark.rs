@@ -132,8 +132,9 @@ struct State {
 
 /// The number of the log's last durable write, once a run of the store has opened the log.
 ///
-/// It outlives the runs, and never lags. After a failed write, it shows that the torn end was not
-/// acknowledged, which the mark cannot record while the disk is full or failing.
+/// It is an exact mark that outlives the runs, but not a crash. After a failed write, it shows that
+/// the torn end was not acknowledged, which the file cannot record while the disk is full or
+/// failing.
 #[derive(Clone, Default)]
 pub(crate) struct DurableWrites(Arc<Mutex<Option<u64>>>);
 

@@ -2,7 +2,7 @@
 //!
 //! | finding | verdict |
 //! |---|---|
-//! | The log ends in a torn write after an exact mark, or after the last durable write of an earlier run in the same incarnation. | The write was never acknowledged. |
+//! | The log ends in a torn write after an exact mark. An earlier run in the same incarnation leaves one in memory. | The write was never acknowledged. |
 //! | The log ends in a torn write after a lagging mark. | The node is *suspect*; see `replication/ballot.rs`. |
 //! | A segment other than the last is unreadable, and the snapshot includes its entries. | The log is purged up to the snapshot. |
 //! | A file has less than the mark records, or a snapshot or any other segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
@@ -77,10 +77,14 @@ pub(crate) enum Recovered {
 
 /// Checks a log against its mark. Returns the value of [`LogContent::suspect`] if its end is in
 /// doubt. `mark` is the result of [`last_mark`].
+///
+/// `durable_writes` is an exact mark that an earlier run has left in memory. It is never behind the
+/// file, and so takes precedence.
 fn check_log(
     log: &LogContent,
     tail: Tail,
     mark: Option<(Mark, bool)>,
+    durable_writes: Option<u64>,
     snapshot: Option<LogId>,
 ) -> Result<Option<Vote>, Loss> {
     let index = |log_id: Option<LogId>| log_id.map(|log_id| log_id.index);
@@ -95,13 +99,16 @@ fn check_log(
     {
         return Err(Loss::Entries(missing));
     }
+    let marked_writes = mark.map(|(mark, _)| mark.writes).max(durable_writes);
+    if let Some(expected) = marked_writes.filter(|marked| *marked > log.writes) {
+        let found = log.writes;
+        return Err(Loss::Writes { found, expected });
+    }
     let vote = Some(log.vote.unwrap_or_default());
     match (mark, tail) {
-        (Some((mark, _)), _) if mark.writes > log.writes => Err(Loss::Writes {
-            found: log.writes,
-            expected: mark.writes,
-        }),
         (_, Tail::Intact) => Ok(None),
+        // The log has every write up to an exact mark, so its torn end was not acknowledged.
+        _ if durable_writes.is_some() => Ok(None),
         (Some((mark, true)), _) if mark.is_exact => Ok(None),
         (Some((_, true)), _) => Ok(vote),
         // Both files may have lost a vote, so no later leader is known to be complete.
@@ -157,13 +164,12 @@ pub(crate) async fn load(
     let verdict = match (damaged_snapshot, damaged_identity) {
         (Some(loss), _) => Err(loss),
         (None, Some(loss)) if mark.is_none() => Err(loss),
-        (None, _) => check_log(content, log.tail, mark, last),
+        (None, _) => check_log(content, log.tail, mark, durable_writes, last),
     };
     let loss = match verdict {
         Ok(_) if has_voted && content.vote.is_none() => Loss::Log,
         Ok(suspect) => {
-            let is_complete = durable_writes.is_some_and(|writes| writes == content.writes);
-            if suspect > content.suspect && !is_complete {
+            if suspect > content.suspect {
                 content.suspect = suspect;
             }
             return Ok(Recovered::Data(Box::new(RecoveredData {
@@ -224,14 +230,25 @@ mod tests {
             (7, Tail::Interrupted, Some((mark(7, true), true)), Ok(None)),
             (7, Tail::Torn, Some((mark(5, false), true)), Ok(Some(vote))),
             (7, Tail::Torn, Some((mark(7, true), false)), unbounded),
-            (7, Tail::Intact, Some((mark(8, true), true)), cut),
+            (7, Tail::Intact, Some((mark(8, true), true)), cut.clone()),
             (7, Tail::Intact, None, Ok(None)),
             (7, Tail::Torn, None, Err(Loss::Log)),
             (0, Tail::Torn, None, Ok(Some(vote))),
             (0, Tail::Interrupted, None, Err(Loss::Log)),
         ] {
-            let verdict = check_log(&log(writes), tail, mark, None);
+            let verdict = check_log(&log(writes), tail, mark, None, None);
             assert_eq!(verdict, expected, "{tail:?} {mark:?}");
+        }
+
+        // A mark in memory is exact, whatever the state of the file.
+        let lagging = mark(5, false);
+        for file in [Some((lagging, true)), Some((lagging, false)), None] {
+            for tail in [Tail::Intact, Tail::Torn, Tail::Interrupted] {
+                let check = |durable| check_log(&log(7), tail, file, Some(durable), None);
+                assert_eq!(check(6), Ok(None));
+                assert_eq!(check(7), Ok(None));
+                assert_eq!(check(8), cut);
+            }
         }
     }
 }

@@ -42,16 +42,28 @@ fn files(node: &Node) -> Files {
 }
 
 async fn recover(node: &Node) -> (Recovered, Identity, SnapshotFiles) {
+    recover_with(node, None).await
+}
+
+async fn recover_with(node: &Node, durable: Option<u64>) -> (Recovered, Identity, SnapshotFiles) {
     let files = files(node);
     let identity = Identity::new(files.storage.clone(), files.name("cluster").unwrap(), 0);
     let snapshots = SnapshotFiles::new(files.clone(), 20);
-    let found = load(&files, &identity, &snapshots, None).await.unwrap();
+    let found = load(&files, &identity, &snapshots, durable).await.unwrap();
     (found, identity, snapshots)
 }
 
 /// Opens the log and snapshots from disk, as on startup.
 async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
-    let (found, identity, snapshots) = recover(node).await;
+    start_run(node, &DurableWrites::default()).await
+}
+
+/// Like [`start`], for one of the runs of the incarnation that owns `durable`.
+async fn start_run(
+    node: &Node,
+    durable: &DurableWrites,
+) -> Result<(LogStore, SnapshotFiles), Loss> {
+    let (found, identity, snapshots) = recover_with(node, durable.get()).await;
     let data = match found {
         Recovered::Data(data) => data,
         Recovered::Lost { loss, .. } => return Err(loss),
@@ -71,7 +83,7 @@ async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
             runtime.clone(),
             files(node).name("mark").unwrap(),
             identity,
-            DurableWrites::default(),
+            durable.clone(),
         ),
         runtime,
         snapshots: snapshots.progress(),
@@ -255,32 +267,61 @@ fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
     });
 }
 
+/// Runs a store until a write is torn while the mark lags.
+async fn tear_busy_log(node: &Node, durable: &DurableWrites) {
+    let (mut log, _snapshots) = start_run(node, durable).await.unwrap();
+    // So many writes make the log busy.
+    for index in 0..300 {
+        log.add([entry(1, index)]).await.unwrap();
+    }
+    let file = files(node).list("log").await.unwrap().pop().unwrap();
+    node.runtime().append(&file, &[1; 5]).await.unwrap();
+}
+
 #[test]
-fn torn_end_after_a_lagging_mark_is_suspect_unless_it_follows_the_last_durable_write() {
+fn torn_end_is_trusted_by_the_next_run_and_stays_trusted_after_a_crash() {
     run(0, async |node| {
         let node = node.erased();
-        let (mut log, _snapshots) = start(&node).await.unwrap();
-        // So many writes make the log busy.
-        for index in 0..300 {
-            log.add([entry(1, index)]).await.unwrap();
+        let durable = DurableWrites::default();
+        tear_busy_log(&node, &durable).await;
+        let after_crash = DurableWrites::default();
+        for incarnation in [&durable, &after_crash] {
+            let (log, _snapshots) = start_run(&node, incarnation).await.unwrap();
+            assert!(!log.reader().is_suspect());
+            assert_eq!(log.reader().last(), Some(log_id(1, 299)));
         }
+    });
+}
+
+#[test]
+fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
+    run(0, async |node| {
+        let node = node.erased();
+        tear_busy_log(&node, &DurableWrites::default()).await;
+        let after_crash = DurableWrites::default();
+        // The second run has an exact mark, which covers only the writes since the crash.
+        for _ in 0..2 {
+            let (log, _snapshots) = start_run(&node, &after_crash).await.unwrap();
+            assert!(log.reader().is_suspect());
+        }
+    });
+}
+
+#[test]
+fn log_without_the_last_durable_write_of_the_previous_run_is_lost() {
+    run(0, async |node| {
+        let node = node.erased();
+        let durable = DurableWrites::default();
+        tear_busy_log(&node, &durable).await;
+        let expected = durable.get().unwrap();
         let file = files(&node).list("log").await.unwrap().pop().unwrap();
-        node.runtime().append(&file, &[1; 5]).await.unwrap();
-        let (Recovered::Data(data), identity, snapshots) = recover(&node).await else {
-            panic!("a torn end is no loss");
-        };
-        let found = data.log.content.writes;
-        for (durable, is_suspect) in [(None, true), (Some(found + 1), true), (Some(found), false)] {
-            let loaded = load(&files(&node), &identity, &snapshots, durable).await;
-            let Ok(Recovered::Data(data)) = loaded else {
-                panic!("a torn end is no loss");
-            };
-            assert_eq!(
-                data.log.content.suspect.is_some(),
-                is_suspect,
-                "{durable:?}"
-            );
-        }
+        let bytes = node.runtime().read(&file).await.unwrap();
+        // This removes the torn end and one byte of the last durable write.
+        let cut = &bytes[..bytes.len() - 6];
+        node.runtime().replace(&file, cut).await.unwrap();
+        let found = expected - 1;
+        let loss = start_run(&node, &durable).await.err();
+        assert_eq!(loss, Some(Loss::Writes { found, expected }));
     });
 }
 
