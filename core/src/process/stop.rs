@@ -16,6 +16,9 @@ use crate::types::{ExitReason, Member, ProcessId};
 /// The number of processes that the incident of a timeout names.
 const LISTED_MAX: usize = 8;
 
+/// The shortest wait of an extended stop, which would spin with a limit of zero.
+const EXTENSION_MIN: Duration = Duration::from_millis(100);
+
 /// Accepted work that was neither done nor passed on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Loss {
@@ -85,23 +88,55 @@ pub(crate) struct Overdue {
     remaining: Vec<Label>,
 }
 
+/// Whether a node is stopping. Each stop has a timeout for its steps.
+#[derive(Clone, Copy, Default)]
+enum Stage {
+    #[default]
+    Running,
+    /// A stop of [`Extent::Trees`], after which the node is running again.
+    StoppingTrees { limit: Duration },
+    /// A stop of [`Extent::Node`]. The node never leaves this stage.
+    StoppingNode { limit: Duration },
+}
+
+impl Stage {
+    const fn limit(self) -> Option<Duration> {
+        match self {
+            Self::Running => None,
+            Self::StoppingTrees { limit } | Self::StoppingNode { limit } => Some(limit),
+        }
+    }
+}
+
+/// The progress of a stop, which overlapping callers share.
 #[derive(Default)]
-struct State {
-    limit: Option<Duration>,
-    /// Whether the stop has [`Extent::Node`], and so never ends.
-    is_permanent: bool,
+struct Progress {
     loss: Loss,
     /// The children that `loss.states` counts. Each may fail several times.
     lost_states: SortedSet<Label>,
+    /// Whether the supervision trees have begun to stop.
     is_final: bool,
     /// Whether any caller has had to kill a top-level process.
     has_timed_out: bool,
-    /// Those that have yet to be reported.
+}
+
+/// The [`StopExtension`]s of a node.
+#[derive(Default)]
+struct Extensions {
+    active: usize,
+    /// Whether one has ended since the last timeout. The step then gets another full timeout, since
+    /// the extension may have used up most of this one.
+    has_ended: bool,
+}
+
+#[derive(Default)]
+struct State {
+    stage: Stage,
+    progress: Progress,
+    extensions: Extensions,
+    /// The killed top-level processes that have yet to be reported.
     overdue: Vec<Overdue>,
     hook: Option<Weak<dyn StopHook>>,
-    extensions: usize,
-    /// Whether an extension has ended since the last timeout.
-    was_extended: bool,
 }
 
 /// The stop of one node.
@@ -116,22 +151,26 @@ impl Stop {
     /// Starts to count losses, and returns the hook.
     fn begin(&self, extent: &Extent, limit: Duration) -> Option<Arc<dyn StopHook>> {
         let mut state = self.0.lock();
-        state.was_extended &= state.limit.is_some();
-        match extent {
-            Extent::Node => (state.limit, state.is_permanent) = (Some(limit), true),
-            Extent::Trees(_) => state.limit = state.limit.or(Some(limit)),
+        if matches!(state.stage, Stage::Running) {
+            // An extension that ended before this stop must not prolong it.
+            state.extensions.has_ended = false;
         }
+        state.stage = match (extent, state.stage) {
+            (Extent::Node, _) => Stage::StoppingNode { limit },
+            (Extent::Trees(_), Stage::Running) => Stage::StoppingTrees { limit },
+            (Extent::Trees(_), stopping) => stopping,
+        };
         state.hook.as_ref()?.upgrade()
     }
 
     /// Returns the timeout of each step, if the stop has begun.
     pub(crate) fn limit(&self) -> Option<Duration> {
-        self.0.lock().limit
+        self.0.lock().stage.limit()
     }
 
     /// Returns `true` once the supervision trees are stopping, so that they restart no process.
     pub(crate) fn is_final(&self) -> bool {
-        self.0.lock().is_final
+        self.0.lock().progress.is_final
     }
 
     /// Returns the top-level processes that were killed since the last call.
@@ -142,26 +181,35 @@ impl Stop {
     /// Adds to the result of the stop, if that has begun.
     fn count(&self, subject: &dyn Display, loss: Loss) {
         let mut state = self.0.lock();
-        if state.limit.is_none() {
+        if matches!(state.stage, Stage::Running) {
             return;
         }
-        if loss.states > 0 && state.lost_states.insert(subject.to_string().into()) {
-            state.loss.states += loss.states;
+        let progress = &mut state.progress;
+        if loss.states > 0 && progress.lost_states.insert(subject.to_string().into()) {
+            progress.loss.states += loss.states;
         }
-        state.loss.messages += loss.messages;
-        state.loss.processes += loss.processes;
+        progress.loss.messages += loss.messages;
+        progress.loss.processes += loss.processes;
     }
 
     /// Suspends the timeout of the current step, for work that bounds its own duration.
     pub(crate) fn extend(&self) -> StopExtension {
-        self.0.lock().extensions += 1;
+        self.0.lock().extensions.active += 1;
         StopExtension(self.0.clone())
     }
 
-    /// Returns `true` if a timeout that has just elapsed starts again.
-    fn is_extended(&self) -> bool {
+    /// Returns `true` if an extension restarts the timeout that has just elapsed. One that has ended
+    /// does so only once.
+    fn take_extension(&self) -> bool {
+        let extensions = &mut self.0.lock().extensions;
+        let has_ended = std::mem::take(&mut extensions.has_ended);
+        has_ended || extensions.active > 0
+    }
+
+    fn record_timeout(&self, overdue: Option<Overdue>) {
         let mut state = self.0.lock();
-        std::mem::take(&mut state.was_extended) || state.extensions > 0
+        state.progress.has_timed_out = true;
+        state.overdue.extend(overdue);
     }
 }
 
@@ -218,12 +266,12 @@ impl Node {
                     limit = hook.before_stop(root, limit).await;
                     guard.root = None;
                 }
-                stop.0.lock().is_final = true;
+                stop.0.lock().progress.is_final = true;
                 // The exit signal ends a caller that does not trap it. Any other would wait for itself.
                 let caller = self.calling_descendant(root);
                 if caller.is_some_and(|caller| caller.traps_exits) {
                     self.exit(root, &ExitReason::SHUTDOWN);
-                    return (Completion::Deferred, stop.0.lock().loss);
+                    return (Completion::Deferred, stop.0.lock().progress.loss);
                 }
                 self.stop_root(root, limit).await;
             }
@@ -231,38 +279,35 @@ impl Node {
                 self.set_stopped();
             }
             let state = stop.0.lock();
-            match state.has_timed_out {
-                true => (Completion::TimedOut, state.loss),
-                false => (Completion::InTime, state.loss),
-            }
+            let completion = if state.progress.has_timed_out {
+                Completion::TimedOut
+            } else {
+                Completion::InTime
+            };
+            (completion, state.progress.loss)
         })
     }
 
-    /// Stops a top-level process. Kills it if it exceeds `limit`, unless a
-    /// handover is in progress.
+    /// Stops a top-level process. Kills it if it exceeds `limit`, unless the stop is extended.
     async fn stop_root(&self, root: ProcessId, limit: Duration) {
         let mut exited = self.watch(root, Watcher::Stop);
         self.exit(root, &ExitReason::SHUTDOWN);
         let mut wait = limit;
         while timeout(self.runtime(), wait, &mut exited).await.is_err() {
-            // A limit of zero must not make an extension spin.
-            wait = limit.max(Duration::from_millis(100));
-            if !self.stopping().is_extended() {
+            let is_extended = self.stopping().take_extension();
+            if !is_extended {
                 let remaining = self.table().leaves(root).take(LISTED_MAX).collect();
                 let overdue = self.path(root).map(|path| Overdue {
                     path,
                     limit,
                     remaining,
                 });
-                {
-                    let mut state = self.stopping().0.lock();
-                    state.has_timed_out = true;
-                    state.overdue.extend(overdue);
-                }
+                self.stopping().record_timeout(overdue);
                 self.kill(root);
                 exited.await;
                 return;
             }
+            wait = limit.max(EXTENSION_MIN);
         }
     }
 }
@@ -273,12 +318,9 @@ struct Resume<'a>(&'a Stop);
 impl Drop for Resume<'_> {
     fn drop(&mut self) {
         let mut state = self.0.0.lock();
-        if !state.is_permanent {
-            state.limit = None;
-            state.loss = Loss::NONE;
-            state.lost_states.clear();
-            state.is_final = false;
-            state.has_timed_out = false;
+        if !matches!(state.stage, Stage::StoppingNode { .. }) {
+            state.stage = Stage::Running;
+            state.progress = Progress::default();
         }
     }
 }
@@ -305,7 +347,7 @@ pub(crate) struct StopExtension(Arc<Mutex<State>>);
 impl Drop for StopExtension {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        state.extensions -= 1;
-        state.was_extended = true;
+        state.extensions.active -= 1;
+        state.extensions.has_ended = true;
     }
 }
