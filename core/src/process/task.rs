@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use super::control::Control;
 use super::current::PollGuard;
@@ -19,17 +19,31 @@ use crate::types::{ExitReason, ProcessId};
 /// A boxed body.
 pub(super) type Body = BoxFuture<'static, ExitReason>;
 
+/// The stages of a process, in order.
+enum Stage {
+    Running(Body),
+    /// The body has been dropped, and the process waits for its children to exit.
+    Draining(ExitReason),
+    Published,
+}
+
+/// The event that ends [`Stage::Running`].
+enum BodyEnd {
+    Returned(ExitReason),
+    /// An exit signal has terminated the process.
+    Terminated(ExitReason),
+    Panicked(Box<dyn Any + Send>),
+}
+
 /// Runs a body to completion. The exit is published only after the body's destructors have
 /// run and all descendants have exited, so that a process never outlives its parent.
 pub(super) struct ProcessTask {
     node: Node,
     process: ProcessId,
     control: Arc<Control>,
-    body: Option<Body>,
-    reason: Option<ExitReason>,
+    stage: Stage,
     /// The source location of the panic, if known.
     location: Option<Box<str>>,
-    published: bool,
 }
 
 impl ProcessTask {
@@ -38,57 +52,59 @@ impl ProcessTask {
             node,
             process,
             control,
-            body: Some(body),
-            reason: None,
+            stage: Stage::Running(body),
             location: None,
-            published: false,
         }
     }
 
-    fn run(&mut self, context: &mut Context<'_>) -> Poll<ExitReason> {
-        if let Some(reason) = self.control.pending_exit(context.waker()) {
-            return Poll::Ready(self.drop_body(reason));
-        }
-        let Some(body) = self.body.as_mut() else {
-            return Poll::Ready(ExitReason::Normal);
-        };
-        let process = self.process;
-        let table = self.node.table_address();
-        let poll = || {
-            let _guard = PollGuard::begin(process, table);
-            body.as_mut().poll(context)
-        };
-        match catch_panic(&self.node, process, poll) {
-            Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(reason)) => {
+    /// Goes from [`Stage::Running`] to [`Stage::Draining`].
+    fn end_body(&mut self, end: BodyEnd) {
+        match end {
+            BodyEnd::Returned(reason) => {
                 if let ExitReason::Error(_) = reason {
-                    attest_failure(&self.node, process, || reason.to_string());
+                    attest_failure(&self.node, self.process, || reason.to_string());
                 }
-                // A finished async body holds nothing; this only frees its memory.
-                self.body = None;
-                Poll::Ready(reason)
+                // A finished async body holds nothing, so dropping it cannot panic.
+                self.stage = Stage::Draining(reason);
             }
-            Err(payload) => {
+            BodyEnd::Terminated(reason) => self.interrupt_body(reason),
+            BodyEnd::Panicked(payload) => {
                 let reason = self.panicked(&*payload);
-                Poll::Ready(self.drop_body(reason))
+                self.interrupt_body(reason);
             }
         }
     }
 
     /// Drops an unfinished body. A panic in a destructor replaces the exit reason, or is added
     /// to an earlier panic.
-    fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
-        self.node.attest(FailureEvidence::Interrupted(self.process));
-        self.control.interrupted.store(true, Ordering::Release);
-        let body = self.body.take();
-        let Err(payload) = catch_panic(&self.node, self.process, || drop(body)) else {
-            return reason;
+    fn interrupt_body(&mut self, reason: ExitReason) {
+        self.mark_interrupted();
+        let running = std::mem::replace(&mut self.stage, Stage::Draining(reason.clone()));
+        let Err(payload) = catch_panic(&self.node, self.process, || drop(running)) else {
+            return;
         };
-        match (self.panicked(&*payload), reason) {
+        let reason = match (self.panicked(&*payload), reason) {
             (ExitReason::Panic(last), ExitReason::Panic(first)) => {
                 ExitReason::Panic(format!("{last}, after another panic: {first}").into())
             }
             (panicked, _) => panicked,
+        };
+        self.stage = Stage::Draining(reason);
+    }
+
+    /// Records that the process cannot settle its failures, so that dropping one is not an error.
+    fn mark_interrupted(&self) {
+        self.node.attest(FailureEvidence::Interrupted(self.process));
+        self.control.interrupted.store(true, Ordering::Release);
+    }
+
+    /// Goes from [`Stage::Draining`] to [`Stage::Published`].
+    fn publish(&mut self) {
+        // The stage changes first, so that `drop` does not publish again if an exit hook panics.
+        if let Stage::Draining(reason) = std::mem::replace(&mut self.stage, Stage::Published) {
+            let location = self.location.as_deref();
+            self.node
+                .publish(self.process, &self.control, &reason, location);
         }
     }
 
@@ -96,6 +112,27 @@ impl ProcessTask {
         let text = crate::runtime::panic_text(payload);
         self.location = panic_location::take(&text);
         ExitReason::Panic(text.into())
+    }
+}
+
+/// Polls a body, unless an exit signal has terminated its process.
+fn poll_body(
+    body: &mut Body,
+    node: &Node,
+    process: ProcessId,
+    control: &Control,
+    context: &mut Context<'_>,
+) -> Poll<BodyEnd> {
+    if let Some(reason) = control.pending_exit(context.waker()) {
+        return Poll::Ready(BodyEnd::Terminated(reason));
+    }
+    let poll = || {
+        let _guard = PollGuard::begin(process, node.table_address());
+        body.as_mut().poll(context)
+    };
+    match catch_panic(node, process, poll) {
+        Ok(polled) => polled.map(BodyEnd::Returned),
+        Err(payload) => Poll::Ready(BodyEnd::Panicked(payload)),
     }
 }
 
@@ -122,42 +159,35 @@ impl Future for ProcessTask {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let is_childless = if this.reason.is_none() {
-            match this.run(context) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(reason) => {
-                    this.reason = Some(reason);
-                    this.node.attest(FailureEvidence::BodyEnded(this.process));
-                    this.node.begin_exit(this.process, context.waker())
-                }
+        let is_childless = match &mut this.stage {
+            Stage::Running(body) => {
+                let polled = poll_body(body, &this.node, this.process, &this.control, context);
+                this.end_body(ready!(polled));
+                this.node.attest(FailureEvidence::BodyEnded(this.process));
+                this.node.begin_exit(this.process, context.waker())
             }
-        } else {
-            this.node.is_childless(this.process, context.waker())
+            Stage::Draining(_) => this.node.is_childless(this.process, context.waker()),
+            Stage::Published => return Poll::Ready(()),
         };
         if !is_childless {
             return Poll::Pending;
         }
-        if let (Some(reason), false) = (&this.reason, this.published) {
-            this.published = true;
-            let location = this.location.as_deref();
-            this.node
-                .publish(this.process, &this.control, reason, location);
-        }
+        this.publish();
         Poll::Ready(())
     }
 }
 
 impl Drop for ProcessTask {
     fn drop(&mut self) {
-        // A process is dropped only when its executor shuts down. Its children are dropped
-        // too, so there is nothing to wait for.
-        if !self.published {
-            let reason = self.drop_body(ExitReason::Killed);
-            let reason = self.reason.take().unwrap_or(reason);
-            self.node.begin_exit(self.process, Waker::noop());
-            let location = self.location.as_deref();
-            self.node
-                .publish(self.process, &self.control, &reason, location);
+        // An unpublished process is dropped only when its executor shuts down. Its children are
+        // dropped too, so there is nothing to wait for.
+        match self.stage {
+            Stage::Running(_) => self.interrupt_body(ExitReason::Killed),
+            // The exit reason stays, but the children may still hold failures of this process.
+            Stage::Draining(_) => self.mark_interrupted(),
+            Stage::Published => return,
         }
+        self.node.begin_exit(self.process, Waker::noop());
+        self.publish();
     }
 }
