@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use super::endpoint::{Envelope, Transport};
@@ -82,6 +82,72 @@ impl Links {
 
 /// The exchange of one chunk. Resolves to its offset and the response.
 type Exchange<'a> = BoxFuture<'a, Result<(usize, Response), RequestError>>;
+
+/// A wait for room in the window for the next chunk.
+struct Admission<'a> {
+    chunk_len: usize,
+    permit: BoxFuture<'a, SemaphorePermit>,
+}
+
+/// The chunks of one message. They are sent in order, and their responses arrive in any order.
+struct Transfer<'a> {
+    in_flight: Vec<Exchange<'a>>,
+    admission: Option<Admission<'a>>,
+    /// The offset of the next chunk. Each earlier byte has arrived or has been sent.
+    next: usize,
+    len: usize,
+    peer: NodeId,
+    links: &'a Links,
+    /// The link's [`chunks`](Link::chunks).
+    semaphore: &'a Semaphore,
+    /// One ticket for all chunks, so that this transfer precedes younger ones.
+    ticket: u64,
+}
+
+impl Transfer<'_> {
+    /// Passes the responses to `arrived`. Ready once the message is complete or a chunk has failed.
+    fn poll_responses(
+        &mut self,
+        task: &mut Context<'_>,
+        arrived: &mut impl FnMut(usize, Response) -> Option<usize>,
+    ) -> Poll<Result<(), RequestError>> {
+        let peer = self.peer;
+        let mut index = 0;
+        while let Some(exchange) = self.in_flight.get_mut(index) {
+            let Poll::Ready(result) = exchange.as_mut().poll(task) else {
+                index += 1;
+                continue;
+            };
+            drop(self.in_flight.remove(index));
+            let (offset, response) = result?;
+            let arrived_len = arrived(offset, response).ok_or(RequestError::Declined { peer })?;
+            if arrived_len >= self.len {
+                return Poll::Ready(Ok(()));
+            }
+            // The receiver may have more from an earlier attempt. A pending admission stays valid,
+            // because it reserves a length and not an offset.
+            self.next = self.next.max(arrived_len);
+        }
+        Poll::Pending
+    }
+
+    /// Waits until the window admits the next chunk, which must exist.
+    fn poll_next_chunk(&mut self, task: &mut Context<'_>) -> Poll<(Range<usize>, SemaphorePermit)> {
+        let semaphore = self.semaphore;
+        let admission = self.admission.get_or_insert_with(|| {
+            let chunk_len = self.links.with(self.peer, |link| link.window.chunk_len());
+            let chunk_len = chunk_len.min(self.len - self.next);
+            let permit = Box::pin(semaphore.acquire_with(self.ticket, chunk_len));
+            Admission { chunk_len, permit }
+        });
+        let permit = ready!(admission.permit.as_mut().poll(task));
+        // `next` may have advanced during the wait, so that fewer bytes remain.
+        let chunk = self.next..self.len.min(self.next + admission.chunk_len);
+        self.next = chunk.end;
+        self.admission = None;
+        Poll::Ready((chunk, permit))
+    }
+}
 
 impl Transport {
     /// Returns `true` if a message of this size would be a single chunk.
@@ -171,58 +237,42 @@ impl Transport {
         mut arrived: impl FnMut(usize, Response) -> Option<usize> + Send,
     ) -> Result<(), RequestError> {
         let semaphore = self.links.with(peer, |link| link.chunks.clone());
-        let semaphore = &semaphore;
-        let ticket = semaphore.ticket();
-        let mut in_flight: Vec<Exchange<'_>> = Vec::new();
-        let mut admission: Option<(usize, BoxFuture<'_, SemaphorePermit>)> = None;
-        let mut next = 0;
+        let mut transfer = Transfer {
+            in_flight: Vec::new(),
+            admission: None,
+            next: 0,
+            len,
+            peer,
+            links: &self.links,
+            semaphore: &semaphore,
+            ticket: semaphore.ticket(),
+        };
         std::future::poll_fn(move |task| {
+            // Each pass starts the exchange that the previous one has added.
             loop {
-                let mut index = 0;
-                while let Some(exchange) = in_flight.get_mut(index) {
-                    let Poll::Ready(done) = exchange.as_mut().poll(task) else {
-                        index += 1;
-                        continue;
-                    };
-                    drop(in_flight.remove(index));
-                    let (offset, response) = done?;
-                    let done = arrived(offset, response).ok_or(RequestError::Declined { peer })?;
-                    if done >= len {
-                        return Poll::Ready(Ok(()));
-                    }
-                    next = next.max(done);
+                if let Poll::Ready(result) = transfer.poll_responses(task, &mut arrived) {
+                    return Poll::Ready(result);
                 }
-                if next == len {
-                    admission = None;
-                    if in_flight.is_empty() {
-                        // The receiver has dropped earlier chunks.
+                if transfer.next == len {
+                    // An admission that is not needed would block younger transfers.
+                    transfer.admission = None;
+                    if transfer.in_flight.is_empty() {
+                        // Every chunk was acknowledged, so the receiver has dropped earlier ones.
                         return Poll::Ready(Err(RequestError::Declined { peer }));
                     }
                     return Poll::Pending;
                 }
-                let (chunk_len, permit) = admission.get_or_insert_with(|| {
-                    let chunk_len = self.links.with(peer, |link| link.window.chunk_len());
-                    let chunk_len = chunk_len.min(len - next);
-                    (
-                        chunk_len,
-                        Box::pin(semaphore.acquire_with(ticket, chunk_len)),
-                    )
-                });
-                let permit = std::task::ready!(permit.as_mut().poll(task));
-                let chunk = next..len.min(next + *chunk_len);
-                (next, admission) = (chunk.end, None);
-                let message = encode(&request(chunk.clone()));
-                in_flight.push(Box::pin(self.exchange_chunk(
-                    peer,
-                    chunk.start,
-                    message,
-                    permit,
-                )));
+                let (chunk, permit) = ready!(transfer.poll_next_chunk(task));
+                let offset = chunk.start;
+                let message = encode(&request(chunk));
+                let exchange = self.exchange_chunk(peer, offset, message, permit);
+                transfer.in_flight.push(Box::pin(exchange));
             }
         })
         .await
     }
 
+    /// Sends one chunk, and retries after a timeout. The permit is held across the attempts.
     async fn exchange_chunk(
         &self,
         peer: NodeId,
