@@ -133,17 +133,21 @@ fn success_of_another_kind_does_not_end_an_outage() {
 
 #[test]
 fn failed_receive_is_an_outage_only_while_a_message_waits() {
-    let first = "op ok enqueue 1; op ok dequeue; op fail dequeue";
-    for (again, code, part) in [
-        ("op ok enqueue 2; op fail dequeue", 10, "\"dequeue\""),
-        ("op fail dequeue", 14, "INCONCLUSIVE"),
-    ] {
-        let output = test(first, again, "op ok drain null [1]", QUEUE);
-        assert_result(&output, code, part);
+    let received = "op ok enqueue 1; op ok dequeue null 1";
+    for receive in ["op fail dequeue", "op ok dequeue"] {
+        let first = format!("{received}; op ok enqueue 2; {receive}");
+        for (again, code, part) in [
+            (&*format!("op ok enqueue 3; {receive}"), 10, "\"dequeue\""),
+            (receive, 14, "INCONCLUSIVE"),
+            ("op ok enqueue 3; op ok dequeue null 3", 0, "passed"),
+        ] {
+            let output = test(&first, again, "op ok drain null [2]", QUEUE);
+            assert_result(&output, code, part);
+        }
+        let empty = format!("{received}; {receive}");
+        let output = test(&empty, receive, "op ok drain null []", QUEUE);
+        assert_result(&output, 0, "passed");
     }
-    let empty = "op ok enqueue 1; op ok dequeue null 1; op fail dequeue";
-    let output = test(empty, "op fail dequeue", "op ok drain null []", QUEUE);
-    assert_result(&output, 0, "passed");
 }
 
 /// A host that is killed after the clients have ended. It exits while they run again.
@@ -172,6 +176,29 @@ fn outage_that_begins_after_the_last_operation_is_found() {
         output.code == 0 && !output.stdout.contains(note),
         "{output:?}"
     );
+}
+
+#[test]
+fn denied_share_is_an_outage_only_if_the_first_operations_all_succeeded() {
+    let late = LATE_KILL.replace("sleep 1;", "sleep 99;");
+    let late = late.replace(SET, CUSTOM);
+    // `ops COUNT N` fails every Nth operation, with values that are new at each start.
+    let ops = "ops() { i=0; while [ $i -lt $1 ]; do i=$((i + 1)); r=ok
+        [ $((i % $2)) = 0 ] && r=fail; op $r put $((STEADFAST_INCARNATION * 1000 + i)); done; }";
+    for (first, again, code, part) in [
+        ("ops 90 99", "ops 41 3", 10, "a part of the \"put\""),
+        ("ops 91 3", "ops 41 3", 0, "passed"),
+        ("ops 90 99", "ops 41 40", 0, "passed"),
+        (
+            "ops 90 99",
+            "ops 41 $((STEADFAST_INCARNATION > 2 ? 99 : 3))",
+            0,
+            "passed",
+        ),
+    ] {
+        let [first, again] = [first, again].map(|client| format!("{ops}; {client}"));
+        assert_result(&test(&first, &again, "true", &late), code, part);
+    }
 }
 
 #[test]
@@ -205,7 +232,7 @@ fn kind_that_never_succeeds_leaves_the_sweep_without_a_verdict() {
     for (client, check, model) in [
         ("op info transfer 2; op ok balance null 9", "true", CUSTOM),
         (
-            "op ok enqueue 1; op fail dequeue",
+            "op ok enqueue 1; op fail dequeue; op ok dequeue",
             "op ok drain null [1]",
             QUEUE,
         ),

@@ -207,9 +207,12 @@ impl Probes {
         self.open.is_empty()
     }
 
+    pub(super) fn contains(&self, kind: &Kind) -> bool {
+        self.open.keys().any(|subject| subject.kind == *kind)
+    }
+
     pub(super) fn add(&mut self, completion: &Completion) {
-        self.has_any_succeeded |=
-            matches!(completion.evidence, Evidence::Served | Evidence::Answered);
+        self.has_any_succeeded |= completion.evidence.is_success();
         for subject in Subject::all_of(completion) {
             let Some(probe) = self.open.get_mut(&subject) else {
                 continue;
@@ -256,7 +259,7 @@ impl Probes {
         if let Some((subject, probe)) = self.open.iter().find(|(_, probe)| is_denied(probe)) {
             return Verdict::Outage(format!(
                 "the system has stopped serving {subject}: when the clients ran again without \
-                 faults, {} did not complete with `ok`, and none had an effect\nthe last result: {}",
+                 faults, {} did not succeed, and none had an effect\nthe last result: {}",
                 probe.denials, probe.last_error
             ));
         }

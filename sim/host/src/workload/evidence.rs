@@ -3,7 +3,7 @@
 //! Not every `ok` shows that a system works: a read-only server can acknowledge a value that it has
 //! already, or refuse a `cas`. Not every failure shows an outage: a correct one may reject both.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ pub(super) type Member = (String, String);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Named(String),
+    /// A `dequeue` that asks for any message.
+    Receive,
     /// A `dequeue` that names its message.
     Acknowledgement,
     ReadOnlyTransaction,
@@ -27,6 +29,7 @@ impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Named(name) => write!(f, "{name:?} operations"),
+            Self::Receive => f.write_str("\"dequeue\" operations"),
             Self::Acknowledgement => f.write_str("acknowledgements"),
             Self::ReadOnlyTransaction => f.write_str("read-only transactions"),
         }
@@ -39,10 +42,16 @@ pub(super) enum Evidence {
     Served,
     /// A success for which it needed to change nothing.
     Answered,
-    /// A failure that a correct system may cause.
+    /// A failure that a correct system may cause, or a receive from an empty queue.
     Refused,
-    /// Any other failure, with its error.
+    /// Any other failure, with its error, or a receive that has missed a message.
     Denied(String),
+}
+
+impl Evidence {
+    pub(super) const fn is_success(&self) -> bool {
+        matches!(self, Self::Served | Self::Answered)
+    }
 }
 
 /// A completed operation.
@@ -68,8 +77,9 @@ pub(super) struct Classifier {
     indeterminate: BTreeSet<Member>,
     /// The arguments that have succeeded twice, and so need not be unique.
     reusable: BTreeSet<Member>,
-    /// The acknowledged messages of a queue that have not been received.
-    waiting: BTreeSet<Member>,
+    /// The acknowledged messages of a queue that have not been received, each with the time of its
+    /// acknowledgement.
+    waiting: BTreeMap<Member, Duration>,
     /// Whether the clients print a refused `cas` or `acquire` as `ok`, and so not as `fail`.
     prints_refusals: bool,
     /// Whether the history has ended, so that the clients may send their values again.
@@ -99,6 +109,16 @@ impl Classifier {
             Ok(()) if is_conditional && *event.value() == false => {
                 self.prints_refusals = true;
                 Evidence::Answered
+            }
+            Ok(()) if kind(pending, judgement) == Kind::Receive && event.value().is_null() => {
+                if self
+                    .waiting_since(&pending.key)
+                    .any(|it| it <= pending.invoked)
+                {
+                    Evidence::Denied("no message, although one is waiting".to_owned())
+                } else {
+                    Evidence::Refused
+                }
             }
             Ok(()) if is_known && self.is_repetition && has_unique_values(judgement) => {
                 return Completion {
@@ -152,9 +172,13 @@ impl Classifier {
 
     /// Returns whether an operation is a receive from a queue that may be empty.
     fn may_block(&self, pending: &Pending, judgement: Judgement) -> bool {
-        let first = (pending.key.clone(), String::new());
-        let next = self.waiting.range(first..).next();
-        is_receive(pending, judgement) && next.is_none_or(|(key, _)| *key != pending.key)
+        is_receive(pending, judgement) && self.waiting_since(&pending.key).next().is_none()
+    }
+
+    /// Returns the time of the acknowledgement of each message that waits in a queue.
+    fn waiting_since(&self, queue: &str) -> impl Iterator<Item = Duration> {
+        let messages = self.waiting.range((queue.to_owned(), String::new())..);
+        messages.map_while(move |((key, _), time)| (key == queue).then_some(*time))
     }
 
     fn add_success(
@@ -169,7 +193,7 @@ impl Classifier {
                 self.reusable.insert(member.clone());
             }
             if judgement == Judgement::Queue && !self.observed.contains(member) {
-                self.waiting.insert(member.clone());
+                self.waiting.insert(member.clone(), event.time);
             }
         }
         if event.role == Role::Check || judgement == Judgement::Queue {
@@ -181,19 +205,23 @@ impl Classifier {
     }
 }
 
-fn completion(pending: &Pending, judgement: Judgement, evidence: Evidence) -> Completion {
-    let kind = match judgement {
+fn kind(pending: &Pending, judgement: Judgement) -> Kind {
+    match judgement {
         Judgement::Transactions { .. } if pending.is_read => Kind::ReadOnlyTransaction,
         Judgement::Queue if pending.is_read && !pending.argument.is_null() => Kind::Acknowledgement,
+        Judgement::Queue if pending.operation == "dequeue" => Kind::Receive,
         Judgement::Set
         | Judgement::Linearizability
         | Judgement::Transactions { .. }
         | Judgement::Queue
         | Judgement::Custom => Kind::Named(pending.operation.chars().take(QUOTED_MAX).collect()),
-    };
+    }
+}
+
+fn completion(pending: &Pending, judgement: Judgement, evidence: Evidence) -> Completion {
     let has_key = !pending.key.is_empty() && judgement != Judgement::Custom;
     Completion {
-        kind,
+        kind: kind(pending, judgement),
         key: has_key.then(|| pending.key.clone()),
         invoked: pending.invoked,
         evidence,

@@ -7,8 +7,9 @@ use serde_json::{Map, Value};
 use steadfast_sim::__private::host::OperationCounts;
 
 use super::availability::Availability;
-use super::evidence::{Classifier, Evidence};
+use super::evidence::{Classifier, Completion};
 use super::export::Export;
+use super::partial_outage::Streaks;
 
 /// The number of characters of a program's output that a report quotes.
 pub(super) const QUOTED_MAX: usize = 200;
@@ -111,6 +112,7 @@ pub(super) struct Tally {
     checked: BTreeMap<String, Result<(), String>>,
     pub(super) counts: OperationCounts,
     pub(super) availability: Availability,
+    pub(super) streaks: Streaks,
     pub(super) classifier: Classifier,
     /// `None` before the first event.
     judgement: Option<Judgement>,
@@ -314,10 +316,12 @@ impl Tally {
                 EventType::Fail => self.counts.fail += 1,
                 EventType::Invoke | EventType::Info | EventType::Invalid => self.counts.info += 1,
             }
-            self.add_evidence(&pending, &event, judgement);
+            let completion = self.classifier.complete(&pending, &event, judgement);
+            self.add_evidence(&completion, event.role);
             // The drain of the check would let consumers pass that never receive anything.
             if event.role == Role::Client && (self.is_opaque() || judgement == Judgement::Queue) {
-                *self.names.entry(pending.operation.clone()).or_default() |= kind == EventType::Ok;
+                *self.names.entry(pending.operation.clone()).or_default() |=
+                    completion.evidence.is_success();
             }
             if event.role == Role::Check && self.checked.get(&pending.key) != Some(&Ok(())) {
                 self.checked.insert(pending.key.clone(), event.result());
@@ -352,17 +356,20 @@ impl Tally {
         }
     }
 
-    fn add_evidence(&mut self, pending: &Pending, event: &Event<'_>, judgement: Judgement) {
-        let completion = self.classifier.complete(pending, event, judgement);
-        let counts = match event.role {
+    fn add_evidence(&mut self, completion: &Completion, role: Role) {
+        let counts = match role {
             Role::Client => true,
             // The clients could not repeat its failures, which `describe_unavailability` judges.
-            Role::Check => matches!(completion.evidence, Evidence::Served | Evidence::Answered),
+            Role::Check => completion.evidence.is_success(),
             // Clients that never succeed make the sweep inconclusive, whatever the setup has achieved.
             Role::Setup | Role::Host => false,
         };
         if counts {
-            self.availability.add(&completion);
+            self.availability.add(completion);
+        }
+        // Only the clients run again, so the check's operations would be no reference.
+        if role == Role::Client {
+            self.streaks.add(completion);
         }
     }
 

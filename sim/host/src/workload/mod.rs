@@ -3,8 +3,8 @@
 //! `builder` describes such a test, with `host` and `step`, and `phases` runs it, with `readiness`
 //! for the hosts. During the faults, `rollout` starts late hosts and upgrades others, `selector`
 //! chooses targets, and `interrupted` restarts clients. `output` reads what the programs print, with
-//! `json`, and `assertion` and `history` interpret it. `availability` decides from the
-//! `evidence` of each operation whether the system still serves, for which `repetition` runs the
+//! `json`, and `assertion` and `history` interpret it. `availability` and `partial_outage` decide from
+//! the `evidence` of each operation whether the system still serves, for which `repetition` runs the
 //! clients again. `models` adds transactions, queues and the user's `checker`, which reads the history
 //! as an `export`. `undecided` ends the runs that have no verdict, and `verdicts` describes those.
 
@@ -25,6 +25,7 @@ mod interrupted;
 mod json;
 mod models;
 mod output;
+mod partial_outage;
 mod phases;
 mod progress;
 mod readiness;

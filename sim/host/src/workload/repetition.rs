@@ -10,9 +10,10 @@ use steadfast_sim::__private::host;
 use steadfast_sim::SimRuntime;
 
 use super::availability::{Probes, Recovery, Verdict};
-use super::evidence::{Classifier, members};
+use super::evidence::{Classifier, Completion, members};
 use super::history::{Event, EventType, Judgement, Pending, Tally};
 use super::interrupted::next_start;
+use super::partial_outage::Comparisons;
 use super::phases::{Schedule, until};
 use super::progress::{Progress, Violation};
 use super::undecided;
@@ -27,6 +28,7 @@ pub(super) struct Repetition {
     judgement: Judgement,
     classifier: Classifier,
     probes: Probes,
+    comparisons: Comparisons,
     pending: BTreeMap<String, Pending>,
     /// The clients with their own machines that must be running at present.
     pub(super) due: BTreeSet<&'static str>,
@@ -47,15 +49,33 @@ impl Repetition {
             && !self.has_lost_host
         {
             let completion = self.classifier.complete(&pending, &event, self.judgement);
-            self.probes.add(&completion);
+            self.count(&completion);
+        }
+    }
+
+    fn count(&mut self, completion: &Completion) {
+        self.probes.add(completion);
+        self.comparisons.add(completion);
+    }
+
+    /// Returns whether more operations could not change the verdict.
+    fn is_decided(&self) -> bool {
+        self.has_lost_host || self.probes.is_empty() && self.comparisons.is_empty()
+    }
+
+    fn verdict(&self) -> Verdict {
+        match (self.probes.verdict(), self.comparisons.describe_outage()) {
+            (Verdict::Outage(outage), _) | (_, Some(outage)) => Verdict::Outage(outage),
+            (verdict, None) => verdict,
         }
     }
 
     fn end_round(&mut self) {
         for pending in std::mem::take(&mut self.pending).values() {
-            (self.probes).add(&self.classifier.interrupt(pending, self.judgement));
+            self.count(&self.classifier.interrupt(pending, self.judgement));
         }
         self.probes.end_round();
+        self.comparisons.end_round();
     }
 
     /// Counts the operations that were invoked before `time` and have no completion.
@@ -108,7 +128,14 @@ pub(super) async fn await_service(
     };
     let mut classifier = tally.classifier;
     let probes = (tally.availability).probes(&recovery, |members| classifier.has_any(members));
-    let verdict = if probes.is_empty() {
+    // A host that has exited as expected may take its share of the operations with it.
+    let has_all_hosts = Progress::with(runtime, |progress| progress.exited.is_empty());
+    let comparisons = if has_all_hosts && recovery.last_disturbance.is_some() {
+        tally.streaks.comparisons(|kind| probes.contains(kind))
+    } else {
+        Comparisons::default()
+    };
+    let verdict = if probes.is_empty() && comparisons.is_empty() {
         Verdict::Available
     } else {
         classifier.is_repetition = true;
@@ -116,6 +143,7 @@ pub(super) async fn await_service(
             judgement,
             classifier,
             probes,
+            comparisons,
             pending: BTreeMap::new(),
             due: BTreeSet::new(),
             has_resent: false,
@@ -148,11 +176,10 @@ pub(super) async fn await_service(
 async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Verdict {
     runtime.note("the clients run again, to see if the system still serves");
     let world = host::world(runtime);
-    let is_decided = |it: &Repetition| it.probes.is_empty() || it.has_lost_host;
     let decided = pin!(until(runtime, |it| it
         .repetition
         .as_ref()
-        .is_some_and(is_decided)));
+        .is_some_and(Repetition::is_decided)));
     let rounds = pin!(async {
         loop {
             run_round(runtime, schedule).await;
@@ -166,7 +193,7 @@ async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Verdict {
     let verdict = with(runtime, |repetition| {
         repetition.due.clear();
         repetition.abandon_before(expired);
-        repetition.probes.verdict()
+        repetition.verdict()
     });
     verdict.expect("the repetition has begun")
 }
