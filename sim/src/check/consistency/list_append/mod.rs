@@ -65,7 +65,8 @@ pub(super) fn check(
     };
     let first = |find: &dyn Fn(&versions::List<'_>) -> Option<Anomaly>| lists.iter().find_map(find);
     let mut anomalies = Vec::new();
-    anomalies.extend(first(&|list| reads::lost_append(list, final_reader?)));
+    let lost = first(&|list| reads::lost_append(list, final_reader?));
+    anomalies.extend(lost.or_else(|| reads::partial_commit(&lists, final_reader?)));
     if isolation != Isolation::ReadCommitted {
         anomalies.extend(first(&reads::non_repeatable_read));
         anomalies.extend(first(&reads::lost_update));

@@ -1,12 +1,14 @@
-//! The anomalies that the reads of one list show, although its order is valid.
+//! The anomalies that the reads of the lists show, although the order of each is valid.
 
 use std::collections::BTreeMap;
 
+use super::transaction::{Id, Step, steps};
 use super::versions::{List, Read};
 use crate::check::consistency::anomaly::{
     Anomaly, LOST_APPEND, LOST_UPDATE, NON_REPEATABLE_READ, UNREAD_APPEND, abbreviate, is_ok,
     precedes,
 };
+use crate::history::Value;
 
 /// Finds a transaction that has read two versions.
 pub(super) fn non_repeatable_read(list: &List<'_>) -> Option<Anomaly> {
@@ -63,6 +65,45 @@ pub(super) fn lost_append(list: &List<'_>, reader: &str) -> Option<Anomaly> {
             lost.count() + 1
         );
         Some(list.anomaly(LOST_APPEND, text, &[witness, read.reader]))
+    })
+}
+
+/// Finds an indeterminate transaction of which a final read lacks an append, although another of its
+/// appends was read before. Without that order, it may have committed between the two reads.
+pub(super) fn partial_commit(lists: &[List<'_>], reader: &str) -> Option<Anomaly> {
+    let mut sightings = BTreeMap::<Id, Vec<_>>::new();
+    for list in lists {
+        let indeterminate = list.ordered().filter(|it| !is_ok(&list.history[it.writer]));
+        for (append, seen) in indeterminate.filter_map(|it| Some((it, it.seen?))) {
+            let sighting = (list.key, append.value, seen.reader);
+            sightings.entry(append.writer).or_default().push(sighting);
+        }
+    }
+    lists.iter().find_map(|list| {
+        let history = list.history;
+        let last = final_reads(list, reader).last()?.reader;
+        let is_earlier_step = |key: &Value, value: &Value| {
+            steps(&history[last])
+                .take_while(|step| step.key() != list.key)
+                .filter(|step| step.key() == key)
+                .any(|step| matches!(step, Step::Read { list, .. } if list.contains(value)))
+        };
+        let mut unseen = list.appends.iter().filter(|it| it.seen.is_none());
+        unseen.find_map(|lost| {
+            let (key, value, _) =
+                sightings
+                    .get(&lost.writer)?
+                    .iter()
+                    .find(|(key, value, id)| {
+                        precedes(&history[*id], &history[last]) || is_earlier_step(key, value)
+                    })?;
+            let text = format!(
+                "lost append: T1 has committed in part: its {value} was read in key {key}, but the \
+                 final read of key {} lacks its {}",
+                list.key, lost.value
+            );
+            Some(list.anomaly(LOST_APPEND, text, &[lost.writer, last]))
+        })
     })
 }
 

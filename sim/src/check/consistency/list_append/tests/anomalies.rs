@@ -90,6 +90,10 @@ fn final_read_must_have_every_committed_append() {
         ("1+1 | check 1=", Some("lost-append")),
         ("info 1+1 | 1=1 | check 1=", Some("lost-append")),
         ("1+1 | check 1= | check 1=1", Some("lost-append")),
+        ("info 1+1 2+1 | check 1=1 2=", Some("lost-append")),
+        ("info 1+1 2+1 | 2=1 | check 1= 2=1", Some("lost-append")),
+        ("info 1+1 2+1 | check 1= 2=1", None),
+        ("info 1+1 2+1 | check 1= 2=", None),
         ("1+1 2+1 | 2=1 | check 1=1", Some("unread-append")),
         ("1+1; check 1=1", Some("unread-append")),
     ] {
