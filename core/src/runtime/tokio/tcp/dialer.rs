@@ -315,12 +315,13 @@ impl Dialer {
                 while due.as_mut().poll(context).is_ready() {
                     due.set(self.clock.sleep(interval));
                     if !self.outbox.ignores_heartbeats() {
-                        return Poll::Ready(Work::Write(0, self.heartbeat(&mut sent_revision)));
+                        let batch = self.heartbeat(&mut sent_revision);
+                        return Poll::Ready(Work::Write { messages: 0, batch });
                     }
                 }
                 self.outbox.poll_work(context.waker())
             });
-            let Work::Write(messages, batch) = next.await else {
+            let Work::Write { messages, batch } = next.await else {
                 return Disconnect::Renewed;
             };
             in_flight.store(messages, Ordering::Relaxed);

@@ -37,10 +37,21 @@ pub(super) enum Enqueue {
 /// The next action on a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Work {
-    /// Write a batch. Contains the message count and the encoded frames.
-    Write(usize, Vec<u8>),
+    /// Write the encoded frames of this number of messages.
+    Write { messages: usize, batch: Vec<u8> },
     /// Close the connection gracefully. The next message opens a new one.
     Renew,
+}
+
+/// The action that the rest of the node has requested for the connection.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Request {
+    #[default]
+    Keep,
+    /// Re-establish it. The next connection attempt satisfies this.
+    Renew,
+    /// Close it for good, because the peer's address was removed.
+    Close,
 }
 
 #[derive(Default)]
@@ -49,16 +60,14 @@ struct State {
     queued_bytes: usize,
     /// The earliest time to retry, if the last connection attempt failed.
     down_until: Option<Timestamp>,
+    /// Whether a message was rejected after `down_until`, so that the dialer should try again.
     attempt_wanted: bool,
     /// Whether the peer has contacted this node since the last connection attempt began.
     contacted: bool,
     /// Whether the peer runs a release that does not respond to heartbeats.
     ignores_heartbeats: bool,
-    /// Whether the connection must be re-established.
-    renew: bool,
+    request: Request,
     connected: bool,
-    /// Whether the peer's address was removed.
-    closed: bool,
     dialer: Option<Waker>,
 }
 
@@ -88,7 +97,9 @@ impl Outbox {
                     && !state.queue.is_empty());
             let enqueue = match state.down_until {
                 Some(until) => {
-                    state.attempt_wanted |= now >= until;
+                    if now >= until {
+                        state.attempt_wanted = true;
+                    }
                     Enqueue::Unreachable
                 }
                 None if full => Enqueue::Full,
@@ -98,8 +109,8 @@ impl Outbox {
                     Enqueue::Queued
                 }
             };
-            let work = state.attempt_wanted || !state.queue.is_empty();
-            (enqueue, state.dialer.take_if(|_| work))
+            let has_work = state.has_work();
+            (enqueue, state.dialer.take_if(|_| has_work))
         };
         if let Some(dialer) = dialer {
             dialer.wake();
@@ -110,12 +121,14 @@ impl Outbox {
     /// Polls for a reason to connect. Yields `false` if the outbox is closed.
     pub(super) fn poll_wanted(&self, waker: &Waker) -> Poll<bool> {
         let mut state = self.state.lock();
-        if state.closed {
+        if state.request == Request::Close {
             return Poll::Ready(false);
         }
-        if std::mem::take(&mut state.attempt_wanted) || !state.queue.is_empty() {
+        if state.has_work() {
+            // An attempt begins, which supersedes all earlier requests and contacts.
+            state.attempt_wanted = false;
             state.contacted = false;
-            state.renew = false;
+            state.request = Request::Keep;
             return Poll::Ready(true);
         }
         register_waker(&mut state.dialer, waker);
@@ -125,7 +138,7 @@ impl Outbox {
     /// Polls for the next action, taking up to one batch of messages.
     pub(super) fn poll_work(&self, waker: &Waker) -> Poll<Work> {
         let mut state = self.state.lock();
-        if state.renew || state.closed {
+        if state.request != Request::Keep {
             return Poll::Ready(Work::Renew);
         }
         if state.queue.is_empty() {
@@ -142,14 +155,16 @@ impl Outbox {
                 break;
             }
         }
-        Poll::Ready(Work::Write(messages, batch))
+        Poll::Ready(Work::Write { messages, batch })
     }
 
     /// Requests that the current connection, if any, be re-established.
     pub(super) fn renew(&self) {
         let dialer = {
             let mut state = self.state.lock();
-            state.renew = true;
+            if state.request == Request::Keep {
+                state.request = Request::Renew;
+            }
             state.dialer.take()
         };
         if let Some(dialer) = dialer {
@@ -159,7 +174,7 @@ impl Outbox {
 
     /// Permanently closes the connection and stops its dialer.
     pub(super) fn close(&self) {
-        self.state.lock().closed = true;
+        self.state.lock().request = Request::Close;
         self.renew();
     }
 
@@ -219,6 +234,10 @@ impl Outbox {
 }
 
 impl State {
+    fn has_work(&self) -> bool {
+        self.attempt_wanted || !self.queue.is_empty()
+    }
+
     /// Drains the queue, and rejects new messages until an attempt after `until` succeeds.
     fn mark_down(&mut self, until: Timestamp) -> VecDeque<(Port, Vec<u8>)> {
         self.down_until = Some(until);
@@ -294,7 +313,7 @@ mod tests {
             enqueue(&outbox, NOW, len);
         }
         let mut sizes = Vec::new();
-        while let Poll::Ready(Work::Write(messages, batch)) = outbox.poll_work(Waker::noop()) {
+        while let Poll::Ready(Work::Write { messages, batch }) = outbox.poll_work(Waker::noop()) {
             sizes.push((messages, batch.len()));
         }
         assert_eq!(sizes, [(2, BATCH_LEN + 13), (1, 8)]);

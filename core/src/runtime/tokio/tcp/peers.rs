@@ -37,7 +37,8 @@ struct State {
     peers: BTreeMap<NodeId, Peer>,
     /// Incremented for each learned address.
     revision: u64,
-    is_full: bool,
+    /// Whether it has been logged that the table is full.
+    is_full_logged: bool,
 }
 
 /// The address and connection state of a peer.
@@ -111,6 +112,7 @@ impl Peers {
         if let Some((incarnation, _)) = peer.learned.take() {
             peer.removed = Some(incarnation);
         }
+        // A closed outbox stays closed, so a later address needs a new one.
         std::mem::take(&mut peer.outbox).close();
         known
     }
@@ -157,13 +159,15 @@ impl Peers {
         };
         let mut state = self.state.lock();
         if state.peers.len() >= ADDRESSES_MAX && !state.peers.contains_key(&node) {
-            if !std::mem::replace(&mut state.is_full, true) {
+            if !state.is_full_logged {
+                state.is_full_logged = true;
                 log!(warn "link.too_many_peers" limit = ADDRESSES_MAX);
             }
             return;
         }
         let peer = state.peers.entry(node).or_default();
         let learned = peer.learned.as_ref().map(|(incarnation, _)| *incarnation);
+        // Gossip about a removed incarnation must not bring its address back.
         if learned.max(peer.removed) < Some(incarnation) {
             peer.learned = Some((incarnation, address));
             peer.removed = None;
