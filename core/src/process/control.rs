@@ -63,13 +63,17 @@ pub(super) struct UnreadExit {
 }
 
 struct State {
-    kill: bool,
+    /// Whether the process was killed. This overrides `exit`, whichever came first.
+    is_killed: bool,
+    /// The reason of the first exit signal that the process did not trap.
     exit: Option<ExitReason>,
-    trap: bool,
+    traps_exits: bool,
     /// Whether an abnormal exit means that it has skipped its cleanup.
     must_finish: bool,
     signals: VecDeque<Signal>,
+    /// The failures that are reported if the process exits without reading them.
     unread: SortedMap<ProcessId, UnreadExit>,
+    /// The starter that waits for the acknowledgement, until that is sent.
     start: Option<ReplySender<Start>>,
     // Separate from `task`, because a body may poll its signals with its own waker.
     receiver: Option<Waker>,
@@ -90,9 +94,9 @@ impl Control {
     pub(super) fn new(trap: bool, start: Option<ReplySender<Start>>) -> Self {
         Self {
             state: Mutex::new(State {
-                kill: false,
+                is_killed: false,
                 exit: None,
-                trap,
+                traps_exits: trap,
                 must_finish: false,
                 signals: VecDeque::new(),
                 unread: SortedMap::new(),
@@ -131,7 +135,7 @@ impl Control {
     pub(super) fn pending_exit(&self, waker: &Waker) -> Option<ExitReason> {
         let mut state = self.state.lock();
         register_waker(&mut state.task, waker);
-        if state.kill {
+        if state.is_killed {
             Some(ExitReason::Killed)
         } else {
             state.exit.clone()
@@ -140,11 +144,13 @@ impl Control {
 
     pub(super) fn kill(&self) -> Option<Waker> {
         let mut state = self.state.lock();
-        state.kill = true;
+        state.is_killed = true;
         self.attest_termination();
         state.task.take()
     }
 
+    /// Delivers an exit signal, from a link if `linked` and otherwise on request. Returns the task
+    /// to wake.
     pub(super) fn exit(
         &self,
         from: Option<ProcessId>,
@@ -152,8 +158,11 @@ impl Control {
         linked: bool,
     ) -> Option<Waker> {
         let mut state = self.state.lock();
-        if state.trap {
-            state.must_finish |= !linked && !reason.is_abnormal();
+        if state.traps_exits {
+            // After a request to stop, the process is expected to complete its cleanup.
+            if !linked && !reason.is_abnormal() {
+                state.must_finish = true;
+            }
             let signal = Signal::Exit {
                 from,
                 reason: reason.clone(),
@@ -253,7 +262,7 @@ impl Control {
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {
-        std::mem::replace(&mut self.state.lock().trap, trap)
+        std::mem::replace(&mut self.state.lock().traps_exits, trap)
     }
 
     pub(super) fn poll_signal(&self, waker: &Waker) -> Poll<Signal> {
@@ -293,7 +302,7 @@ impl Control {
     /// Returns `true` if the process is about to be terminated, regardless of its body.
     pub(super) fn is_terminating(&self) -> bool {
         let state = self.state.lock();
-        state.kill || state.exit.is_some()
+        state.is_killed || state.exit.is_some()
     }
 
     pub(super) fn try_signal(&self) -> Option<Signal> {
@@ -308,7 +317,7 @@ impl Control {
 
     /// Returns `true` if exit signals are delivered as [`Signal`]s.
     pub(super) fn traps_exits(&self) -> bool {
-        self.state.lock().trap
+        self.state.lock().traps_exits
     }
 
     /// Sends the start acknowledgement, unless one was already sent. Returns `true` if it

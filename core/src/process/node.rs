@@ -531,8 +531,10 @@ impl<R: Runtime> Node<R> {
             table.publish(process, reason, wakers)
         });
         is_observed |= effects.is_observed;
-        if let (Some(path), ExitReason::Error(_) | ExitReason::Panic(_), true) =
-            (&effects.path, reason, effects.is_parent_terminating)
+        // A terminating parent cannot act on the failure, so it is reported here.
+        if effects.is_parent_terminating
+            && matches!(reason, ExitReason::Error(_) | ExitReason::Panic(_))
+            && let Some(path) = &effects.path
         {
             let path = path.clone();
             let reason = reason.clone();
@@ -545,9 +547,13 @@ impl<R: Runtime> Node<R> {
         }
         for watcher in effects.external {
             // The watcher may have stopped waiting.
-            is_observed |= watcher.send(reason.clone()).is_ok();
+            let sent = watcher.send(reason.clone());
+            is_observed |= sent.is_ok();
         }
-        if let (Some(path), ExitReason::Panic(text), false) = (effects.path, reason, is_observed) {
+        if !is_observed
+            && let ExitReason::Panic(text) = reason
+            && let Some(path) = effects.path
+        {
             self.runtime().unseen_panic(process, &path, text);
         }
         for stop in effects.stop_waiters {

@@ -69,8 +69,11 @@ pub(super) struct Entry {
     pub(super) children: BTreeSet<ProcessId>,
     links: BTreeSet<ProcessId>,
     spawn_link: Option<Link>,
+    /// The monitors on this process.
     watchers: BTreeMap<MonitorRef, Watcher>,
+    /// The monitors that this process holds, with their targets.
     watching: BTreeMap<MonitorRef, ProcessId>,
+    /// Whether the body has ended, so that the process only waits for its children.
     exiting: bool,
     childless_waker: Option<Waker>,
     task: Option<TaskHandle>,
@@ -101,6 +104,7 @@ pub(super) struct Table {
     entries: BTreeMap<ProcessId, Entry>,
     last_local: u64,
     last_monitor: u64,
+    /// Whether the node is stopping, so that it accepts no top-level process.
     closed: bool,
 }
 

@@ -117,13 +117,17 @@ struct State<M> {
     intake: Intake,
     /// Whether the queue counts as full, because the receiver may still decline to start.
     is_held: bool,
+    /// The number of messages that were dropped with the receiver.
     dropped: usize,
+    /// The number of live addresses. Without any, an empty queue has ended.
     addresses: usize,
     receiver: Option<Waker>,
     // The waiting senders, in ticket order. A new sender never overtakes them.
     waiting: VecDeque<Waiter<M>>,
     last_ticket: u64,
+    /// The number of messages that the policy has dropped.
     discarded: u64,
+    /// The value of `discarded` at the last call of `on_discard`.
     reported: u64,
     on_discard: Option<DiscardCallback>,
     ownership: Ownership<M>,
@@ -147,7 +151,9 @@ impl<M> Deferred<M> {
         for waker in self.wakers {
             waker.wake();
         }
-        if let (Some(hook), false) = (self.hook, self.messages.is_empty()) {
+        if let Some(hook) = self.hook
+            && !self.messages.is_empty()
+        {
             hook(self.messages);
         }
     }
@@ -179,7 +185,9 @@ impl<M> State<M> {
 
     /// Reports new discards. Without a receiver, the report is deferred until there is one.
     fn report_discards(&mut self) {
-        if let (Some(on_discard), true) = (&self.on_discard, self.discarded > self.reported) {
+        if let Some(on_discard) = &self.on_discard
+            && self.discarded > self.reported
+        {
             on_discard(self.discarded);
             self.reported = self.discarded;
         }
@@ -481,6 +489,7 @@ impl<M> Queue<M> {
             } else {
                 0
             };
+            // Each message is popped, and pushed again if it stays, which preserves the order.
             for following in (0..state.messages.len()).rev() {
                 let limit = state.byte_limit.as_ref();
                 let size = limit.and_then(|limit| limit.sizes.front().copied());
