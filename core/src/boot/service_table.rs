@@ -47,6 +47,7 @@ pub(super) struct ServiceTable {
     /// The number of phases that have begun.
     phases: usize,
     failed: Option<(Label, ExitReason)>,
+    /// The number of supervisor events so far. It orders starts and exits at the same instant.
     sequence: u64,
 }
 
@@ -74,7 +75,9 @@ impl ServiceTable {
             *service = Service::new(service.index, service.options);
         }
         self.state = BootState::Starting;
-        (self.first_starts, self.phases, self.failed) = (0, 0, None);
+        self.first_starts = 0;
+        self.phases = 0;
+        self.failed = None;
         let order = self.plan.order();
         let mut events = vec![BootEvent::Planned { order }];
         self.begin_phases(&mut events);
@@ -150,7 +153,8 @@ impl ServiceTable {
     pub(super) fn close(&mut self) {
         self.state = BootState::Stopped;
         for service in self.services.values_mut() {
-            if service.process.take().is_some() {
+            if service.process.is_some() {
+                service.process = None;
                 service.state = ServiceState::Down;
                 service.down_reason = "terminated with the boot".into();
             }
@@ -252,11 +256,13 @@ impl ServiceTable {
         }
         let finished = service.options.transient && !expected && !reason.is_abnormal();
         service.process = None;
-        (service.state, service.down_reason) = if finished {
-            (ServiceState::Finished, "finished".into())
+        if finished {
+            service.state = ServiceState::Finished;
+            service.down_reason = "finished".into();
         } else {
-            (ServiceState::Down, format!("not running: {reason}").into())
-        };
+            service.state = ServiceState::Down;
+            service.down_reason = format!("not running: {reason}").into();
+        }
         service.last_exit = self.sequence;
         events.push(BootEvent::ServiceStopped {
             service: name.clone(),
@@ -303,14 +309,14 @@ impl ServiceTable {
         };
         let (to, detail) = service.health();
         let detail = detail.clone();
-        match service.last_health.replace(to) {
-            Some(from) if from != to => events.push(BootEvent::HealthChanged {
+        let previous = service.last_health.replace(to);
+        if let Some(from) = previous.filter(|from| *from != to) {
+            events.push(BootEvent::HealthChanged {
                 service: name.clone(),
                 from,
                 to,
                 detail,
-            }),
-            Some(_) | None => {}
+            });
         }
     }
 

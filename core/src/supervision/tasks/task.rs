@@ -275,7 +275,8 @@ impl<R: Runtime, T> Task<R, T> {
 
     /// Removes the normal exit signal that the caller received through the link.
     fn discard_normal_exit(&mut self) {
-        if std::mem::take(&mut self.notified) {
+        if self.notified {
+            self.notified = false;
             let node = self.shared.node();
             node.discard_normal_exit(self.caller, self.process);
         }
@@ -308,7 +309,8 @@ impl<R: Runtime, T> Task<R, T> {
 
     /// Unlinks the task from its caller.
     fn unlink(&mut self) {
-        if std::mem::take(&mut self.linked) {
+        if self.linked {
+            self.linked = false;
             self.shared.node().unlink(self.process, self.caller);
         }
     }
@@ -318,6 +320,7 @@ impl<R: Runtime, T> Task<R, T> {
         self.unlink();
         self.discard_normal_exit();
         match self.receiver.close() {
+            // The caller has received the failure as an exit signal, so it is not reported again.
             Some(Outcome::Failed(failure)) if self.has_signalled() => {
                 failure.escalate_by_link(self.process);
             }
@@ -353,6 +356,8 @@ fn exit_callback<T: Send + 'static>(
 ) -> ExitCallback {
     Box::new(move |end| {
         let value = value.lock().take();
+        // A task can fail after it has returned its value. The handle then receives the value, and
+        // the failure goes back to the supervisor, as does one whose handle is gone.
         let (outcome, unsettled) = match (value, end) {
             (Some(value), TaskExit::Exited { failure, .. }) => (Outcome::Value(value), failure),
             (Some(value), TaskExit::SupervisorEnded) => (Outcome::Value(value), None),
