@@ -54,13 +54,16 @@ struct Header {
 }
 
 /// A received packet.
-pub(crate) struct Packet<'a>(Header, &'a [u8]);
+pub(crate) struct Packet<'a> {
+    header: Header,
+    data: &'a [u8],
+}
 
 impl<'a> Packet<'a> {
     /// Returns `None` if the packet is malformed or has another protocol version.
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (header, data) = postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
-        (data.len() <= SEGMENT_LEN_MAX).then_some(Self(header, data))
+        (data.len() <= SEGMENT_LEN_MAX).then_some(Self { header, data })
     }
 }
 
@@ -87,10 +90,13 @@ pub(crate) struct Link {
     heartbeat_at: Timestamp,
     retry_at: Timestamp,
     retries: u32,
+    /// A moving average of the round-trip time.
     round_trip: Duration,
+    /// The number of the next segment of the incoming stream.
     expected: u64,
     /// Segments that arrived before their predecessors.
     out_of_order: SortedMap<u64, Vec<u8>>,
+    /// The time at which an acknowledgement is due, or `Timestamp::MAX` if none is.
     ack_at: Timestamp,
     /// The share of the peer's window, in bytes, that awaits an acknowledgement.
     unacked_len: usize,
@@ -147,12 +153,13 @@ impl Link {
 
     /// Returns `true` if the packet shows that the peer has abandoned this link.
     pub(crate) fn is_superseded_by(&self, packet: &Packet<'_>) -> bool {
-        self.is_established && Some(packet.0.from) > self.peer
+        self.is_established && Some(packet.header.from) > self.peer
     }
 
     /// Handles a packet that does not supersede the link. Appends new bytes to `stream`.
     pub(crate) fn receive(&mut self, now: Timestamp, packet: &Packet<'_>, stream: &mut Vec<u8>) {
-        let Packet(header, data) = *packet;
+        let Packet { header, data } = *packet;
+        // A delayed packet from an earlier link of the peer.
         if Some(header.from) < self.peer {
             return;
         }
@@ -160,9 +167,11 @@ impl Link {
         if !header.is_established {
             self.peer_reads_names = data.starts_with(&[READS_NAMES]);
         }
+        // The peer has not seen this epoch yet. The acknowledgement carries it.
         if header.to != Some(self.own) {
             return self.schedule_ack(now);
         }
+        // The peer has echoed this epoch. It needs the echo of its own until it is established too.
         if !self.is_established || !header.is_established {
             self.is_established = true;
             self.schedule_ack(now);
@@ -178,10 +187,12 @@ impl Link {
         }
         stream.extend_from_slice(data);
         self.expected += 1;
+        // The window also limits the number of segments, so a short one takes a minimum share.
         self.unacked_len += data.len().max(WINDOW / SEGMENTS_MAX);
         while let Some(data) = self.out_of_order.remove(&self.expected) {
             stream.extend_from_slice(&data);
             self.expected += 1;
+            // A gap has closed. An immediate acknowledgement stops the peer's retransmissions.
             self.unacked_len = WINDOW;
         }
         let is_urgent = self.unacked_len >= WINDOW / 4;
@@ -199,6 +210,8 @@ impl Link {
         {
             self.acked += 1;
             self.in_flight_len -= segment.data.len();
+            // The acknowledgement of a resent segment may belong to any of its copies (Karn's
+            // rule).
             if !segment.is_resent {
                 self.round_trip = (self.round_trip * 3 + now.since(segment.sent)) / 4;
             }
@@ -223,10 +236,12 @@ impl Link {
 
     /// Returns the time of the next call to [`transmit`](Self::transmit).
     pub(crate) fn deadline(&self) -> Timestamp {
-        let next = match (self.is_established, self.in_flight.is_empty()) {
-            (false, _) => self.retry_at,
-            (true, false) => self.retry_at.min(self.heartbeat_at),
-            (true, true) => self.heartbeat_at,
+        let next = if !self.is_established {
+            self.retry_at
+        } else if self.in_flight.is_empty() {
+            self.heartbeat_at
+        } else {
+            self.retry_at.min(self.heartbeat_at)
         };
         next.min(self.ack_at).min(self.expiry())
     }
@@ -234,7 +249,8 @@ impl Link {
     /// Passes the packets that are due to `send`.
     pub(crate) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
         let mut has_sent = false;
-        if now >= self.retry_at && !(self.is_established && self.in_flight.is_empty()) {
+        let awaits_ack = !self.is_established || !self.in_flight.is_empty();
+        if awaits_ack && now >= self.retry_at {
             for (number, segment) in (self.acked..).zip(&self.in_flight) {
                 send(self.packet(Some(number), &segment.data));
                 has_sent = true;
@@ -242,8 +258,11 @@ impl Link {
             self.in_flight
                 .iter_mut()
                 .for_each(|segment| segment.is_resent = true);
+            // A handshake is a bare acknowledgement, and is repeated without backoff.
             self.schedule_ack(now);
-            self.retries += u32::from(self.is_established);
+            if self.is_established {
+                self.retries += 1;
+            }
             self.retry_at = now + self.retry_delay();
         }
         while let Some(data) = self.next_segment(now) {
@@ -265,10 +284,14 @@ impl Link {
             has_sent = true;
         }
         if has_sent {
-            (self.ack_at, self.unacked_len) = (Timestamp::MAX, 0);
+            // Every packet carries an acknowledgement.
+            self.ack_at = Timestamp::MAX;
+            self.unacked_len = 0;
         }
+        // Moving the rest only once it is the smaller half keeps the copying linear.
         if self.taken > self.queue.len() / 2 {
-            self.queue.drain(..std::mem::take(&mut self.taken));
+            self.queue.drain(..self.taken);
+            self.taken = 0;
         }
     }
 

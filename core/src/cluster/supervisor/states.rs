@@ -41,6 +41,7 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Res
         ))
     };
     let bytes = encode_state(state)?;
+    // An encoding by position has no field names, so an omitted field would shift the others.
     let shape = Shape::of(state)?;
     if let Some(field) = shape.skipped {
         return Err(unloadable(&format!(
@@ -62,6 +63,7 @@ pub(crate) struct Fence {
     /// The key of the child's record.
     pub(crate) key: store::Key,
     revision: Revision,
+    /// The instance's [`StoredRecord::start`], or `None` for a child that does not exist.
     start: Option<(Revision, u64)>,
 }
 

@@ -1,4 +1,4 @@
-//! A node's knowledge of the supervisor's keys, and what waits for it. Performs no I/O.
+//! A node's knowledge of the supervisor's keys, and the requests that wait for it. Performs no I/O.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -179,12 +179,14 @@ impl View {
 
     /// Records that a sender needs a child. Returns `true` if the record must be fetched.
     pub(super) fn ask(&mut self, key: &Key) -> bool {
-        self.behind_since.is_some()
-            && self.asked.len() < REQUESTS_MAX
-            && self.asked.insert(key.clone())
+        // A watch that keeps up delivers the record by itself.
+        if self.behind_since.is_none() || self.asked.len() >= REQUESTS_MAX {
+            return false;
+        }
+        self.asked.insert(key.clone())
     }
 
-    /// Asks the host of a stopping node to start a child, if no other node can. Returns `true` then.
+    /// Makes the host of a stopping node start a child if no other node can. Returns `true` if so.
     pub(super) fn want(&mut self, key: &Key) -> bool {
         let stored = self.records.get(key);
         let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
@@ -267,7 +269,9 @@ impl View {
         }
         self.external.extend(record::parse_external_key(key));
         let affects_children = apply_to_hosts(Arc::make_mut(&mut self.hosts), key, entry);
-        self.changed.as_mut()?.hosts |= affects_children;
+        if affects_children && let Some(changed) = &mut self.changed {
+            changed.hosts = true;
+        }
         None
     }
 }

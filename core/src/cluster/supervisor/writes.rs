@@ -34,8 +34,13 @@ struct Offer {
     revision: Revision,
     /// `None` while a write of it is in doubt.
     record: Option<HostRecord>,
-    /// The record that is being written.
-    writing: Option<(HostRecord, BoxFuture<'static, Outcome>)>,
+    writing: Option<HostWrite>,
+}
+
+/// A write of the host's key.
+struct HostWrite {
+    record: HostRecord,
+    outcome: BoxFuture<'static, Outcome>,
 }
 
 pub(super) struct Writes<'a> {
@@ -46,7 +51,9 @@ pub(super) struct Writes<'a> {
     /// The size of the batch's states.
     batch_len: usize,
     in_flight: Jobs<(Vec<(Key, Write)>, Outcome)>,
+    /// The number of batches sent, which serves as the key of the next one in `in_flight`.
     sent: u64,
+    /// Whether the last transaction returned an error.
     is_failing: bool,
 }
 
@@ -148,19 +155,18 @@ impl<'a> Writes<'a> {
     /// Returns the result of a transaction, unless it is in doubt. An outage is reported once.
     fn settle(&mut self, outcome: Outcome) -> Option<Transacted> {
         let was_failing = std::mem::replace(&mut self.is_failing, outcome.is_err());
-        let report = |error| {
-            let failure = self.directory.node().failure(WriteFailed(error));
-            failure.report(Severity::Warning);
-        };
         match outcome {
-            Ok(done) => return Some(done),
-            Err(_) if was_failing => {}
-            Err(error) => report(error),
+            Ok(done) => Some(done),
+            Err(_) if was_failing => None,
+            Err(error) => {
+                let failure = self.directory.node().failure(WriteFailed(error));
+                failure.report(Severity::Warning);
+                None
+            }
         }
-        None
     }
 
-    /// Adds what the batches that have returned show to the view, and returns their slots' inputs.
+    /// Updates the view from the completed batches, and returns the inputs for their slots.
     pub(super) fn poll(
         &mut self,
         now: Timestamp,
@@ -192,6 +198,8 @@ impl<'a> Writes<'a> {
         Ok(inputs)
     }
 
+    /// Updates the view from a completed batch. One that has failed has read each of its records,
+    /// and then the host's key.
     fn learn(&self, batch: Vec<(Key, Write)>, done: &Transacted) -> Result<(), Fenced> {
         // A record that another host has taken must not pass for one that this host has released.
         if done
@@ -231,11 +239,15 @@ impl<'a> Writes<'a> {
         let mut delay = Duration::ZERO;
         let mut is_confirmed = false;
         while self.offer.record.as_ref() != Some(record) {
-            let writing = self.offer.writing.take().filter(|(it, _)| it == record);
-            let writing = writing.unwrap_or_else(|| (record.clone(), self.put_host(record, delay)));
+            // The write of another record is abandoned, and may still take effect.
+            let writing = self.offer.writing.take().filter(|it| it.record == *record);
+            let writing = writing.unwrap_or_else(|| HostWrite {
+                record: record.clone(),
+                outcome: self.put_host(record, delay),
+            });
             self.offer.record = None;
-            let Poll::Ready(outcome) = self.offer.writing.insert(writing).1.as_mut().poll(task)
-            else {
+            let writing = self.offer.writing.insert(writing);
+            let Poll::Ready(outcome) = writing.outcome.as_mut().poll(task) else {
                 break;
             };
             self.offer.writing = None;
@@ -243,13 +255,15 @@ impl<'a> Writes<'a> {
             let Some(done) = self.settle(outcome) else {
                 continue;
             };
-            (self.offer.revision, self.offer.record) = match done.readings().next() {
-                None => (done.revision, Some(record.clone())),
-                Some(found) => {
-                    let entry = found.entries.first().ok_or(Fenced)?;
-                    (entry.mod_revision, HostRecord::read(&entry.value))
-                }
-            };
+            // The transaction reads the key only if its comparison has failed.
+            if let Some(found) = done.readings().next() {
+                let entry = found.entries.first().ok_or(Fenced)?;
+                self.offer.revision = entry.mod_revision;
+                self.offer.record = HostRecord::read(&entry.value);
+            } else {
+                self.offer.revision = done.revision;
+                self.offer.record = Some(record.clone());
+            }
             let revision = self.offer.revision;
             self.directory.change(|view| view.records.expect(revision));
             delay = Duration::ZERO;
