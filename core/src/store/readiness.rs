@@ -13,15 +13,25 @@ use crate::sync::Mutex;
 /// The time allowed for a supervisor to restart a store that it stopped in a group restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(1);
 
+/// The stage of the store's process.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    /// It has not started, or has exited.
+    #[default]
+    Stopped,
+    /// It is running, but not serving requests yet.
+    Starting,
+    Serving,
+}
+
 #[derive(Default)]
 struct State {
-    open: bool,
-    /// Whether the store process is running.
-    is_running: bool,
+    stage: Stage,
     /// Whether a supervisor may restart the process.
     restarts: bool,
     /// The deadline for that restart, if the supervisor stopped the process.
     until: Option<Timestamp>,
+    /// The number of changes, so that a waiter does not miss one before it has registered.
     changes: u64,
     last_waiter: u64,
     waiting: SortedMap<u64, Waker>,
@@ -44,12 +54,17 @@ impl Readiness {
 
     /// Records that the store process has started.
     pub(super) fn begin(&self) {
-        self.change(|state| (state.is_running, state.until) = (true, None));
+        self.change(|state| {
+            if state.stage == Stage::Stopped {
+                state.stage = Stage::Starting;
+            }
+            state.until = None;
+        });
     }
 
     /// Records that the store is serving requests.
     pub(super) fn open(&self) {
-        self.change(|state| state.open = true);
+        self.change(|state| state.stage = Stage::Serving);
     }
 
     /// Records that the process is exiting on request.
@@ -59,7 +74,7 @@ impl Readiness {
 
     /// Records that the process has exited.
     pub(super) fn end(&self) {
-        self.change(|state| (state.open, state.is_running) = (false, false));
+        self.change(|state| state.stage = Stage::Stopped);
     }
 
     /// Waits up to `limit` until the store is serving. Fails immediately if it has stopped
@@ -77,13 +92,12 @@ impl Readiness {
         loop {
             let (until, seen) = {
                 let state = self.0.lock();
-                if state.open {
-                    return Ok(());
-                }
-                if !state.is_running && !state.restarts {
-                    return Err(Unavailable::NotRunning);
-                }
-                let until = if state.is_running { None } else { state.until };
+                let until = match state.stage {
+                    Stage::Serving => return Ok(()),
+                    Stage::Starting => None,
+                    Stage::Stopped if state.restarts => state.until,
+                    Stage::Stopped => return Err(Unavailable::NotRunning),
+                };
                 (until, state.changes)
             };
             let now = clock.now();

@@ -397,7 +397,8 @@ impl KeySpace {
     }
 
     pub(super) const fn load_head(&mut self, revision: Revision, compacted: Revision) {
-        (self.revision, self.compacted) = (revision, compacted);
+        self.revision = revision;
+        self.compacted = compacted;
     }
 
     /// Adds a version, sharing its memory with `similar` if that has the same one. Returns

@@ -147,7 +147,8 @@ impl Leases {
     }
 
     pub(super) const fn load_head(&mut self, chosen: u64, granted: u64) {
-        (self.chosen, self.granted) = (chosen, granted);
+        self.chosen = chosen;
+        self.granted = granted;
     }
 
     pub(super) fn load(

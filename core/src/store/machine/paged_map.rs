@@ -26,7 +26,7 @@ struct Position {
 /// copied when it is first modified afterwards. It is serialized like a `BTreeMap`.
 #[derive(Clone)]
 pub(super) struct PagedMap<K, V> {
-    /// Sorted, and never empty.
+    /// The entries in order. No page is empty.
     pages: Vec<Arc<Vec<(K, V)>>>,
     len: usize,
 }
@@ -56,6 +56,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         Position { page, offset }
     }
 
+    /// Returns the position of `key`, or as an error the position at which it would be inserted.
     fn find(&self, key: &K) -> Result<Position, Position> {
         let position = self.partition(|other| other < key);
         match self
@@ -139,7 +140,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
             // At a page boundary. Filling the earlier one keeps ascending insertions dense.
             match page.checked_sub(1) {
                 Some(before) if self.pages[before].len() < PAGE_LEN => {
-                    (page, offset) = (before, self.pages[before].len());
+                    page = before;
+                    offset = self.pages[before].len();
                 }
                 _ if page == self.pages.len() => {
                     return self.pages.push(Arc::new(vec![(key, value)]));
@@ -151,7 +153,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
             let upper = Arc::make_mut(&mut self.pages[page]).split_off(PAGE_LEN / 2);
             self.pages.insert(page + 1, Arc::new(upper));
             if offset > PAGE_LEN / 2 {
-                (page, offset) = (page + 1, offset - PAGE_LEN / 2);
+                page += 1;
+                offset -= PAGE_LEN / 2;
             }
         }
         Arc::make_mut(&mut self.pages[page]).insert(offset, (key, value));
@@ -164,6 +167,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         if entries.is_empty() {
             self.pages.remove(page);
         } else if entries.len() * 4 < entries.capacity() {
+            // Pages are never merged, so sparse ones would otherwise keep their memory.
             entries.shrink_to_fit();
         }
         self.len -= 1;

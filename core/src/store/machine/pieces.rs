@@ -134,7 +134,8 @@ impl Assembler {
         let machine = &mut self.machine;
         match item {
             Item::Begin { limits, upgraded } => {
-                (machine.limits, machine.upgraded) = (limits, upgraded);
+                machine.limits = limits;
+                machine.upgraded = upgraded;
             }
             Item::Leases { chosen, granted } => machine.leases.load_head(chosen, granted),
             Item::Lease {

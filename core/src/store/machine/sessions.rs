@@ -156,7 +156,8 @@ impl Sessions {
     }
 
     pub(super) const fn load_head(&mut self, opened: u64, uses: u64) {
-        (self.opened, self.uses) = (opened, uses);
+        self.opened = opened;
+        self.uses = uses;
     }
 
     pub(super) fn load(&mut self, id: SessionId, forgotten: u64, used: u64) {

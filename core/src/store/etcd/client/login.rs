@@ -45,13 +45,24 @@ impl LoginFailure {
     }
 }
 
+/// A login in progress.
+struct PendingLogin<T> {
+    login: BoxFuture<'static, Result<T, LoginFailure>>,
+    started_at: Timestamp,
+}
+
+/// The time after a failed login during which callers receive its error.
+struct Backoff {
+    error: WireError,
+    retry_at: Timestamp,
+}
+
 struct State<T> {
     /// The client of the last successful login, and the number of its token.
     client: Option<(T, u64)>,
-    /// The login in progress and its start.
-    pending: Option<(BoxFuture<'static, Result<T, LoginFailure>>, Timestamp)>,
-    /// The error of the last login, and the end of its backoff.
-    failed: Option<(WireError, Timestamp)>,
+    pending: Option<PendingLogin<T>>,
+    /// Set if the last login has failed.
+    failed: Option<Backoff>,
     next_backoff: Duration,
     /// The number of calls to [`Login::release_waiters`].
     releases: u64,
@@ -67,11 +78,15 @@ impl<T> State<T> {
                 self.failed = None;
                 self.next_backoff = BACKOFF_MIN;
             }
-            Err(failure) if failure.may_have_hashed => {
-                self.failed = Some((failure.error, now + self.next_backoff));
-                self.next_backoff = BACKOFF_MAX.min(self.next_backoff * 2);
+            Err(failure) => {
+                let mut retry_at = now;
+                if failure.may_have_hashed {
+                    retry_at = now + self.next_backoff;
+                    self.next_backoff = BACKOFF_MAX.min(self.next_backoff * 2);
+                }
+                let error = failure.error;
+                self.failed = Some(Backoff { error, retry_at });
             }
-            Err(failure) => self.failed = Some((failure.error, now)),
         }
     }
 }
@@ -129,8 +144,9 @@ impl<T: Clone + Send + 'static> Login<T> {
         let check = || {
             let state = &mut *self.state.lock();
             loop {
-                if let Some((login, started_at)) = &mut state.pending {
-                    if *waiting.get_or_insert(state.releases) != state.releases {
+                if let Some(PendingLogin { login, started_at }) = &mut state.pending {
+                    let releases_before = *waiting.get_or_insert(state.releases);
+                    if releases_before != state.releases {
                         return Some(Err(still_pending(self.clock.now().since(*started_at))));
                     }
                     let waker = Waker::from(self.waiters.clone());
@@ -139,6 +155,7 @@ impl<T: Clone + Send + 'static> Login<T> {
                         return None;
                     };
                     state.finish(result, self.clock.now());
+                    // The other waiters need the result too.
                     waker.wake();
                 }
                 if let Some((client, token)) = &state.client
@@ -147,13 +164,17 @@ impl<T: Clone + Send + 'static> Login<T> {
                     return Some(Ok((client.clone(), *token)));
                 }
                 let now = self.clock.now();
-                if let Some((error, retry_at)) = &state.failed
+                // A caller that has waited for the failed login does not start another.
+                if let Some(Backoff { error, retry_at }) = &state.failed
                     && (waiting.is_some() || now < *retry_at)
                 {
                     return Some(Err(error.clone()));
                 }
                 let login = log_in(state.client.as_ref().map(|(client, _)| client.clone()));
-                state.pending = Some((Box::pin(bounded(self.clock.clone(), login)), now));
+                state.pending = Some(PendingLogin {
+                    login: Box::pin(bounded(self.clock.clone(), login)),
+                    started_at: now,
+                });
             }
         };
         self.waiters.0.wait_for(check).await
