@@ -50,13 +50,15 @@ impl Rejections {
     /// Records a rejection. Returns `true` if an election should start.
     fn add(&mut self, now: Timestamp) -> bool {
         if now.since(self.last) >= self.reset_after {
-            (self.count, self.needed) = (0, Self::NEEDED);
+            self.count = 0;
+            self.needed = Self::NEEDED;
         }
         self.last = now;
         self.count += 1;
         let enough = self.count >= self.needed;
         if enough {
-            (self.count, self.needed) = (0, self.needed.saturating_mul(2));
+            self.count = 0;
+            self.needed = self.needed.saturating_mul(2);
         }
         enough
     }
@@ -71,6 +73,14 @@ enum PreVote {
     Rejected,
     /// No majority responded in time, too many voters are suspect, or this node cannot lead.
     NoQuorum,
+}
+
+/// One node's response to a pre-vote.
+struct PreVoteResponse {
+    voter: u32,
+    is_granted: bool,
+    /// Whether the voter may have lost entries; see `replication/ballot.rs`.
+    is_suspect: bool,
 }
 
 /// The state that determines a node's response to a pre-vote.
@@ -111,7 +121,11 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         // The winner sends its first heartbeat up to six fsyncs after this node's vote.
         let is_pending = |vote: Vote| !vote.committed && vote.leader_id.node_id != replica.id();
         let has_voted = replica.log.vote().is_some_and(is_pending);
-        let grace = timeouts.election * u32::from(has_voted);
+        let grace = if has_voted {
+            timeouts.election
+        } else {
+            Duration::ZERO
+        };
         let remaining = (election_timeout + grace).saturating_sub(since_leader);
         if !remaining.is_zero() {
             runtime.sleep(remaining).await;
@@ -129,7 +143,9 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
                 replica.time_since_leader().await >= Some(timeouts.election)
                     && !waits_for_disks(&replica).await
             }
-            PreVote::Rejected => !waits_for_disks(&replica).await && rejections.add(runtime.now()),
+            // A rejection does not count while slow disks explain the leader's silence.
+            PreVote::Rejected if waits_for_disks(&replica).await => false,
+            PreVote::Rejected => rejections.add(runtime.now()),
             PreVote::NoQuorum => false,
         };
         if !starts {
@@ -164,7 +180,7 @@ async fn waits_for_disks(replica: &Replica) -> bool {
     // A node that leads, or has voted within the lease, rejects pre-votes. A grant therefore shows
     // that no heartbeat is to be expected from it.
     let pre_vote = request_pre_vote(replica, chosen, replica.last()).await;
-    let has_given_up = pre_vote.is_some_and(|(_, grant)| grant.is_some());
+    let has_given_up = pre_vote.is_some_and(|response| response.is_granted);
     let is_reachable = replica.reaches(chosen).await;
     // A vote or a heartbeat during these requests makes their results obsolete.
     (is_reachable && !has_given_up) || latest() != before
@@ -222,11 +238,14 @@ async fn poll_voters<T>(
     granted.insert(id, replica.log.is_suspect_for(last));
     std::future::poll_fn(|task| {
         pending.retain_mut(|response| match response.as_mut().poll(task) {
-            Poll::Ready(response) => {
-                responded.extend(response.map(|(voter, _)| voter));
-                granted.extend(response.and_then(|(voter, grant)| Some((voter, grant?))));
+            Poll::Ready(Some(response)) => {
+                responded.insert(response.voter);
+                if response.is_granted {
+                    granted.insert(response.voter, response.is_suspect);
+                }
                 false
             }
+            Poll::Ready(None) => false,
             Poll::Pending => true,
         });
         let all = pending.is_empty();
@@ -235,13 +254,12 @@ async fn poll_voters<T>(
     .await
 }
 
-/// Requests a pre-vote from one node. Returns its ID and, if it granted the pre-vote, whether it
-/// is suspect. Returns `None` without a response.
+/// Requests a pre-vote from one node. Returns `None` without a response.
 async fn request_pre_vote(
     replica: &Replica,
     voter: u32,
     last: Option<LogId>,
-) -> Option<(u32, Option<bool>)> {
+) -> Option<PreVoteResponse> {
     let request = Request::PreVote(last);
     let limit = replica.timeouts.heartbeat;
     let envelope = replica.transport.try_call(voter, &request, limit).await?;
@@ -251,7 +269,11 @@ async fn request_pre_vote(
     let is_suspect = envelope
         .metadata
         .is_some_and(|metadata| metadata.is_suspect);
-    Some((voter, is_granted.then_some(is_suspect)))
+    Some(PreVoteResponse {
+        voter,
+        is_granted,
+        is_suspect,
+    })
 }
 
 #[cfg(test)]

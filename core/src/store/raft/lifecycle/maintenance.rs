@@ -48,7 +48,8 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
         runtime.sleep(election / 2).await;
         replica.peers.marks.catch_up().await?;
         let fsync = replica.peers.marks.fsync_time_at_vote();
-        if fsync > election / 2 && !std::mem::replace(&mut is_disk_reported, true) {
+        if fsync > election / 2 && !is_disk_reported {
+            is_disk_reported = true;
             let node = NodeId(replica.id());
             let slow = SlowDisk {
                 node,
@@ -61,13 +62,19 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
         replica.transport.buffers().expire(since);
         replica.incoming.expire(since);
         let halted = replica.shared.lock().halted;
-        if let Some(halt) = halted.filter(|_| !std::mem::replace(&mut is_halt_saved, true)) {
+        if let Some(halt) = halted
+            && !is_halt_saved
+        {
+            is_halt_saved = true;
             replica.node.failure(halt).report(Severity::Error);
             halt.write(&replica.files).await?;
             *replica.health.saved_halt.lock() = Some(halt);
         }
         // One proposal at a time; a failed one is repeated in the next round.
-        proposed.take_if(PendingProposal::is_settled);
+        let outcome = proposed.as_mut().and_then(PendingProposal::try_outcome);
+        if outcome.is_some() {
+            proposed = None;
+        }
         if proposed.is_none()
             && let Some(control) = next_setting(replica, quota)
         {

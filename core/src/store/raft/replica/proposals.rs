@@ -5,6 +5,7 @@
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -60,17 +61,24 @@ impl PendingProposal {
         self.0.await.unwrap_or(Err(RpcError::Unknown))
     }
 
-    /// Returns `true` once the proposal is applied or has failed, and discards the outcome.
-    pub(crate) fn is_settled(&mut self) -> bool {
-        self.0.try_take().is_some()
+    /// Takes the outcome, once the proposal is applied or has failed.
+    pub(crate) fn try_outcome(&mut self) -> Option<Outcome> {
+        self.0.try_take()
     }
+}
+
+/// The destination of the outcome of a proposal that has left the queue.
+struct Proposer {
+    sender: ReplySender<Outcome>,
+    /// The proposal's key in [`Queue::in_flight`], if it is deduplicated.
+    id: Option<Id>,
 }
 
 /// The steps of one entry, and the receivers of their outcomes.
 #[derive(Default)]
 struct NextEntry {
     steps: Vec<Step>,
-    senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
+    senders: Vec<Proposer>,
 }
 
 struct Queue {
@@ -108,6 +116,8 @@ impl Proposals {
             if !queue.open {
                 return Err(RpcError::NotLeader(None));
             }
+            // Withdrawn proposals must not fill the queue, and large retries must not pile up in
+            // it.
             if bytes >= BATCH_BYTES_MAX || queue.waiting.len() == WAITING_MAX {
                 queue.waiting.retain(|waiting| waiting.sender.is_awaited());
             }
@@ -155,6 +165,7 @@ impl Proposals {
                     retries.push(next.sender);
                     continue;
                 }
+                // An earlier copy has been applied.
                 if let Some(response) = state.machine.answer(stamp) {
                     repeated.push((next.sender, Ok(response)));
                     continue;
@@ -164,7 +175,8 @@ impl Proposals {
             }
             bytes += next.bytes;
             entry.steps.push(next.step);
-            entry.senders.push((next.sender, id));
+            let sender = next.sender;
+            entry.senders.push(Proposer { sender, id });
         }
         if entry.steps.is_empty() {
             queue.writer = Some(waker.clone());
@@ -181,12 +193,8 @@ impl Proposals {
     }
 
     /// Sends the outcomes of an entry's proposals to their receivers.
-    fn complete(
-        &self,
-        senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
-        outcomes: impl Iterator<Item = Outcome>,
-    ) {
-        for ((sender, id), outcome) in senders.into_iter().zip(outcomes) {
+    fn complete(&self, senders: Vec<Proposer>, outcomes: impl Iterator<Item = Outcome>) {
+        for (Proposer { sender, id }, outcome) in senders.into_iter().zip(outcomes) {
             let retries = id.and_then(|id| self.0.lock().in_flight.remove(&id));
             // The receivers may have been dropped.
             for retry in retries.unwrap_or_default() {
@@ -204,10 +212,11 @@ impl Proposals {
             let waiting = std::mem::take(&mut queue.waiting);
             (waiting, std::mem::take(&mut queue.in_flight))
         };
+        // These entries may still commit. Their dropped senders yield `RpcError::Unknown`.
         drop(in_flight);
         let senders = waiting
             .into_iter()
-            .map(|proposal| (proposal.sender, None))
+            .map(|QueuedStep { sender, .. }| Proposer { sender, id: None })
             .collect();
         self.complete(senders, std::iter::repeat(Err(RpcError::NotLeader(None))));
     }
@@ -222,8 +231,8 @@ impl Drop for CloseOnDrop {
     }
 }
 
-/// The write of one entry. Resolves to whether openraft is still running.
-type EntryWrite = BoxFuture<'static, bool>;
+/// The write of one entry. Resolves to `Break` if openraft has stopped.
+type EntryWrite = BoxFuture<'static, ControlFlow<()>>;
 
 /// Writes proposals into the log until openraft stops.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
@@ -243,8 +252,8 @@ fn poll_write(
         let mut stopped = false;
         entries.retain_mut(|entry| match entry.as_mut().poll(task) {
             Poll::Pending => true,
-            Poll::Ready(is_running) => {
-                stopped |= !is_running;
+            Poll::Ready(flow) => {
+                stopped |= flow.is_break();
                 false
             }
         });
@@ -261,12 +270,14 @@ fn poll_write(
     }
 }
 
-async fn write(replica: Arc<Replica>, NextEntry { steps, senders }: NextEntry) -> bool {
+async fn write(replica: Arc<Replica>, entry: NextEntry) -> ControlFlow<()> {
+    let NextEntry { steps, senders } = entry;
     let leader = replica.leader();
-    let (error, is_running) = if leader != Some(replica.id()) {
-        (RpcError::NotLeader(leader), true)
+    let mut flow = ControlFlow::Continue(());
+    let error = if leader != Some(replica.id()) {
+        RpcError::NotLeader(leader)
     } else if replica.is_backlogged() {
-        (RpcError::Busy, true)
+        RpcError::Busy
     } else {
         let (batch, added) = grant_reserve(&replica, steps);
         match replica.commit(batch).await {
@@ -279,17 +290,20 @@ async fn write(replica: Arc<Replica>, NextEntry { steps, senders }: NextEntry) -
                 replica
                     .proposals
                     .complete(senders, responses.into_iter().map(Ok));
-                return true;
+                return ControlFlow::Continue(());
             }
             // The entry may have been written before this node lost leadership.
-            Some(Err(error)) => (RpcError::Unknown, !matches!(error, RaftError::Fatal(_))),
-            None => (RpcError::Unknown, true),
+            Some(Err(RaftError::APIError(_))) | None => RpcError::Unknown,
+            Some(Err(RaftError::Fatal(_))) => {
+                flow = ControlFlow::Break(());
+                RpcError::Unknown
+            }
         }
     };
     replica
         .proposals
         .complete(senders, std::iter::repeat(Err(error)));
-    is_running
+    flow
 }
 
 /// Raises the quota around each step that requests a [`Reserve`]. Returns the batch, and the
@@ -318,9 +332,12 @@ fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
 /// Reports the first write of this run that is rejected because the store is full.
 fn report_full(replica: &Replica, responses: &[Result<machine::Response, Refusal>]) {
     for response in responses {
-        if let Err(Refusal::Full { bytes, bytes_max }) = *response
-            && !std::mem::replace(&mut replica.proposals.0.lock().is_full_reported, true)
-        {
+        let Err(Refusal::Full { bytes, bytes_max }) = *response else {
+            continue;
+        };
+        let was_reported =
+            std::mem::replace(&mut replica.proposals.0.lock().is_full_reported, true);
+        if !was_reported {
             let full = TransactError::Full { bytes, bytes_max };
             replica.node.failure(full).report(Severity::Warning);
         }

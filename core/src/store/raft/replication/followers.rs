@@ -8,15 +8,22 @@ use crate::runtime::Timestamp;
 use crate::store::raft::adapter::Vote;
 use crate::sync::Mutex;
 
+/// The part of the log that a follower needs after its snapshot.
+#[derive(Debug, Clone, Copy)]
+struct Hold {
+    /// The index after which it needs the entries.
+    after: u64,
+    progressed_at: Timestamp,
+}
+
 #[derive(Debug, Default)]
 struct Follower {
     /// The time at which the latest request that it has responded to was sent.
     last_sent: Option<Timestamp>,
     /// The last index that it has acknowledged.
     acknowledged: Option<u64>,
-    /// If it has been sent a snapshot: the index after which it needs the log, and the time of
-    /// its last progress.
-    needs: Option<(u64, Timestamp)>,
+    /// Set if it has been sent a snapshot.
+    hold: Option<Hold>,
     /// Whether it has installed a snapshot, and has not reached the commit index since.
     is_catching_up: bool,
 }
@@ -36,7 +43,8 @@ impl Followers {
     fn with<T>(&self, vote: Vote, node: u32, f: impl FnOnce(&mut Follower) -> T) -> Option<T> {
         let mut state = self.0.lock();
         if state.vote < Some(vote) {
-            (state.vote, state.followers) = (Some(vote), SortedMap::new());
+            state.vote = Some(vote);
+            state.followers = SortedMap::new();
         }
         (state.vote == Some(vote)).then(|| f(state.followers.entry(node).or_default()))
     }
@@ -54,7 +62,10 @@ impl Followers {
                 && let Some(index) = index
             {
                 follower.acknowledged = Some(index);
-                follower.needs = follower.needs.map(|(needs, _)| (needs.max(index), sent));
+                if let Some(hold) = &mut follower.hold {
+                    hold.after = hold.after.max(index);
+                    hold.progressed_at = sent;
+                }
             }
         });
     }
@@ -62,7 +73,11 @@ impl Followers {
     /// Records the progress of a snapshot transfer, after which the node needs the entries that
     /// follow `index`.
     pub(crate) fn hold(&self, vote: Vote, node: u32, index: u64, now: Timestamp) {
-        self.with(vote, node, |follower| follower.needs = Some((index, now)));
+        let hold = Hold {
+            after: index,
+            progressed_at: now,
+        };
+        self.with(vote, node, |follower| follower.hold = Some(hold));
     }
 
     /// Records whether a node is catching up from a snapshot. Returns the previous value.
@@ -77,12 +92,9 @@ impl Followers {
     /// has made progress since `since`.
     pub(crate) fn purge_limit(&self, since: Timestamp) -> u64 {
         let state = self.0.lock();
-        let needs = state
-            .followers
-            .values()
-            .filter_map(|follower| follower.needs);
-        let needs = needs.filter(|(_, progressed)| *progressed >= since);
-        needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
+        let holds = state.followers.values().filter_map(|it| it.hold);
+        let active = holds.filter(|hold| hold.progressed_at >= since);
+        active.map(|hold| hold.after).min().unwrap_or(u64::MAX)
     }
 
     /// Returns the nodes that have responded to a request sent since `since`.

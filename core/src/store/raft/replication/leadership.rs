@@ -81,7 +81,8 @@ impl Leadership {
     pub(crate) fn observe(&self, vote: Vote, now: Timestamp) {
         let mut state = self.0.state.lock();
         if state.observed.is_none_or(|observed| vote >= observed) {
-            (state.observed, state.last_contact) = (Some(vote), Some(now));
+            state.observed = Some(vote);
+            state.last_contact = Some(now);
         }
     }
 

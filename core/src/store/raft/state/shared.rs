@@ -13,6 +13,12 @@ use crate::store::watchers::Watchers;
 use crate::store::{Limits, Revision, Unavailable};
 use crate::sync::Mutex;
 
+/// A task that waits until the entry at `index` is applied.
+struct Waiter {
+    index: u64,
+    waker: Waker,
+}
+
 /// The state of one node.
 pub(crate) struct ReplicaState {
     pub(crate) machine: Machine,
@@ -23,6 +29,7 @@ pub(crate) struct ReplicaState {
     /// The term in which `clock` was started.
     pub(crate) clock_term: u64,
     pub(crate) watchers: Watchers,
+    /// Whether a run of the store is serving requests.
     pub(crate) open: bool,
     /// Whether this node was removed from the cluster and therefore receives no changes.
     pub(crate) removed: bool,
@@ -31,8 +38,8 @@ pub(crate) struct ReplicaState {
     pub(crate) hashes: StateHashes,
     /// The reason why this node has stopped serving.
     pub(crate) halted: Option<Halt>,
-    /// Tasks waiting for an index to be applied, keyed by waiter number.
-    waiting: SortedMap<u64, (u64, Waker)>,
+    /// The waiters by number.
+    waiting: SortedMap<u64, Waiter>,
     last_waiter: u64,
     /// The task that waits for deadlines to change.
     pub(crate) expiry_waker: Option<Waker>,
@@ -84,7 +91,8 @@ impl ReplicaState {
     fn advance(&mut self, at: LogId) -> Vec<Waker> {
         self.applied = Some(at);
         let mut woken = self.wake_applied();
-        if !self.hashes.applied(at.index, self.machine.state_hash()) {
+        let is_consistent = self.hashes.applied(at.index, self.machine.state_hash());
+        if !is_consistent {
             woken.extend(self.halt(Halt::Diverged { index: at.index }));
         }
         woken
@@ -115,17 +123,18 @@ impl ReplicaState {
         self.applied.is_some_and(|applied| applied.index >= index)
     }
 
+    /// Removes the waiters whose entry is applied, or all if the store has stopped.
     fn wake_applied(&mut self) -> Vec<Waker> {
         let ready: Vec<u64> = self
             .waiting
             .iter()
-            .filter(|(_, (index, _))| !self.open || self.has_applied(*index))
+            .filter(|(_, waiter)| !self.open || self.has_applied(waiter.index))
             .map(|(number, _)| *number)
             .collect();
         let woken = ready
             .into_iter()
             .filter_map(|number| self.waiting.remove(&number));
-        woken.map(|(_, waker)| waker).collect()
+        woken.map(|waiter| waiter.waker).collect()
     }
 }
 
@@ -150,9 +159,7 @@ impl SharedState {
             let (reply, leases) = batch.apply(at, &mut state.machine);
             (reply, state.changed(at, before, &leases, now))
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
         reply
     }
 
@@ -170,18 +177,14 @@ impl SharedState {
             let woken = state.changed(at, before.revision(), leases, now);
             (before, woken)
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
         discard(before, Weight(u64::MAX));
     }
 
     /// Stops serving.
     pub(crate) fn halt(&self, halt: Halt) {
         let woken = self.lock().halt(halt);
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
     }
 
     /// Applies an entry without proposals.
@@ -193,9 +196,7 @@ impl SharedState {
             }
             state.advance(at)
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
         Reply(Vec::new())
     }
 
@@ -213,9 +214,7 @@ impl SharedState {
             woken.extend(state.expiry_waker.take());
             (before, woken)
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
         let weight = Weight(before.snapshot_len() as u64);
         discard(before, weight);
     }
@@ -230,9 +229,7 @@ impl SharedState {
             woken.extend(state.wake_applied());
             woken
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
     }
 
     /// Records whether this node was removed from the cluster, which terminates its
@@ -240,14 +237,13 @@ impl SharedState {
     pub(crate) fn set_removed(&self, removed: bool) -> bool {
         let woken = {
             let mut state = self.lock();
-            if std::mem::replace(&mut state.removed, removed) == removed {
+            if state.removed == removed {
                 return false;
             }
+            state.removed = removed;
             state.watchers.wake_all()
         };
-        for waker in woken {
-            waker.wake();
-        }
+        woken.into_iter().for_each(Waker::wake);
         true
     }
 
@@ -274,15 +270,15 @@ impl SharedState {
                 state.last_waiter += 1;
                 state.last_waiter
             });
-            state
-                .waiting
-                .insert(number, (index, context.waker().clone()));
+            let waker = context.waker().clone();
+            state.waiting.insert(number, Waiter { index, waker });
             Poll::Pending
         })
         .await
     }
 }
 
+/// A guard that removes the waiter of a cancelled wait.
 struct Wait<'a> {
     shared: &'a SharedState,
     number: Option<u64>,

@@ -206,7 +206,8 @@ impl LogStore {
         };
         self.track_outcome(written)?;
         let marks = self.context.marks.clone();
-        let marked = if std::mem::take(&mut self.is_blank) {
+        let marked = if self.is_blank {
+            self.is_blank = false;
             marks.begin(writes, vote, None).await
         } else {
             marks.advance(writes);
@@ -275,7 +276,9 @@ impl LogStore {
         if !self.is_blank && self.segments.last_len() >= self.context.segment_len {
             self.begin_segment(false).await?;
         }
-        if self.content.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
+        // The end of a suspicion becomes durable with the next entries.
+        if self.was_suspect && self.content.lock().suspect.is_none() {
+            self.was_suspect = false;
             self.buffer(Record::Suspect(None));
         }
         let mut stored = Vec::new();
@@ -286,6 +289,7 @@ impl LogStore {
             self.buffer(Record::Entry(entry));
         }
         self.write().await?;
+        // A membership change is marked before it is acknowledged, even while the mark lags.
         if changes_members {
             let marked = self.context.marks.flush().await;
             self.track_outcome(marked)?;

@@ -99,17 +99,23 @@ impl Load {
             || (self.writes >= FEW_WRITES && self.time * factor >= BUSY_TIME)
     }
 
-    /// Returns `true` if the log is busy. It stays busy until its load has halved.
-    fn is_busy(&mut self, now: Timestamp) -> bool {
+    /// Starts a new window if the current one has ended. A busy log stays busy until its load has
+    /// halved.
+    fn advance(&mut self, now: Timestamp) {
         let age = now.since(self.since);
         if age >= WINDOW {
-            let was_busy = age < WINDOW * 2 && self.reaches(1 + u32::from(self.was_busy));
+            let factor = if self.was_busy { 2 } else { 1 };
+            // After twice the period, a whole window has passed without a write.
+            let was_busy = age < WINDOW * 2 && self.reaches(factor);
             *self = Self {
                 since: now,
                 was_busy,
                 ..Self::default()
             };
         }
+    }
+
+    fn is_busy(&self) -> bool {
         self.was_busy || self.reaches(1)
     }
 }
@@ -262,7 +268,8 @@ impl MarkWriter {
     fn choose_mode(&self) -> bool {
         let now = self.runtime.now();
         let mut state = self.state.lock();
-        let is_exact = !state.load.is_busy(now) || state.is_degraded;
+        state.load.advance(now);
+        let is_exact = !state.load.is_busy() || state.is_degraded;
         let Some(mark) = &mut state.wanted else {
             return false;
         };
@@ -279,7 +286,8 @@ impl MarkWriter {
         {
             // Only the log's writer leaves exact mode, because it must wait for that mark.
             let mut state = self.state.lock();
-            let is_exact = !state.load.is_busy(now) || state.is_degraded;
+            state.load.advance(now);
+            let is_exact = !state.load.is_busy() || state.is_degraded;
             if let Some(mark) = &mut state.wanted {
                 mark.is_exact |= is_exact;
             }

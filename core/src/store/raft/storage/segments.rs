@@ -134,7 +134,9 @@ impl Segments {
     pub(crate) async fn append(&mut self, bytes: &[u8], end: u64) -> Result<(), StorageError> {
         let storage = self.files.storage.clone();
         let last = self.last()?;
-        (last.len, last.end) = (last.len + bytes.len(), last.end.max(end));
+        last.len += bytes.len();
+        // The file still holds entries that a later record has truncated.
+        last.end = last.end.max(end);
         storage.append_synced(&last.file, bytes).await
     }
 
@@ -146,7 +148,8 @@ impl Segments {
     ) -> Result<(), StorageError> {
         let files = self.files.clone();
         let last = self.last()?;
-        (last.len, last.end) = (bytes.len(), end);
+        last.len = bytes.len();
+        last.end = end;
         files.write(&last.file, bytes).await
     }
 

@@ -25,6 +25,9 @@ use crate::sync::Mutex;
 
 const VERSION: u32 = 2;
 
+/// The ID of a snapshot that has no part files.
+const NO_PARTS: u64 = 0;
+
 /// A snapshot could not be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SnapshotFileError {
@@ -79,6 +82,7 @@ pub(crate) struct SnapshotFiles {
     piece_len: usize,
     progress: SnapshotProgress,
     state: Arc<Mutex<State>>,
+    /// A lock on the manifest files.
     manifests: Semaphore,
 }
 
@@ -171,10 +175,11 @@ impl SnapshotFiles {
         let mut pieces = Pieces::new(machine, self.piece_len);
         let mut writer = self.writer();
         loop {
-            match pieces.next_piece() {
-                (piece, false) => writer.add(&piece).await?,
-                (piece, true) => return writer.finish(meta, piece.into()).await,
+            let (piece, is_last) = pieces.next_piece();
+            if is_last {
+                return writer.finish(meta, piece.into()).await;
             }
+            writer.add(&piece).await?;
         }
     }
 
@@ -211,6 +216,7 @@ impl SnapshotFiles {
         // Zero-padded, so that the newest file sorts last.
         let index = last.map_or(0, |log_id| log_id.index);
         let file = self.files.name(&format!("snapshot-{index:020}"))?;
+        // A restart may find the manifest even if its write fails, so the parts must stay.
         self.state.lock().finished.insert(manifest.id);
         let bytes = file_format::encode(VERSION, manifest);
         self.files.write(&file, &bytes).await?;
@@ -233,15 +239,19 @@ impl SnapshotFiles {
             }
         }
         let mut state = self.state.lock();
-        let is_first = state.last_id.is_none();
-        state.has_garbage |= is_first || state.finished.iter().any(|id| *id != 0);
+        // Until the part files have been listed, those of an earlier run may exist.
+        let is_unlisted = state.last_id.is_none();
+        if is_unlisted || state.finished.iter().any(|id| *id != NO_PARTS) {
+            state.has_garbage = true;
+        }
         state.finished = BTreeSet::from([manifest.id]);
         Ok(())
     }
 
     /// Removes the part files of replaced and abandoned snapshots.
     pub(crate) async fn remove_garbage(&self) -> Result<(), StorageError> {
-        if !std::mem::take(&mut self.state.lock().has_garbage) {
+        let has_garbage = std::mem::take(&mut self.state.lock().has_garbage);
+        if !has_garbage {
             return Ok(());
         }
         self.remove_unneeded_parts().await
@@ -288,7 +298,7 @@ fn load_whole(file: FileName, bytes: &[u8]) -> Result<LoadedSnapshot, SnapshotFi
 /// A snapshot that is being written. If it is dropped unfinished, its files become garbage.
 pub(crate) struct SnapshotWriter {
     files: SnapshotFiles,
-    /// Allocated for the first part. A snapshot without parts has the ID 0.
+    /// Allocated for the first part.
     id: Option<u64>,
     parts: Vec<u64>,
 }
@@ -314,7 +324,7 @@ impl SnapshotWriter {
     ) -> Result<(), StorageError> {
         let manifest = Manifest {
             meta,
-            id: self.id.unwrap_or(0),
+            id: self.id.unwrap_or(NO_PARTS),
             parts: std::mem::take(&mut self.parts),
             last_piece,
         };
