@@ -21,6 +21,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::{Clock, Entropy, Inbox, Message, Network, NodeId, Timestamp};
 use crate::supervision::ChildSpec;
+use crate::sync::yield_now;
 
 /// Number of messages handled before yielding to other tasks. Messages take priority over
 /// timers, so a response that has arrived counts even if it is read late.
@@ -138,15 +139,7 @@ impl Driver {
             }
             // The loop may run many iterations without suspending, so yield explicitly.
             self.handle_timeout()?;
-            let mut yielded = false;
-            poll_fn(|task| {
-                if std::mem::replace(&mut yielded, true) {
-                    return Poll::Ready(());
-                }
-                task.waker().wake_by_ref();
-                Poll::Pending
-            })
-            .await;
+            yield_now().await;
         }
     }
 

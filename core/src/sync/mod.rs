@@ -39,9 +39,10 @@ pub(crate) async fn first<T>(left: impl Future<Output = T>, right: impl Future<O
 pub(crate) async fn yield_now() {
     let mut yielded = false;
     poll_fn(|task| {
-        if std::mem::replace(&mut yielded, true) {
+        if yielded {
             return Poll::Ready(());
         }
+        yielded = true;
         task.waker().wake_by_ref();
         Poll::Pending
     })

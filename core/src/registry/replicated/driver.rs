@@ -19,6 +19,7 @@ use crate::registry::data::{Key, Metadata};
 use crate::runtime::{
     Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, SendError, Timestamp,
 };
+use crate::sync::yield_now;
 
 /// Startup timeout of the driver.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -204,7 +205,8 @@ impl Driver {
             self.send()?;
             let until = self.now() + END_PAUSE;
             // With both timers set, `Due` marks the end of the pause and `Unsent` does not occur.
-            (self.tick, self.flush) = (until, Some(until));
+            self.tick = until;
+            self.flush = Some(until);
             loop {
                 match poll_fn(|task| self.poll_next(task)).await {
                     Input::Due => break,
@@ -342,17 +344,4 @@ impl Drop for Driver {
     fn drop(&mut self) {
         self.shared.lock().driven = false;
     }
-}
-
-/// Yields to other tasks once.
-async fn yield_now() {
-    let mut yielded = false;
-    poll_fn(|task| {
-        if std::mem::replace(&mut yielded, true) {
-            return Poll::Ready(());
-        }
-        task.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
