@@ -110,9 +110,10 @@ pub(super) fn start<A: ClusterActor>(
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);
-    let absence = match args.fence.is_of_restart() {
-        true => Absence::Unknown,
-        false => Absence::New,
+    let absence = if args.fence.is_of_restart() {
+        Absence::Unknown
+    } else {
+        Absence::New
     };
     let slot = Slot::new(
         shared.saver.clone(),
@@ -301,7 +302,9 @@ impl<A: ClusterActor> Instance<A> {
         loop {
             let input = poll_fn(|task| {
                 let may_move = self.activity.may_decline();
-                self.is_ready_to_move &= may_move;
+                if !may_move {
+                    self.is_ready_to_move = false;
+                }
                 if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
                     return Poll::Ready(Ok(Input::PrepareMove));
                 }

@@ -126,7 +126,8 @@ impl<A: Actor> Runner<A> {
             self.shed();
         }
         loop {
-            if std::mem::take(&mut self.context.is_stopping) {
+            if self.context.is_stopping {
+                self.context.is_stopping = false;
                 self.mailbox.close();
             }
             let received = match self.intake.next_read() {

@@ -184,9 +184,9 @@ impl<A: ClusterActor> ActorContext<A> {
         };
         let len = draft.len_above(actor, LARGE);
         let value = format::encode_draft(actor, &draft, len, readers).map_err(boxed)?;
-        if !std::mem::replace(&mut storage.is_large, len.is_some())
-            && let Some(len) = len
-        {
+        // The warning is repeated only after the state has been below the threshold.
+        let was_large = std::mem::replace(&mut storage.is_large, len.is_some());
+        if !was_large && let Some(len) = len {
             let warning = NearLimit(A::NAME, self.key().into(), len);
             self.node().failure(warning).report(Severity::Warning);
         }

@@ -49,7 +49,8 @@ impl<'a> Backoff<'a> {
     ) -> Duration {
         let delay = self.next;
         self.next = (self.next * 2).min(Self::MAX_DELAY);
-        if !std::mem::replace(&mut self.reported, true) {
+        if !self.reported {
+            self.reported = true;
             self.client.report(Severity::Warning, operation, error);
         }
         delay

@@ -324,7 +324,8 @@ impl Hub {
     /// Polls for pending user requests.
     pub(super) fn poll_requests(&self, waker: &Waker) -> Poll<Requests> {
         let mut state = self.state.lock();
-        if std::mem::take(&mut state.requests.leave) {
+        if state.requests.leave {
+            state.requests.leave = false;
             return Poll::Ready(Requests {
                 leave: true,
                 join: BTreeSet::new(),

@@ -221,7 +221,8 @@ impl Components {
             #[cfg(feature = "raft")]
             {
                 let progress = self.raft.as_ref().and_then(RaftStore::snapshot_received);
-                if std::mem::replace(&mut received, progress) != progress {
+                if progress != received {
+                    received = progress;
                     deadline = now + limit;
                 }
             }

@@ -449,7 +449,8 @@ impl Drop for Driver {
     fn drop(&mut self) {
         let peers = {
             let mut state = self.hub.lock();
-            (state.is_open, state.driver) = (false, None);
+            state.is_open = false;
+            state.driver = None;
             std::mem::take(&mut state.peers)
         };
         for peer in peers.into_values() {

@@ -264,7 +264,8 @@ impl Incoming {
         while let Some((lane, id)) = self.accepted.pop_first() {
             Frame::Accepted(id, lane).write(&[], &mut self.output);
         }
-        (self.credit, self.credit_at) = (0, Timestamp::MAX);
+        self.credit = 0;
+        self.credit_at = Timestamp::MAX;
     }
 
     /// Returns the last frames for the peer.

@@ -210,9 +210,12 @@ impl Peer {
 
     /// Fails all requests. The peer is known to have ignored those after `last_seen`.
     pub(crate) fn close(self, last_seen: u64, effects: &mut Effects) {
-        let error = |id| match id > last_seen {
-            true => RemoteError::NotDelivered(Rejection::Unreachable(self.node)),
-            false => RemoteError::Unknown(Interruption::Disconnected(self.node)),
+        let error = |id| {
+            if id > last_seen {
+                RemoteError::NotDelivered(Rejection::Unreachable(self.node))
+            } else {
+                RemoteError::Unknown(Interruption::Disconnected(self.node))
+            }
         };
         for message in self.lanes.into_values().flat_map(|lane| lane.messages) {
             effects.settle(self.node, &message, Some(error(message.id)));

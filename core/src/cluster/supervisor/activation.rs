@@ -40,7 +40,8 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                 is_failing = false;
                 continue;
             };
-            if !std::mem::replace(&mut is_failing, true) {
+            if !is_failing {
+                is_failing = true;
                 let failure = directory
                     .coordinator
                     .node()

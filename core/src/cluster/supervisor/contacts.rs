@@ -40,7 +40,8 @@ impl Contacts {
         let silent = silent.map(|(node, _)| *node).collect();
         // A partition ends several links, but not at the same instant. Publishing only the first
         // could isolate the host at its other end, so a change waits for the next check.
-        if std::mem::take(&mut self.has_change) {
+        if self.has_change {
+            self.has_change = false;
             *unreachable = silent;
         } else {
             self.has_change = *unreachable != silent;

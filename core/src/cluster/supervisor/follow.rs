@@ -193,8 +193,9 @@ async fn follow(context: &Context, directory: &Directory) -> Infallible {
         }
         if matches!(error, DirectoryError::Watch(WatchError::Compacted { .. })) {
             next = None;
-        } else if reported.replace(next) != Some(next) {
-            // An outage is reported once.
+        } else if reported != Some(next) {
+            // An outage is reported once, because the position of the watch stays the same.
+            reported = Some(next);
             context.node().failure(error).report(Severity::Warning);
         }
         context.sleep(RETRY_DELAY).await;

@@ -129,7 +129,8 @@ impl Handover {
         stop_limit: Duration,
         is_blocked: impl FnOnce() -> bool,
     ) -> Option<Duration> {
-        if self.progress.replace(progress) != Some(progress) {
+        if self.progress != Some(progress) {
+            self.progress = Some(progress);
             self.progress_at = now;
             self.stage = Stage::Closed;
         }
@@ -144,20 +145,27 @@ impl Handover {
                 reason = Reason::Other;
             }
         }
-        self.is_of_drain |= reason == Reason::Drain;
+        if reason == Reason::Drain {
+            self.is_of_drain = true;
+        }
         if self.is_of_drain && reason == Reason::Other {
             reason = Reason::Drain;
         }
         let stalled = now.since(self.progress_at);
-        let limit = |is_blocked| reason.limit(stop_limit, progress.saves.is_some(), is_blocked);
-        let limit = limit(reason == Reason::Stop && stalled >= limit(false) && is_blocked());
-        (self.stage, self.check_at) = match self.stage {
+        let limit_if = |is_blocked| reason.limit(stop_limit, progress.saves.is_some(), is_blocked);
+        let is_blocked = reason == Reason::Stop && stalled >= limit_if(false) && is_blocked();
+        let limit = limit_if(is_blocked);
+        match self.stage {
             Stage::Aborting => return Some(limit),
-            _ if stalled < limit => (Stage::Closed, now + CHECK_INTERVAL),
-            Stage::Open { .. } | Stage::Withdrawn | Stage::Closed => {
-                (Stage::Aborting, now + STOP_GRACE)
+            _ if stalled < limit => {
+                self.stage = Stage::Closed;
+                self.check_at = now + CHECK_INTERVAL;
             }
-        };
+            Stage::Open { .. } | Stage::Withdrawn | Stage::Closed => {
+                self.stage = Stage::Aborting;
+                self.check_at = now + STOP_GRACE;
+            }
+        }
         None
     }
 }

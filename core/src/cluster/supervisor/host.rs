@@ -416,7 +416,8 @@ impl<'a> Host<'a> {
                 now,
             );
         }
-        if !std::mem::replace(&mut self.is_isolated, is_isolated) && is_isolated {
+        let was_isolated = std::mem::replace(&mut self.is_isolated, is_isolated);
+        if is_isolated && !was_isolated {
             self.report(HostError::Isolated, Severity::Warning);
         }
         Ok(behind_since)

@@ -87,10 +87,12 @@ impl Instance {
                 let (inlet, mut body) = (child_type.start)(context, args);
                 endpoint = Some(Arc::new(Endpoint::new(key.clone(), process, inlet)));
                 let session = parent.session.clone();
-                let guarded = poll_fn(move |task| match session.is_alive() {
-                    true => body.as_mut().poll(task),
+                let guarded = poll_fn(move |task| {
                     // After a pause, the body must not run again before the host kills it.
-                    false => Poll::Pending,
+                    if !session.is_alive() {
+                        return Poll::Pending;
+                    }
+                    body.as_mut().poll(task)
                 });
                 async move {
                     // The host may have been killed.

@@ -258,8 +258,9 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     // A recalled instance is the one that must leave, and not the one that a caller waits for.
     let has_arrived = conditions.run.has_run
         && !record.extension.is_recalled
-        && !std::mem::take(&mut record.extension.left).is_empty();
+        && !record.extension.left.is_empty();
     if has_arrived {
+        record.extension.left.clear();
         record.extension.problem = None;
     }
     if conditions.run.has_run {

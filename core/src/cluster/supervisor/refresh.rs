@@ -69,7 +69,8 @@ async fn keep_fetching<T>(directory: &Directory) -> T {
             runtime.sleep(FETCH_INTERVAL).await;
             continue;
         };
-        if !std::mem::replace(&mut is_reported, true) {
+        if !is_reported {
+            is_reported = true;
             directory.node().failure(error).report(Severity::Warning);
         }
         runtime.sleep(RETRY_DELAY).await;

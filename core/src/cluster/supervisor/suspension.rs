@@ -181,7 +181,8 @@ async fn suspend(
     };
     while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
         let revision = directory.view.lock().watched_at();
-        if std::mem::replace(&mut seen, revision) != revision {
+        if revision != seen {
+            seen = revision;
             advanced_at = runtime.now();
         } else if runtime.now() >= advanced_at + OUTAGE_MAX {
             return Err(SuspensionError::Stalled(OUTAGE_MAX));

@@ -59,7 +59,8 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
     loop {
         let Err(error) = end_revoked_sessions(coordinator).await;
         if let WatchError::Unavailable(restored @ Unavailable::Restored { .. }) = error {
-            if !std::mem::replace(&mut is_reported, true) {
+            if !is_reported {
+                is_reported = true;
                 client.report(Severity::Error, "watching sessions", restored);
             }
             for session in coordinator.sessions.all() {

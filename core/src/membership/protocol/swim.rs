@@ -325,11 +325,13 @@ impl Protocol {
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        if std::mem::take(&mut effects.defunct) {
+        if effects.defunct {
+            effects.defunct = false;
             effects.idle = false;
             return self.rejoin(self.identity().renewed(), now, effects);
         }
-        if std::mem::take(&mut effects.idle) {
+        if effects.idle {
+            effects.idle = false;
             let table = self.table().cloned().collect();
             return self.restart(self.identity(), table, effects);
         }

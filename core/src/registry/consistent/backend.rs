@@ -75,12 +75,13 @@ impl Backend for Consistent {
         let scope = scope.clone();
         Answer::Now(self.shared.step(|view| {
             if let Some(existing) = view.table.scope(&scope).map(|scope| scope.keys) {
-                let opened = match existing == keys {
-                    true => Ok(()),
-                    false => Err(RegistryError::ScopeExists {
+                let opened = if existing == keys {
+                    Ok(())
+                } else {
+                    Err(RegistryError::ScopeExists {
                         scope,
                         keys: existing,
-                    }),
+                    })
                 };
                 return (opened, Effects::default());
             }

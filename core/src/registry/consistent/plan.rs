@@ -361,13 +361,14 @@ impl View {
                 let process = row.process;
                 let entry = self.rows.get(store_key).and_then(StoredRow::entry);
                 // The registration is being deleted.
-                let entry = entry.ok_or_else(|| match self.drained {
-                    true => {
+                let entry = entry.ok_or_else(|| {
+                    if self.drained {
                         let why = "this node has been drained";
                         (index, RegistryError::unavailable(why))
+                    } else {
+                        // The process has exited in the meantime.
+                        (index, RegistryError::NoProcess { process })
                     }
-                    // The process has exited in the meantime.
-                    false => (index, RegistryError::NoProcess { process }),
                 })?;
                 let fresh = *fresh;
                 Ok(Registered { entry, fresh })

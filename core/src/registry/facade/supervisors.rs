@@ -120,11 +120,11 @@ impl SupervisionTree {
 impl State {
     /// Returns the driver that runs in a group.
     fn driver_of(&self, group: usize) -> Option<ChildSpec> {
-        let driver = match group == self.group {
-            true => &self.driver,
-            false => &self.next,
-        };
-        driver.clone()
+        if group == self.group {
+            self.driver.clone()
+        } else {
+            self.next.clone()
+        }
     }
 }
 

@@ -61,6 +61,7 @@ impl Holders {
         };
         std::iter::from_fn(move || {
             let lowest = (mask != 0).then(|| mask.trailing_zeros() as usize)?;
+            // This clears the lowest set bit.
             mask &= mask - 1;
             Some(lowest)
         })

@@ -111,7 +111,8 @@ impl Replica {
             }
             let peer = self.peers.entry(member.node);
             let peer = peer.or_insert_with(|| Peer::new(member));
-            if !std::mem::replace(&mut peer.up, true) {
+            if !peer.up {
+                peer.up = true;
                 self.send(member.node, Body::Ended);
             }
         }
@@ -313,9 +314,10 @@ impl Replica {
             return false;
         }
         // Joins and departures get at most half of the budget if steps are waiting.
-        let share = match self.ready.is_empty() {
-            true => most,
-            false => most.div_ceil(2),
+        let share = if self.ready.is_empty() {
+            most
+        } else {
+            most.div_ceil(2)
         };
         let mut left = most - self.advance_bulk_work(share);
         while left > 0 {
@@ -355,13 +357,12 @@ impl Replica {
         if let Step::Registered(row) = &step {
             self.clock = self.clock.max(row.claim.stamp.clock);
         }
-        let applied = match step.is_valid(holdings.sequence + 1, member) {
-            true => holdings.apply(&step),
-            false => {
-                // An invalid step still uses its number, or it would block all later ones.
-                holdings.sequence += 1;
-                Applied::Nothing
-            }
+        let applied = if step.is_valid(holdings.sequence + 1, member) {
+            holdings.apply(&step)
+        } else {
+            // An invalid step still uses its number, or it would block all later ones.
+            holdings.sequence += 1;
+            Applied::Nothing
         };
         self.apply_to_view(node, applied);
         true
@@ -539,9 +540,10 @@ impl Replica {
         if self.pushed < last {
             // If the log has evicted unsent steps, an empty delta makes the members detect
             // the gap and pull.
-            let bodies = match self.log.retains_after(self.pushed) {
-                true => self.deltas(self.pushed),
-                false => vec![self.delta(last, Vec::new())],
+            let bodies = if self.log.retains_after(self.pushed) {
+                self.deltas(self.pushed)
+            } else {
+                vec![self.delta(last, Vec::new())]
             };
             for body in bodies {
                 self.broadcast(&up, body);
@@ -612,9 +614,10 @@ impl Replica {
     fn heads(&self) -> Vec<Head> {
         let others = self.up().filter_map(|(_, peer)| {
             let origin = peer.origin()?;
-            let sequence = match peer.ended {
-                true => Self::ENDED,
-                false => peer.applied()?,
+            let sequence = if peer.ended {
+                Self::ENDED
+            } else {
+                peer.applied()?
             };
             Some(Head { origin, sequence })
         });

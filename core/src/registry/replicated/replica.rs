@@ -267,9 +267,10 @@ impl Replica {
     /// Recomputes a scope from the members' claims. It exists while any member has it open,
     /// and has the key kind of the earliest claim.
     pub(super) fn recompute_scope(&mut self, scope: &Label) {
-        let claims = match self.closed.contains(scope) {
-            true => Vec::new(),
-            false => self.claims(scope),
+        let claims = if self.closed.contains(scope) {
+            Vec::new()
+        } else {
+            self.claims(scope)
         };
         let first = claims
             .iter()

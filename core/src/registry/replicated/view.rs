@@ -206,14 +206,16 @@ impl View {
             contender.revision = Some(revision);
         }
         let entry = contender.entry();
-        self.revision += u64::from(notify);
-        out.extend(entry.map(|entry| match notify {
-            true => Effect::Change(RegistryChange::Updated {
-                entry,
-                before: before.metadata.clone(),
-            }),
-            false => Effect::Refresh { entry, before: old },
-        }));
+        if notify {
+            self.revision = revision;
+        }
+        let Some(entry) = entry else { return };
+        out.push(if notify {
+            let before = before.metadata.clone();
+            Effect::Change(RegistryChange::Updated { entry, before })
+        } else {
+            Effect::Refresh { entry, before: old }
+        });
     }
 
     /// Removes a row. In a unique scope, the next contender becomes visible.

@@ -71,7 +71,8 @@ impl LogEvents {
         let Some(leader) = leader.filter(|leader| *leader != own) else {
             return;
         };
-        if last.replace((term, leader)) != Some((term, leader)) {
+        if *last != Some((term, leader)) {
+            *last = Some((term, leader));
             let node = &self.node;
             let leader = NodeId(leader);
             let reporter = node.reporter();

@@ -462,7 +462,9 @@ impl<F: Clone> StaticMachine<F> {
             self.operation = Some(Operation::new(Purpose::Restart).start(free));
         }
         // A changed limit is an explicit one.
-        self.lifecycle.tolerates_outages &= flags.limit == self.flags.limit;
+        if flags.limit != self.flags.limit {
+            self.lifecycle.tolerates_outages = false;
+        }
         self.flags = flags;
         fx.push(Effect::Emit(SupervisionEvent::SupervisorReconfigured {
             supervisor: self.lifecycle.supervisor,

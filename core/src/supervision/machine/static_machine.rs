@@ -274,8 +274,12 @@ impl<F: Clone> StaticMachine<F> {
             self.handle_exit(key, env, fx);
             return true;
         }
-        if std::mem::take(&mut self.restarts_next) && self.restart_due(env.now) {
-            return true;
+        // A due restart gets a turn after each request, so that requests cannot starve it.
+        if self.restarts_next {
+            self.restarts_next = false;
+            if self.restart_due(env.now) {
+                return true;
+            }
         }
         let Some(request) = self.waiting.pop_front() else {
             return false;
@@ -435,7 +439,7 @@ impl<F: Clone> StaticMachine<F> {
         for (_, sibling) in self.lifecycle.children.iter() {
             let is_peer = policy.peers.contains(&sibling.policy.id)
                 || sibling.policy.peers.contains(&policy.id);
-            if let (true, Some(to)) = (is_peer, sibling.state().process()) {
+            if is_peer && let Some(to) = sibling.state().process() {
                 let reason = reason.clone();
                 fx.push(Effect::Notify { to, from, reason });
             }

@@ -120,9 +120,10 @@ impl Walk<'_> {
             catch_errors(|| value.serialize(walker)).map(|part| part.digest)
         };
         let compact = digest(false);
-        let readable = match self.traits.get().has_two_forms {
-            true => digest(true),
-            false => compact.clone(),
+        let readable = if self.traits.get().has_two_forms {
+            digest(true)
+        } else {
+            compact.clone()
         };
         // A type may support only one form.
         match (compact, readable) {

@@ -110,9 +110,11 @@ pub(crate) struct WithTimeout<F> {
 impl<F: Future> Future for WithTimeout<F> {
     type Output = Result<F::Output, TimedOut>;
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        // Timeouts can be nested, and `disable_timeout` applies only to the innermost one.
         let outer = IS_TIMEOUT_DISABLED.replace(false);
         let polled = self.work.as_mut().poll(context);
-        if IS_TIMEOUT_DISABLED.replace(outer) {
+        let is_disabled = IS_TIMEOUT_DISABLED.replace(outer);
+        if is_disabled {
             self.timer = None;
         }
         match &mut self.timer {

@@ -227,9 +227,11 @@ impl<R: Runtime> RaftStore<R> {
             .await
             .is_err()
         {
-            if std::mem::replace(&mut last, progress()) == last {
+            let current = progress();
+            if current == last {
                 return;
             }
+            last = current;
         }
     }
 }

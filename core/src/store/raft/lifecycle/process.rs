@@ -337,7 +337,10 @@ async fn supervise(
                         metrics.running_state.clone(),
                     )
                 };
-                if let Some(term) = term.filter(|term| last_term.replace(*term) != Some(*term)) {
+                if let Some(term) = term
+                    && last_term != Some(term)
+                {
+                    last_term = Some(term);
                     replica.events.led(term);
                 }
                 let leader = replica.term_and_leader();

@@ -303,7 +303,8 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
             }
         };
         // Normally the call that began the change completes it.
-        if entry.leader_id == vote.leader_id && waited_for.replace(entry) != Some(entry) {
+        if entry.leader_id == vote.leader_id && waited_for != Some(entry) {
+            waited_for = Some(entry);
             let changed = timeout(runtime, timeouts.election, metrics.changed()).await;
             if let Ok(Err(_)) = changed {
                 return ExitReason::Normal;

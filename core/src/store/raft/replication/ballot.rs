@@ -51,7 +51,8 @@ impl Ballot {
         let waiting = {
             let mut tally = self.0.lock();
             if tally.vote < Some(vote) {
-                (tally.vote, tally.grants) = (Some(vote), Grants::new());
+                tally.vote = Some(vote);
+                tally.grants = Grants::new();
             }
             if tally.vote == Some(vote) {
                 tally.grants.extend(grants);

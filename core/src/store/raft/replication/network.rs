@@ -286,7 +286,8 @@ impl Peer {
             Err(PeerError::Request(error)) => error,
             Err(_) => return outcome,
             Ok(_) => {
-                if std::mem::take(&mut self.is_reported) {
+                if self.is_reported {
+                    self.is_reported = false;
                     self.peers.node.record_contact(self.target);
                 }
                 return outcome;

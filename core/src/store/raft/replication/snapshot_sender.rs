@@ -147,7 +147,10 @@ impl SnapshotTransfer<'_> {
             match peers.transport.request(self.target, request, limit).await {
                 Ok(Response::Piece(PieceStatus::Stored)) => return Ok(None),
                 Ok(Response::Piece(PieceStatus::HigherVote(higher))) => return Ok(Some(higher)),
-                Ok(Response::Piece(PieceStatus::Busy)) => (failures, busy) = (0, busy + 1),
+                Ok(Response::Piece(PieceStatus::Busy)) => {
+                    failures = 0;
+                    busy += 1;
+                }
                 Ok(Response::Snapshot(Ok(response))) => {
                     return Ok(Some(response.vote).filter(|theirs| *theirs > self.vote));
                 }
