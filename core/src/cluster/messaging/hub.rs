@@ -57,6 +57,17 @@ impl<'a> Request<'a> {
         }
     }
 
+    const fn kind(self) -> RequestKind {
+        match self {
+            Self::Message(envelope, ..) => match envelope.mode {
+                Mode::Cast | Mode::Send | Mode::Call => RequestKind::Delivery,
+                Mode::Locate => RequestKind::Query,
+            },
+            Self::Task(..) => RequestKind::Task,
+            Self::Monitor(_) => RequestKind::Query,
+        }
+    }
+
     const fn mode(self) -> Option<Mode> {
         match self {
             Self::Message(envelope, ..) => Some(envelope.mode),
@@ -281,7 +292,9 @@ impl Hub {
         body: &[u8],
     ) -> Queued {
         let id = state.next_number();
-        state.counts.sent += u64::from(matches!(request, Request::Message(..)));
+        if matches!(request, Request::Message(..)) {
+            state.counts.sent += 1;
+        }
         let peer = state.peer(self.runtime(), to);
         if let Request::Message(.., Some(caller)) = request {
             let caller = caller.encode(self.runtime().now());
@@ -308,8 +321,7 @@ impl Hub {
                 encoding: frame.encoding(),
                 outcome,
                 is_settled: false,
-                is_task: matches!(request, Request::Task(..)),
-                is_message: matches!(request.mode(), Some(Mode::Send | Mode::Call)),
+                kind: request.kind(),
             }
         });
         wake_driver(state);
@@ -330,12 +342,18 @@ pub(super) struct Queued {
     pub(super) pending: Option<PendingRequest>,
 }
 
+/// The registration of a [`Waiter`] with a link.
+struct WaitEntry {
+    epoch: Epoch,
+    /// The key among the waiters of that link.
+    key: (Lane, u64),
+}
+
 /// A request that may have to wait for a link or for credit.
 pub(super) struct Waiter {
     hub: Arc<Hub>,
     pub(super) to: NodeId,
-    /// The link that it waits for, and its key among that link's waiters.
-    waiting: Option<(Epoch, (Lane, u64))>,
+    waiting: Option<WaitEntry>,
     /// The error to return if the wait times out.
     pub(super) cause: Rejection,
 }
@@ -360,7 +378,7 @@ impl Waiter {
         if !state.is_open {
             return Poll::Ready(Err(Rejection::Stopped));
         }
-        if let Some((epoch, key)) = self.waiting.take() {
+        if let Some(WaitEntry { epoch, key }) = self.waiting.take() {
             match state.peers.get_mut(&self.to) {
                 Some(peer) if peer.link.epoch() == epoch => drop(peer.waiters.remove(&key)),
                 // The caller backs off before it starts another link.
@@ -381,7 +399,10 @@ impl Waiter {
         };
         runtime.sometimes("steadfast.cluster.sender_lacks_credit", lane != Lane::NONE);
         peer.waiters.insert((lane, number), waker.clone());
-        self.waiting = Some((peer.link.epoch(), (lane, number)));
+        self.waiting = Some(WaitEntry {
+            epoch: peer.link.epoch(),
+            key: (lane, number),
+        });
         match peer.link.established() {
             Some(_) => self.cause = Rejection::Full,
             None => wake_driver(state),
@@ -392,7 +413,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        if let Some((_, key)) = &self.waiting
+        if let Some(WaitEntry { key, .. }) = &self.waiting
             && let Some(peer) = self.hub.lock().peers.get_mut(&self.to)
         {
             peer.waiters.remove(key);
@@ -409,8 +430,17 @@ pub(crate) struct PendingRequest {
     encoding: Encoding,
     outcome: ReplyReceiver<Outcome>,
     is_settled: bool,
-    is_task: bool,
-    is_message: bool,
+    kind: RequestKind,
+}
+
+/// The kind of a [`Request`], which determines the evidence about its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    /// A message for a mailbox.
+    Delivery,
+    Task,
+    /// A monitor or a lookup, which delivers nothing.
+    Query,
 }
 
 impl PendingRequest {
@@ -426,7 +456,9 @@ impl PendingRequest {
         deadline: &Deadline<'_>,
         decode: wire::Decode<T>,
     ) -> Result<T, RemoteError> {
-        let (hub, node, encoding) = (self.hub.clone(), self.to, self.encoding);
+        let hub = self.hub.clone();
+        let node = self.to;
+        let encoding = self.encoding;
         decode(&self.until(deadline).await?, encoding).map_err(|problem| {
             let problem = wire::undecodable_reply::<M>(&problem, encoding);
             hub.attest_incompatible(node, M::NAME, &problem);
@@ -448,7 +480,7 @@ impl Future for PendingRequest {
                 self.hub
                     .attest(|from| ClusterEvidence::NotDelivered { from, id });
             }
-            Some(Ok(_)) if self.is_message => {
+            Some(Ok(_)) if self.kind == RequestKind::Delivery => {
                 self.hub
                     .attest(|from| ClusterEvidence::Confirmed { from, id });
             }
@@ -462,7 +494,7 @@ impl Future for PendingRequest {
 impl Drop for PendingRequest {
     fn drop(&mut self) {
         let id = self.id;
-        if self.is_task {
+        if self.kind == RequestKind::Task {
             self.hub
                 .attest(|from| ClusterEvidence::TaskReleased { from, id });
         }

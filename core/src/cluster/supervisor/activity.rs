@@ -1,6 +1,6 @@
 //! The messages between a child's body and its host.
 //!
-//! The body reports what it does, and the host reads the sum of those reports when it must decide.
+//! The body reports each of its steps, and the host reads their sum when it must decide.
 //! A queue would wake the host for every message that an actor handles.
 
 use std::any::Any;
@@ -60,7 +60,9 @@ pub(super) struct Status {
     pub(super) stage: Stage,
     /// The time at which its `start` hook began.
     pub(super) hook_began_at: Option<Timestamp>,
+    /// Whether the store has its current state.
     is_saved: bool,
+    /// Whether it waits only for a save.
     pub(super) is_saving: bool,
     /// The number of handlers, hooks and saves that it has begun.
     pub(super) steps: u64,
@@ -97,7 +99,9 @@ impl Status {
             Report::Handles(origin) => {
                 let was_saved = std::mem::take(&mut self.is_saved);
                 self.stage = Stage::Handling { origin, was_saved };
-                self.has_taken |= origin != Origin::Own;
+                if origin != Origin::Own {
+                    self.has_taken = true;
+                }
                 self.steps += 1;
             }
             Report::Handled => {

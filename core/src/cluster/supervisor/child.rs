@@ -50,6 +50,13 @@ impl<M, S> fmt::Debug for Child<M, S> {
     }
 }
 
+/// The settings of each child's mailbox.
+#[derive(Clone, Copy)]
+pub(super) struct MailboxSettings {
+    capacity: usize,
+    policy: FullPolicy,
+}
+
 /// The arguments of one start.
 pub(crate) struct StartArgs {
     pub(crate) cluster: Cluster,
@@ -60,7 +67,7 @@ pub(crate) struct StartArgs {
     pub(crate) was_interrupted: bool,
     pub(crate) activity: Arc<Activity>,
     pub(super) state: Value,
-    pub(super) mailbox: (usize, FullPolicy),
+    pub(super) mailbox: MailboxSettings,
 }
 
 /// A running body.
@@ -86,7 +93,7 @@ pub struct ChildType {
     pub(crate) has_database: bool,
     /// Whether the children have neither messages nor state, and so nothing to hand over.
     pub(super) is_passive: bool,
-    pub(super) mailbox: (usize, FullPolicy),
+    pub(super) mailbox: MailboxSettings,
     pub(super) policy: Policy,
     /// The number of children per second that a node gives up to even out the load.
     pub(super) rebalance_rate: u32,
@@ -115,7 +122,8 @@ impl ChildType {
         let body = Arc::new(body);
         let is_passive = TypeId::of::<(M, S)>() == TypeId::of::<((), ())>();
         let start = move |context: Context, args: StartArgs| -> (Address<M>, Body) {
-            let (address, mailbox) = context.mailbox::<M>(args.mailbox.0, args.mailbox.1);
+            let (address, mailbox) =
+                context.mailbox::<M>(args.mailbox.capacity, args.mailbox.policy);
             let state = match message::decode(&args.state) {
                 Ok(state) => state,
                 Err(problem) => {
@@ -182,7 +190,10 @@ impl ChildType {
             survey: None,
             has_database: false,
             is_passive: false,
-            mailbox: (1_024, FullPolicy::Wait),
+            mailbox: MailboxSettings {
+                capacity: 1_024,
+                policy: FullPolicy::Wait,
+            },
             policy: Policy::DEFAULT,
             rebalance_rate: 500,
             placement: None,
@@ -206,7 +217,7 @@ impl ChildType {
     /// Sets the capacity and policy of each child's mailbox. Defaults to 1,024 and
     /// [`FullPolicy::Wait`].
     pub const fn mailbox(mut self, capacity: usize, policy: FullPolicy) -> Self {
-        self.mailbox = (capacity, policy);
+        self.mailbox = MailboxSettings { capacity, policy };
         self
     }
 
@@ -286,7 +297,7 @@ impl ChildType {
     pub(in crate::cluster) fn problem(&self) -> Option<&'static str> {
         if self.name.contains('/') || Key::new(&self.name, "x").check().is_err() {
             Some("has a name that is empty, is too long, or contains `/`")
-        } else if self.mailbox.0 == 0 {
+        } else if self.mailbox.capacity == 0 {
             Some("has a mailbox capacity of zero")
         } else if self.policy.period.is_zero() {
             Some("has a restart period of zero")

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
-use super::record::{self, StoredRecord};
+use super::record::{self, StartId, StoredRecord};
 use crate::cluster::encoding::{Readers, Shape};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
@@ -64,7 +64,7 @@ pub(crate) struct Fence {
     pub(crate) key: store::Key,
     revision: Revision,
     /// The instance's [`StoredRecord::start`], or `None` for a child that does not exist.
-    start: Option<(Revision, u64)>,
+    start: Option<StartId>,
 }
 
 impl Fence {
