@@ -1,4 +1,4 @@
-//! The order in which an instance takes its inputs, and when it has taken its last. Performs no I/O.
+//! The order in which an instance takes its inputs, and the end of its intake. Performs no I/O.
 
 use std::time::Duration;
 
@@ -46,11 +46,16 @@ pub(super) enum Read {
     Ended,
 }
 
+struct ExitRequest {
+    reason: ExitReason,
+    /// The number of messages that remain from before the request.
+    remaining: usize,
+}
+
 /// The progress of an instance that is about to exit.
 #[derive(Default)]
 struct Ending {
-    /// The reason of an exit request, and the number of messages that remain from before it.
-    request: Option<(ExitReason, usize)>,
+    request: Option<ExitRequest>,
     /// The time at which it had handled all messages of others.
     emptied_at: Option<Timestamp>,
     /// The number of messages to itself that it has taken since.
@@ -63,9 +68,10 @@ pub(super) struct Intake {
     ending: Option<Box<Ending>>,
     /// The number of queued messages that were already queued at the last failure that counted.
     repeats: usize,
-    burst: u8,
     /// Whether the current handler has one of those.
     is_in_repeat: bool,
+    /// The number of turns since the actor last yielded.
+    burst: u8,
     /// Whether it has begun to handle a message from its mailbox.
     has_taken: bool,
 }
@@ -94,7 +100,7 @@ impl Intake {
         self.burst % 2 == 1 && self.ending.is_none()
     }
 
-    fn request(&self) -> Option<&(ExitReason, usize)> {
+    fn request(&self) -> Option<&ExitRequest> {
         self.ending.as_ref()?.request.as_ref()
     }
 
@@ -105,7 +111,7 @@ impl Intake {
     /// Returns the reason with which the instance exits after its last message.
     pub(super) fn exit_reason(&self) -> ExitReason {
         self.request()
-            .map_or(ExitReason::Normal, |(reason, _)| reason.clone())
+            .map_or(ExitReason::Normal, |request| request.reason.clone())
     }
 
     /// Records an exit request. A final one replaces an earlier one, because no successor would handle
@@ -113,16 +119,19 @@ impl Intake {
     pub(super) fn request_exit(&mut self, reason: ExitReason, queued: usize, is_final: bool) {
         let request = &mut self.ending.get_or_insert_default().request;
         if is_final || request.is_none() {
-            *request = Some((reason, queued));
+            *request = Some(ExitRequest {
+                reason,
+                remaining: queued,
+            });
         }
     }
 
     pub(super) fn next_read(&mut self) -> Read {
         match self.ending.as_mut().and_then(|it| it.request.as_mut()) {
             None => Read::Wait,
-            Some((_, 0)) => Read::Ended,
-            Some((_, remaining)) => {
-                *remaining -= 1;
+            Some(ExitRequest { remaining: 0, .. }) => Read::Ended,
+            Some(request) => {
+                request.remaining -= 1;
                 Read::Remaining
             }
         }
@@ -161,7 +170,9 @@ impl Intake {
         let elapsed = now.since(*ending.emptied_at.get_or_insert(now));
         let admits = ending.own_messages < LAST_OWN_MESSAGES_MAX
             && stop_limit.is_none_or(|limit| elapsed <= limit);
-        ending.own_messages += u16::from(admits);
+        if admits {
+            ending.own_messages += 1;
+        }
         admits
     }
 

@@ -138,6 +138,8 @@ impl Saver {
     ) -> Result<(), ExitReason> {
         let runtime = context.runtime();
         let mut requests = mailbox.lend(&context)?;
+        // Writes to the database that have exceeded `SLOW`. They are polled during every later
+        // wait.
         let mut slow = FuturesUnordered::new();
         while let Some(request) = first(requests.receive(), drive(&mut slow)).await {
             let len_max = runtime.threshold("actor.saves", BATCH_LEN_MAX);
@@ -212,6 +214,7 @@ async fn write_to_store(batch: Vec<(Put, ReplySender<Outcome>)>) {
     }
 }
 
+/// Writes a batch, and repeats the writes that failed only because of another member.
 async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
     let puts = Vec::from_iter(puts);
     let mut outcomes = transact(&puts).await;
@@ -231,6 +234,7 @@ async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
         }
         return outcomes;
     }
+    // The limit may be exceeded by one member or only by their sum, so each is tried alone.
     if let [Outcome::Rejected(_), _, ..] = outcomes[..] {
         outcomes.clear();
         for put in puts.chunks(1) {
@@ -257,6 +261,7 @@ async fn transact(puts: &[&Put]) -> Vec<Outcome> {
             .extend([&put.key, &put.fence.key].map(Operation::read));
     }
     let store = &puts[0].store;
+    // A batch may use only a reserve to which every member is entitled. `None` is the least.
     let reserve = puts.iter().map(|put| put.reserve).min().flatten();
     let done = match reserve {
         Some(reserve) => store.transact_with_reserve(reserve, transaction).await,
@@ -269,6 +274,7 @@ async fn transact(puts: &[&Put]) -> Vec<Outcome> {
             puts.iter().map(revision).map(Outcome::Saved).collect()
         }
         Ok(done) => {
+            // Each member has two readings: its key, and then its record.
             let mut entries = done.readings().map(|reading| reading.entries.first());
             let conflict = || {
                 let revision = entries
