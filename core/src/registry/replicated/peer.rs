@@ -137,16 +137,13 @@ impl Peer {
                 continue;
             }
             if self.pending.len() >= most && !self.pending.contains_key(&sequence) {
-                // Prefer earlier steps to later ones.
-                let last = self.pending.last_entry();
-                match last.filter(|last| *last.key() > sequence) {
-                    Some(last) => drop(last.remove()),
-                    None => {
-                        self.overflowed = true;
-                        continue;
-                    }
-                }
                 self.overflowed = true;
+                // Prefer earlier steps to later ones, which cannot be applied without them.
+                let last = self.pending.last_entry();
+                let Some(later) = last.filter(|last| *last.key() > sequence) else {
+                    continue;
+                };
+                later.remove();
             }
             self.pending.insert(sequence, step);
         }
@@ -245,7 +242,7 @@ impl Arrival {
     /// Returns the next record if it is a scope. All scopes precede the rows.
     pub(super) fn next_scope(&mut self) -> Option<Record> {
         let is_scope = matches!(self.records.as_slice().first(), Some(Record::Scope { .. }));
-        is_scope.then(|| self.records.next()).flatten()
+        if is_scope { self.records.next() } else { None }
     }
 }
 

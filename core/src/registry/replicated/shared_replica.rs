@@ -47,12 +47,21 @@ pub(super) struct Arriving {
     entries: BTreeMap<u64, RegistryEntry>,
 }
 
+/// Whether a step notifies subscriptions and announces changes of scopes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivery {
+    Notify,
+    Silent,
+}
+
 /// Values to drop and actions to run after the lock is released.
 #[derive(Default)]
 struct Deferred<'a> {
     /// Blocks readers until dropped.
     revealing: Option<RevealGuard<'a>>,
+    /// The changes that have yet to be delivered.
     batch: Vec<RegistryChange>,
+    /// The delivered changes, which are kept only to be dropped outside the lock, like `entries`.
     changes: Vec<RegistryChange>,
     entries: Vec<RegistryEntry>,
     exits: Vec<(ProcessId, ExitReason)>,
@@ -65,6 +74,7 @@ pub(super) struct State {
     pub(super) dropped: Dropped,
     /// Time of the driver's last activity.
     pub(super) now: Timestamp,
+    /// Whether the driver is running.
     pub(super) driven: bool,
     arriving: Option<Arriving>,
     driver: Option<Waker>,
@@ -273,6 +283,8 @@ impl Deferred<'_> {
                     return;
                 }
                 RegistryChange::Unregistered { entry, .. } => {
+                    // Subscribers have not seen this registration, so they must not see its
+                    // removal.
                     if let Some(hidden) = entries.remove(&entry.revision) {
                         self.entries.push(hidden);
                         return;
@@ -306,15 +318,15 @@ impl Shared {
     /// Runs `f` on the replica and applies its effects. Messages are queued for the
     /// driver.
     pub(super) fn step<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> T {
-        self.step_with(f, true)
+        self.step_with(f, Delivery::Notify)
     }
 
     /// Like [`step`](Self::step), but does not notify subscriptions.
     pub(super) fn step_silently<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> T {
-        self.step_with(f, false)
+        self.step_with(f, Delivery::Silent)
     }
 
-    fn step_with<T>(&self, f: impl FnOnce(&mut Replica) -> T, notify: bool) -> T {
+    fn step_with<T>(&self, f: impl FnOnce(&mut Replica) -> T, delivery: Delivery) -> T {
         // User-supplied values are dropped after the lock is released, because their
         // destructors can run arbitrary code.
         let mut deferred = Deferred::default();
@@ -323,12 +335,12 @@ impl Shared {
             let result = f(&mut state.replica);
             for effect in state.replica.effects() {
                 self.apply_to_table(&mut state.table, &effect);
-                self.apply_effect(&mut state, effect, notify, &mut deferred);
+                self.apply_effect(&mut state, effect, delivery, &mut deferred);
             }
             deferred.revealing = None;
-            self.deliver_batch(notify, &mut deferred);
+            self.deliver_batch(delivery, &mut deferred);
             let has_work = state.replica.has_unsent() || !state.outbox.is_empty();
-            (result, has_work.then(|| state.driver.take()).flatten())
+            (result, state.driver.take_if(|_| has_work))
         };
         for (process, reason) in &deferred.exits {
             self.host.exit(*process, reason);
@@ -343,13 +355,13 @@ impl Shared {
         &'a self,
         state: &mut State,
         effect: Effect,
-        notify: bool,
+        delivery: Delivery,
         deferred: &mut Deferred<'a>,
     ) {
         // Consecutive changes are delivered as one batch.
         if !matches!(effect, Effect::Change(_)) {
             deferred.revealing = None;
-            self.deliver_batch(notify, deferred);
+            self.deliver_batch(delivery, deferred);
         }
         let registry = || self.host.registry().clone();
         match effect {
@@ -367,14 +379,14 @@ impl Shared {
                 deferred.revealing = Some(self.readers.reveal(&mut state.table));
             }
             Effect::Refresh { entry, before } => deferred.entries.extend([entry, before]),
-            Effect::OpenScope(scope, keys) if notify => {
+            Effect::OpenScope(scope, keys) if delivery == Delivery::Notify => {
                 self.host.announce(RegistryEvent::ScopeOpened {
                     registry: registry(),
                     scope,
                     keys,
                 });
             }
-            Effect::CloseScope(scope) if notify => {
+            Effect::CloseScope(scope) if delivery == Delivery::Notify => {
                 self.host.announce(RegistryEvent::ScopeClosed {
                     registry: registry(),
                     scope,
@@ -417,8 +429,8 @@ impl Shared {
         }
     }
 
-    fn deliver_batch(&self, notify: bool, deferred: &mut Deferred<'_>) {
-        if notify && !deferred.batch.is_empty() {
+    fn deliver_batch(&self, delivery: Delivery, deferred: &mut Deferred<'_>) {
+        if delivery == Delivery::Notify && !deferred.batch.is_empty() {
             self.host.changed(&deferred.batch);
         }
         deferred.changes.append(&mut deferred.batch);
