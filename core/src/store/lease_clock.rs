@@ -137,7 +137,11 @@ impl LeaseClock {
     /// clock has not seen the renewal.
     pub(super) fn checkpoint_removed(&mut self, lease: LeaseId) -> bool {
         let renewed = self.timers.get_mut(&lease).filter(|timer| !timer.inherited);
-        renewed.map(|timer| timer.checkpointed = false).is_some()
+        let Some(timer) = renewed else {
+            return false;
+        };
+        timer.checkpointed = false;
+        true
     }
 }
 

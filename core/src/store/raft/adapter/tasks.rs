@@ -18,7 +18,9 @@ use crate::sync::Mutex;
 const POLL_BUDGET: usize = 64;
 
 struct Queue {
+    /// `false` once the runner has been dropped.
     open: bool,
+    /// The number of the newest task.
     started: u64,
     /// Tasks that have not been polled.
     new: VecDeque<(u64, Work)>,
@@ -41,7 +43,8 @@ struct TaskWaker {
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        if self.queued.swap(true, Ordering::AcqRel) {
+        let was_queued = self.queued.swap(true, Ordering::AcqRel);
+        if was_queued {
             return;
         }
         let Some(tasks) = self.tasks.upgrade() else {
@@ -82,6 +85,7 @@ impl Tasks {
                 (None, Some(work))
             }
         };
+        // Not under the lock: a task may start others when it is dropped.
         drop(rejected);
         if let Some(runner) = runner {
             runner.wake();
@@ -148,6 +152,8 @@ impl Future for Runner {
             let Some(task) = self.running.get_mut(&number) else {
                 continue;
             };
+            // The flag is cleared before the poll, so that a wakeup during it queues the task
+            // again. A swap, unlike a store, acquires the writes of the wakers that found it set.
             task.task_waker.queued.swap(false, Ordering::AcqRel);
             let polled = task
                 .work

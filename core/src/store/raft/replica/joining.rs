@@ -101,19 +101,19 @@ pub(crate) fn problem(replica: &Replica) -> Option<JoinProblem> {
     let mut silent = BTreeSet::new();
     let mut empty = BTreeSet::new();
     for seed in &joining.seeds {
-        let theirs = affiliations.get(seed).map(|theirs| theirs.cluster());
-        match theirs {
-            Some(Some(cluster)) => {
-                let member = NodeId(*seed);
-                return Some(JoinProblem::NoLeader {
-                    node,
-                    member,
-                    cluster,
-                });
-            }
-            Some(None) => empty.insert(*seed),
-            None => silent.insert(*seed),
+        let Some(theirs) = affiliations.get(seed) else {
+            silent.insert(*seed);
+            continue;
         };
+        if let Some(cluster) = theirs.cluster() {
+            let member = NodeId(*seed);
+            return Some(JoinProblem::NoLeader {
+                node,
+                member,
+                cluster,
+            });
+        }
+        empty.insert(*seed);
     }
     Some(JoinProblem::NoCluster {
         node,
