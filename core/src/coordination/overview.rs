@@ -55,6 +55,7 @@ pub(crate) struct Overview {
     pub(crate) more: bool,
 }
 
+/// Parses the key of a session. Its value is `nNODE.INCARNATION PATH`, where the path is optional.
 fn session(entry: &Entry) -> Option<SessionView> {
     let text = std::str::from_utf8(&entry.value).ok()?;
     let (member, path) = text.split_once(' ').unwrap_or((text, ""));
@@ -150,6 +151,7 @@ fn queues(recipe: &'static str, prefix: &str, reading: Reading) -> Vec<QueueView
     queues.into_iter().map(view).collect()
 }
 
+/// Returns the name of the queue in a key, where it follows `prefix` as `LENGTH:NAME`.
 fn name<'a>(prefix: &str, key: &'a [u8]) -> Option<&'a str> {
     let key = std::str::from_utf8(key).ok()?;
     let (len, rest) = key.strip_prefix(prefix)?.split_once(':')?;

@@ -105,6 +105,7 @@ pub(super) struct Child<F> {
     /// The child may have been stopped for the restart of one of them, which must start it
     /// again.
     former_dependencies: SortedSet<Label>,
+    /// The first and the latest process that ran. Both identify the child during a restart.
     first: Option<ProcessId>,
     last: Option<ProcessId>,
     state: State,
@@ -173,7 +174,9 @@ pub(super) struct Children<F> {
     /// The deadlines of starts and stops.
     timeouts: SortedSet<(Timestamp, ChildKey)>,
     next_key: u64,
+    /// The number of children that have a process.
     active: usize,
+    /// The number of children that are supervisors.
     supervisors: usize,
 }
 
@@ -257,6 +260,7 @@ impl<F> Children<F> {
         let child = self.entries.remove(&key)?;
         self.labels.remove(&child.label);
         self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
+        // A stopped dependent inherits the dependencies; see `Child::former_dependencies`.
         if child.dependencies().next().is_some() {
             for (_, later) in self.entries.range_mut(key..) {
                 if later.state == State::Stopped

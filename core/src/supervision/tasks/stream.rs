@@ -73,7 +73,9 @@ pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
     options: StreamOptions<Inputs::Item>,
     linked: bool,
     work: Arc<W>,
+    /// The tasks and the results that have not been yielded, in the order of their inputs.
     slots: VecDeque<Slot<R, Inputs::Item, T>>,
+    /// The number of slots that are [`State::Running`].
     running: usize,
     finished: bool,
 }
@@ -185,12 +187,11 @@ where
 
     /// Takes the next result.
     fn take_item(&mut self) -> Option<Item<Inputs::Item, T>> {
-        let mut done = self.slots.iter().map(Slot::is_done);
         let index = if self.options.ordered {
-            done.next().filter(|first| *first).map(|_| 0)
+            self.slots.front()?.is_done().then_some(0)?
         } else {
-            done.position(|done| done)
-        }?;
+            self.slots.iter().position(Slot::is_done)?
+        };
         let Slot { input, state, .. } = self.slots.remove(index)?;
         match state {
             State::Done(result) => {
@@ -213,7 +214,10 @@ where
         std::future::poll_fn(|context| {
             let mut exited = 0;
             for slot in &mut self.slots {
-                exited += usize::from(slot.poll(context));
+                let has_exited = slot.poll(context);
+                if has_exited {
+                    exited += 1;
+                }
             }
             if exited > 0 {
                 self.running -= exited;
