@@ -10,7 +10,7 @@ use foca::{Header, Message as Kind, State};
 
 use super::config::MembershipConfig;
 use super::error::{MembershipError, ProtocolError};
-use super::hub::{DriverStart, Hub, Requests};
+use super::hub::{DriverStart, Hub, Request};
 use super::outbox::{Outbox, Sent};
 use super::protocol::{Effects, GracefulLeave, Protocol, notice};
 use super::report_once::Problem;
@@ -45,7 +45,7 @@ enum Role {
 /// The next input for the driver.
 enum Input {
     Signal(Signal),
-    Requests(Requests),
+    Request(Request),
     Message(Message),
     Closed,
     Due,
@@ -149,7 +149,7 @@ impl Driver {
             Input::Signal(Signal::Exit { reason, .. }) => return self.stop(reason),
             // The driver has no links, monitors or children.
             Input::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
-            Input::Requests(requests) => self.handle_requests(&requests)?,
+            Input::Request(request) => self.handle_request(&request)?,
             Input::Message(message) => self.receive(&message)?,
             Input::Closed => {
                 let error = MembershipError::Closed;
@@ -165,8 +165,8 @@ impl Driver {
         if let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             return Poll::Ready(Input::Signal(signal));
         }
-        if let Poll::Ready(requests) = self.hub.poll_requests(task.waker()) {
-            return Poll::Ready(Input::Requests(requests));
+        if let Poll::Ready(request) = self.hub.poll_request(task.waker()) {
+            return Poll::Ready(Input::Request(request));
         }
         if let Poll::Ready(message) = pin!(self.inbox.receive()).poll(task) {
             return Poll::Ready(message.map_or(Input::Closed, Input::Message));
@@ -414,19 +414,19 @@ impl Driver {
         }
     }
 
-    fn handle_requests(&mut self, requests: &Requests) -> Result<(), ExitReason> {
-        if requests.leave && matches!(self.role, Role::Member(_)) {
-            self.leave(None);
-        }
-        if requests.join.is_empty() {
+    fn handle_request(&mut self, request: &Request) -> Result<(), ExitReason> {
+        let Request::Join(seeds) = request else {
+            if matches!(self.role, Role::Member(_)) {
+                self.leave(None);
+            }
             return Ok(());
-        }
+        };
         if matches!(self.role, Role::Departed(_)) {
             let identity = self.hub.rejoin(&self.context);
             self.start_protocol(identity, Vec::new())?;
         }
         self.step(|protocol, now, _| {
-            for node in &requests.join {
+            for node in seeds {
                 protocol.add_seed(*node, now);
             }
             Ok(())

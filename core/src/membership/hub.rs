@@ -45,11 +45,21 @@ enum Stage {
     Departed,
 }
 
-/// User requests that the driver has not yet processed.
-#[derive(Debug, Default)]
-pub(super) struct Requests {
-    pub(super) leave: bool,
-    pub(super) join: BTreeSet<NodeId>,
+/// A user request for the driver.
+#[derive(Debug)]
+pub(super) enum Request {
+    Leave,
+    /// Join through these nodes, of which there is at least one.
+    Join(BTreeSet<NodeId>),
+}
+
+/// The progress of a leave on a running driver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leave {
+    Idle,
+    /// The driver has yet to receive the request.
+    Requested,
+    InProgress,
 }
 
 struct State {
@@ -57,10 +67,10 @@ struct State {
     stage: Stage,
     /// The last generation that was used.
     generation: Option<u32>,
-    requests: Requests,
+    /// The nodes of the join requests that the driver has yet to receive.
+    joins: BTreeSet<NodeId>,
     driver: Option<Waker>,
-    /// Whether a leave is in progress on a running driver.
-    leaving: bool,
+    leave: Leave,
     /// The result of the last leave, for callers that poll after the node has rejoined.
     leave_result: Result<(), LeaveError>,
     leave_waiters: Vec<Waker>,
@@ -84,9 +94,9 @@ impl Hub {
             roster: Roster::new(runtime.node()),
             stage: Stage::Absent,
             generation: None,
-            requests: Requests::default(),
+            joins: BTreeSet::new(),
             driver: None,
-            leaving: false,
+            leave: Leave::Idle,
             leave_result: Err(LeaveError::NotRunning),
             leave_waiters: Vec::new(),
             queues: SortedMap::new(),
@@ -215,8 +225,7 @@ impl Hub {
             } else {
                 Err(LeaveError::Unanswered)
             };
-            state.requests.leave = false;
-            state.leaving = false;
+            state.leave = Leave::Idle;
             state.roster.clear();
             let member = self.own();
             context.emit(&Event::Membership(MembershipEvent::Departed { member }));
@@ -247,8 +256,7 @@ impl Hub {
             }
             state.driver = None;
             // Complete pending leave calls even if another driver starts before they poll.
-            state.requests.leave = false;
-            state.leaving = false;
+            state.leave = Leave::Idle;
             std::mem::take(&mut state.leave_waiters)
         };
         for waker in leave_waiters {
@@ -260,7 +268,7 @@ impl Hub {
     pub(super) fn request_join(&self, node: NodeId) -> Result<(), JoinError> {
         let driver = {
             let mut state = self.state.lock();
-            let join = &mut state.requests.join;
+            let join = &mut state.joins;
             if join.len() >= MembershipConfig::SEEDS_MAX && !join.contains(&node) {
                 return Err(JoinError::TooManyPending);
             }
@@ -278,13 +286,12 @@ impl Hub {
         let driver = {
             let mut state = self.state.lock();
             if state.stage != Stage::Absent {
-                state.requests.join.clear();
+                state.joins.clear();
             }
             if state.stage != Stage::Running {
                 return;
             }
-            state.requests.leave = true;
-            state.leaving = true;
+            state.leave = Leave::Requested;
             state.leave_result = Err(LeaveError::NotRunning);
             state.driver.take()
         };
@@ -310,7 +317,7 @@ impl Hub {
         match state.stage {
             Stage::Absent => Poll::Ready(Err(LeaveError::NotRunning)),
             Stage::Departed => Poll::Ready(state.leave_result),
-            Stage::Running if !state.leaving => Poll::Ready(state.leave_result),
+            Stage::Running if state.leave == Leave::Idle => Poll::Ready(state.leave_result),
             Stage::Running => {
                 let waiters = &mut state.leave_waiters;
                 if !waiters.iter().any(|known| known.will_wake(waker)) {
@@ -322,18 +329,15 @@ impl Hub {
     }
 
     /// Polls for pending user requests.
-    pub(super) fn poll_requests(&self, waker: &Waker) -> Poll<Requests> {
+    pub(super) fn poll_request(&self, waker: &Waker) -> Poll<Request> {
         let mut state = self.state.lock();
-        if state.requests.leave {
-            state.requests.leave = false;
-            return Poll::Ready(Requests {
-                leave: true,
-                join: BTreeSet::new(),
-            });
+        if state.leave == Leave::Requested {
+            state.leave = Leave::InProgress;
+            return Poll::Ready(Request::Leave);
         }
         // A join waits until the leave has completed.
-        if !state.leaving && !state.requests.join.is_empty() {
-            return Poll::Ready(std::mem::take(&mut state.requests));
+        if state.leave == Leave::Idle && !state.joins.is_empty() {
+            return Poll::Ready(Request::Join(std::mem::take(&mut state.joins)));
         }
         register_waker(&mut state.driver, waker);
         Poll::Pending
