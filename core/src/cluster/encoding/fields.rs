@@ -70,6 +70,14 @@ impl ProbeBudget {
     }
 }
 
+/// The effect of the new encoding on the addresses of one view.
+struct Addresses<A> {
+    /// The addresses of its fields and of their parents.
+    kept: SortedSet<A>,
+    /// The addresses that fewer of its fields have.
+    lost: SortedSet<A>,
+}
+
 struct Prober<'a> {
     stored: &'a [u8],
     /// Returns whether other bytes decode to the same value.
@@ -81,7 +89,8 @@ impl Prober<'_> {
         let stored = self.stored;
         let name = &stored[field.start..field.value.start];
         let is_ignored = |name: &[u8], value: &[u8]| {
-            let (before, after) = (&stored[..field.start], &stored[field.value.end..]);
+            let before = &stored[..field.start];
+            let after = &stored[field.value.end..];
             (self.decodes_alike)(&[before, name, value, after].concat())
         };
         // A type that first decodes a `serde_json::Value` rejects the poison under any name. It has
@@ -103,39 +112,56 @@ impl Prober<'_> {
         let views: [_; VIEWS] = std::array::from_fn(|view| {
             let address = |field: &Field<'_>| field.address[view];
             let kept = after.iter().flat_map(|it| [it.parent[view], address(it)]);
-            (SortedSet::from_iter(kept), lost(before, after, address))
+            Addresses {
+                kept: SortedSet::from_iter(kept),
+                lost: lost(before, after, address),
+            }
         });
         let lost_kinds = lost(before, after, |field| field.struct_kind);
         let lost_values = lost(before, after, |field| field.digest);
         let mut budgets = SortedMap::<_, ProbeBudget>::new();
         let mut sampled = SortedSet::new();
-        let mut names = [SortedSet::new(), SortedSet::new()];
-        before.iter().rev().find(|field| {
-            // An alias changes the address of everything inside it. Those inner fields are only
-            // sampled, as long as structs of their kind have lost no field overall.
-            let is_orphan = !views[0].0.contains(&field.parent[0]);
+        let mut names_with_lost_value = SortedSet::new();
+        let mut names_with_kept_value = SortedSet::new();
+        for field in before.iter().rev() {
             let is_suspect = |view: &usize| {
-                let (kept, lost) = &views[*view];
+                let Addresses { kept, lost } = &views[*view];
                 lost.contains(&field.address[*view])
                     && (kept.contains(&field.parent[*view])
                         || *view == 0 && lost_kinds.contains(&field.struct_kind))
             };
             // An alias keeps its value, so many aliases cannot use up the budget of a lost one.
             let is_value_lost = lost_values.contains(&field.digest);
-            let has_budget = |view| {
+            let mut is_probed = false;
+            for view in (0..VIEWS).filter(is_suspect) {
                 let key = (view, field.name, field.struct_kind, is_value_lost);
-                budgets.entry(key).or_default().try_consume(field.tag)
+                is_probed = budgets.entry(key).or_default().try_consume(field.tag);
+                if is_probed {
+                    break;
+                }
+            }
+            // An alias changes the address of everything inside it. Those inner fields are only
+            // sampled, as long as structs of their kind have lost no field overall.
+            let is_orphan = !views[0].kept.contains(&field.parent[0]);
+            if !is_probed && is_orphan && sampled.len() < SAMPLES_MAX {
+                is_probed = sampled.insert((field.address[1], field.struct_kind));
+            }
+            if !is_probed {
+                continue;
+            }
+            let names = if is_value_lost {
+                &mut names_with_lost_value
+            } else {
+                &mut names_with_kept_value
             };
-            let is_probed = (0..VIEWS).filter(is_suspect).any(has_budget)
-                || is_orphan
-                    && sampled.len() < SAMPLES_MAX
-                    && sampled.insert((field.address[1], field.struct_kind));
-            let names = &mut names[usize::from(is_value_lost)];
-            is_probed
-                && (names.contains(field.name)
-                    || names.len() < NAMES_MAX && names.insert(field.name))
-                && self.is_unread(field)
-        })
+            if names.len() < NAMES_MAX {
+                names.insert(field.name);
+            }
+            if names.contains(field.name) && self.is_unread(field) {
+                return Some(field);
+            }
+        }
+        None
     }
 }
 
@@ -211,6 +237,7 @@ pub(super) fn compare(
         decodes_alike,
     };
     let mut result = Comparison::SAME;
+    // Each round excludes one field that is only written, until no other difference remains.
     while result.unread.len() < UNREAD_MAX {
         let unread = &result.unread;
         let are_equal = |order| -> Result<bool, Label> {
@@ -222,10 +249,8 @@ pub(super) fn compare(
             }
             return Ok(result);
         }
-        let (before, after) = (
-            scan::fields(stored, unread)?,
-            scan::fields(encoded, unread)?,
-        );
+        let before = scan::fields(stored, unread)?;
+        let after = scan::fields(encoded, unread)?;
         let dropped = prober.dropped(&before, &after);
         let Some(inner) = dropped.or_else(|| changed(&before, &after)) else {
             break;
