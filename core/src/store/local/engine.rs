@@ -139,6 +139,7 @@ impl LocalEngine {
             let state = &mut *state;
             let deadline = state.clock.next_deadline();
             let quota = state.machine.limits().bytes_max;
+            // A reserve raises the quota for this command only.
             if let Some(reserve) = Reserve::requested_by(&command) {
                 state.machine.set_quota(reserve.raise(quota));
             }

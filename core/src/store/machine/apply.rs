@@ -192,10 +192,13 @@ impl Machine {
                 Ok(Response::Revoked(revoked))
             }
             Command::Expire { leases, grants } => {
-                let ended = leases.into_iter().filter(|lease| {
-                    self.leases.was_granted_by(*lease, grants) && self.end(*lease).is_some()
-                });
-                changes.extend(ended.map(LeaseChange::Ended));
+                for lease in leases {
+                    // A lease that was granted again under its ID since the proposal is not due.
+                    if self.leases.was_granted_by(lease, grants) {
+                        let ended = self.end(lease);
+                        changes.extend(ended.map(|_| LeaseChange::Ended(lease)));
+                    }
+                }
                 Ok(Response::Expired(changes.len()))
             }
             Command::Compact(revision) => self.compact(revision),
@@ -241,6 +244,7 @@ impl Machine {
             });
         }
         let revision = writing.finish();
+        // The revision of the transaction is known only after its last write.
         for done in &mut done {
             if let Done::Read(reading) = done {
                 reading.revision = revision;
@@ -270,6 +274,7 @@ impl Machine {
             }
         }
         let bytes_max = self.limits.bytes_max;
+        // A store above its quota still accepts puts that do not make it grow.
         if puts && bytes > bytes_max && bytes > self.keys.live_bytes() {
             return Err(Refusal::Full { bytes, bytes_max });
         }

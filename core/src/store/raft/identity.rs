@@ -222,6 +222,7 @@ impl Identity {
 
     async fn write(&self, affiliation: Affiliation) -> Result<(), StorageError> {
         let bytes = file_format::encode(VERSION, &affiliation);
+        // After a failed or cancelled write, the contents of the file are unknown.
         *self.inner.durable.lock() = None;
         self.storage.replace(&self.file, &bytes).await?;
         self.sync().await?;
