@@ -109,14 +109,21 @@ impl Overload {
 
     /// Returns a forecast for a review of the mailbox, if one is due.
     pub(super) fn forecast(&self, now: Timestamp, is_full: bool) -> Option<Forecast> {
-        (now >= self.review_at).then(|| self.predict(now, is_full))?
+        if now < self.review_at {
+            return None;
+        }
+        self.predict(now, is_full)
     }
 
     /// Returns `true` if the call whose turn has come must be rejected.
     pub(super) fn rejects(&mut self, now: Timestamp, caller: &Caller, is_last: bool) -> bool {
-        let forecast = self.predict(now, false);
-        let is_rejected = forecast.is_some_and(|mut it| it.rejects(Some(caller), is_last));
-        self.spent += usize::from(is_rejected);
+        let Some(mut forecast) = self.predict(now, false) else {
+            return false;
+        };
+        let is_rejected = forecast.rejects(Some(caller), is_last);
+        if is_rejected {
+            self.spent += 1;
+        }
         is_rejected
     }
 

@@ -104,13 +104,18 @@ trait Sampled: Send + Sync {
     fn mailbox(&self) -> QueueStatus;
 }
 
-impl<M: Send> Sampled for (Counter, Address<M>) {
+struct Instance<M> {
+    counter: Counter,
+    mailbox: Address<M>,
+}
+
+impl<M: Send> Sampled for Instance<M> {
     fn counter(&self) -> &Counter {
-        &self.0
+        &self.counter
     }
 
     fn mailbox(&self) -> QueueStatus {
-        self.1.status()
+        self.mailbox.status()
     }
 }
 
@@ -121,9 +126,10 @@ struct Entry {
     /// The number of its messages at the last sample, unless it was idle or new.
     busy_with: Option<u64>,
     messages: u64,
-    /// The milliseconds for which it has been in one handler, and had a full mailbox.
-    busy: u32,
-    full: u32,
+    /// The time for which it has been in one handler.
+    busy: Streak,
+    /// The time for which its mailbox has been full.
+    full: Streak,
 }
 
 impl Entry {
@@ -132,29 +138,29 @@ impl Entry {
         let counter = self.instance.counter();
         let messages = counter.messages.load(Ordering::Relaxed);
         let is_idle = counter.is_idle.load(Ordering::Relaxed);
-        let begun = messages - std::mem::replace(&mut self.messages, messages);
-        let busy_with = (!is_idle).then_some(messages);
-        let is_stalled = std::mem::replace(&mut self.busy_with, busy_with) == Some(messages);
+        let begun = messages - self.messages;
+        let is_stalled = self.busy_with == Some(messages);
+        self.messages = messages;
+        self.busy_with = (!is_idle).then_some(messages);
         // An actor also counts as idle while it yields.
         let is_active = begun > 0 || !is_idle;
         let mailbox = is_active.then(|| self.instance.mailbox());
-        if lasts(
-            &mut self.busy,
-            is_stalled && !is_idle,
-            interval,
-            STUCK_AFTER,
-        ) {
+        let got_stuck = self
+            .busy
+            .update(is_stalled && !is_idle, interval, STUCK_AFTER);
+        if got_stuck {
             warnings.push(Warning::Stuck(self.name.clone()));
         }
         let is_full = mailbox.is_some_and(|mailbox| mailbox.is_full && !mailbox.is_held);
-        if lasts(&mut self.full, is_full, interval, FULL_AFTER) {
+        let stayed_full = self.full.update(is_full, interval, FULL_AFTER);
+        if stayed_full {
             warnings.push(Warning::Full(self.name.clone()));
         }
         mailbox.map(|mailbox| ActorStatus {
             name: self.name.clone(),
             queued: mailbox.len,
             per_second: begun.saturating_mul(1_000) / u64::from(milliseconds(interval)),
-            busy: Duration::from_millis(self.busy.into()),
+            busy: Duration::from_millis(self.busy.milliseconds.into()),
         })
     }
 }
@@ -163,15 +169,23 @@ fn milliseconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Updates the time for which a condition has held, and returns `true` once it reaches `limit`.
-fn lasts(time: &mut u32, holds: bool, interval: Duration, limit: Duration) -> bool {
-    let before = *time;
-    *time = if holds {
-        before.saturating_add(milliseconds(interval))
-    } else {
-        0
-    };
-    before < milliseconds(limit) && *time >= milliseconds(limit)
+/// The time for which a condition has held at every sample.
+#[derive(Default)]
+struct Streak {
+    milliseconds: u32,
+}
+
+impl Streak {
+    /// Adds a sample. Returns `true` if the time reaches `limit` with this one.
+    fn update(&mut self, holds: bool, interval: Duration, limit: Duration) -> bool {
+        if !holds {
+            self.milliseconds = 0;
+            return false;
+        }
+        let before = self.milliseconds;
+        self.milliseconds = before.saturating_add(milliseconds(interval));
+        before < milliseconds(limit) && self.milliseconds >= milliseconds(limit)
+    }
 }
 
 /// The actors of a system.
@@ -348,18 +362,24 @@ impl Watched {
     ) -> Option<Self> {
         let node = context.node();
         let watch = node.extension::<Watch>()?;
-        if node.stopping().limit().is_none() && !watch.is_started.swap(true, Ordering::Relaxed) {
-            Box::pin(watch.start(node)).await;
+        if node.stopping().limit().is_none() {
+            let was_started = watch.is_started.swap(true, Ordering::Relaxed);
+            if !was_started {
+                Box::pin(watch.start(node)).await;
+            }
         }
-        let instance: Arc<dyn Sampled> = Arc::new((Counter::default(), mailbox));
+        let instance: Arc<dyn Sampled> = Arc::new(Instance {
+            counter: Counter::default(),
+            mailbox,
+        });
         let entry = Entry {
             actor_type,
             name,
             instance: instance.clone(),
             busy_with: None,
             messages: 0,
-            busy: 0,
-            full: 0,
+            busy: Streak::default(),
+            full: Streak::default(),
         };
         watch.entries.lock().insert(context.id(), entry);
         watch.wake();
