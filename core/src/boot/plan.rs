@@ -212,6 +212,8 @@ impl Graph {
     /// Returns the service indices in start order. Requires that there is no cycle and no
     /// dependency on a later phase.
     fn order(&self) -> Vec<usize> {
+        // Kahn's algorithm. Among the ready services, the earliest phase and then the earliest
+        // declaration goes first.
         let mut missing = Vec::with_capacity(self.dependencies.len());
         let mut dependents = vec![Vec::new(); self.dependencies.len()];
         for (index, dependencies) in self.dependencies.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The meaning of an instance's exit, and the one definition of what it has lost. Performs no I/O.
+//! The meaning of an instance's exit, and the one definition of its loss. Performs no I/O.
 
 use super::activity::{Origin, Remains, Stage, Status};
 use super::plan::{Run, Termination};

@@ -124,7 +124,7 @@ pub(super) enum Termination {
     Undecodable(Label),
 }
 
-/// How far an instance has got.
+/// The progress of an instance.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Run {
     /// Whether it has completed its start.
@@ -202,6 +202,7 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
     let is_running = conditions.is_started && conditions.termination.is_none();
     match record.phase {
         Phase::Unreadable => Step::Wait,
+        // Another live host decides about its own children, and a leaving host claims none.
         _ if !is_own && (is_owned || conditions.is_leaving) => Step::Wait,
         Phase::GivenUp(_) if !conditions.policy.retries => Step::Wait,
         Phase::GivenUp(_) => {
@@ -227,6 +228,7 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
         Phase::Stopping if !conditions.is_started && must_flush(record, conditions) => Step::Flush,
         Phase::Stopping => Step::Delete,
         Phase::Active if is_own => supervise(record.clone(), conditions),
+        // The child has no owner, or one whose lease has ended.
         Phase::Active => {
             let mut record = record.clone();
             if let Some(owner) = record.owner {
@@ -298,7 +300,9 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
         Some(Termination::Failed(reason)) => {
             let has_run = conditions.run.has_run;
             if !has_run {
-                record.extension.overdue_starts += u32::from(conditions.run.is_overdue);
+                if conditions.run.is_overdue {
+                    record.extension.overdue_starts += 1;
+                }
                 avoid_host(&mut record, conditions);
                 end_failed_arrival(&mut record, conditions);
             }
@@ -359,7 +363,9 @@ fn end_failed_arrival(record: &mut Record, conditions: &Conditions<'_>) {
 /// Records a failure of the child's own, and gives the child up if it exceeds the limit.
 fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_>) {
     let run = conditions.run;
-    record.extension.was_interrupted |= run.has_run;
+    if run.has_run {
+        record.extension.was_interrupted = true;
+    }
     record.extension.problem = (!run.has_run).then(|| reason.clone());
     record.lost_node = false;
     if run.has_served {
@@ -419,7 +425,9 @@ fn count_lost_node(record: &mut Record, owner: LeaseId, conditions: &Conditions<
 /// Assigns an active child to a host for a new start, or else releases it.
 fn assigned(mut record: Record, owner: Option<LeaseId>) -> Record {
     record.owner = owner.filter(|_| record.phase == Phase::Active);
-    record.starts += u64::from(record.owner.is_some());
+    if record.owner.is_some() {
+        record.starts += 1;
+    }
     record.extension.is_recalled = false;
     record.extension.timeout_ms = None;
     record

@@ -80,10 +80,11 @@ pub(super) struct Exited<P> {
 pub(super) struct TaskTable<P> {
     supervisor: ProcessId,
     entries: SortedMap<ProcessId, Entry<P>>,
-    // The number of tasks being spawned, and those that exited before they were added.
+    /// The number of tasks that are being spawned.
     reserved: usize,
+    /// The exits that arrived meanwhile. On another thread, a task can exit before it is added.
     early: SortedMap<ProcessId, ExitReason>,
-    // The shutdown deadlines of stopping tasks, earliest first.
+    /// The shutdown deadlines of stopping tasks, earliest first.
     deadlines: SortedSet<(Timestamp, ProcessId)>,
     max_children: usize,
     started: u64,
@@ -237,16 +238,13 @@ impl<P> TaskTable<P> {
             }
             return None;
         };
-        let (expected, failed) = match entry.stop {
-            Stop::Running => (false, reason.is_abnormal()),
-            Stop::Signalled(limit) => {
-                self.forget_deadline(process, limit);
-                (true, reason.is_abnormal())
-            }
-            Stop::Killed => (true, reason.is_abnormal() && *reason != ExitReason::Killed),
-            // As in Elixir, a shutdown timeout is a failure.
-            Stop::TimedOut => (true, reason.is_abnormal()),
-        };
+        if let Stop::Signalled(deadline) = entry.stop {
+            self.forget_deadline(process, deadline);
+        }
+        let expected = entry.stop != Stop::Running;
+        // As in Elixir, a kill after a shutdown timeout is a failure, but a requested kill is not.
+        let is_requested_kill = entry.stop == Stop::Killed && *reason == ExitReason::Killed;
+        let failed = reason.is_abnormal() && !is_requested_kill;
         Some(Exited {
             child: entry.child,
             expected,
