@@ -275,21 +275,18 @@ pub(crate) async fn of_stopped(
         Err(LoadError::Storage(error)) => return Err(error.into()),
         Err(error) => return Err(unusable(&error)),
     };
-    let findings = [
-        (
-            data.log.content.suspect.is_some(),
+    let mut damage = Vec::new();
+    if data.log.content.suspect.is_some() {
+        damage.push(
             "the log may lack its last acknowledged writes: prefer the directory of another node",
-        ),
-        (data.is_mark_damaged, "store+mark is damaged or missing"),
-        (
-            data.is_affiliation_restored,
-            "store+cluster is damaged or missing",
-        ),
-    ];
-    let damage = findings
-        .into_iter()
-        .filter_map(|(is_found, text)| is_found.then_some(text));
-    let damage = damage.collect();
+        );
+    }
+    if data.is_mark_damaged {
+        damage.push("store+mark is damaged or missing");
+    }
+    if data.is_affiliation_restored {
+        damage.push("store+cluster is damaged or missing");
+    }
     let (last, mut machine) = match data.snapshot {
         Some(loaded) => (loaded.meta.last_log_id, loaded.machine),
         None => (None, Machine::new(options.limits.clone())),

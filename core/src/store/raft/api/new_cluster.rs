@@ -16,7 +16,7 @@ use crate::store::machine::Machine;
 use crate::store::raft::adapter::{LogId, Membership, Meta, Vote};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity};
 use crate::store::raft::options::RaftOptions;
-use crate::store::raft::storage::{Files, LogContent, SnapshotFiles};
+use crate::store::raft::storage::{Files, LogContent, SegmentKind, SnapshotFiles};
 
 /// The margin by which restored revisions exceed the clock. At 10,000 writes per second, it
 /// lasts three years.
@@ -118,7 +118,10 @@ pub(crate) async fn create_cluster(
         ..LogContent::default()
     };
     files
-        .write(&files.name("log")?, &log.begin_segment(true))
+        .write(
+            &files.name("log")?,
+            &log.begin_segment(SegmentKind::Complete),
+        )
         .await?;
     let cluster = ClusterId::random(&mut storage.stream("store: cluster"));
     identity.set(Affiliation::Member(cluster)).await?;

@@ -52,8 +52,10 @@ impl CheckQuorum {
                 now
             }
         };
+        // A new leader has had no response yet, so the time counts from the start of its term.
         let without_quorum = now.since(since).min(since_ack.unwrap_or(Duration::MAX));
         let periods = without_quorum.saturating_sub(extension).as_nanos() / self.period.as_nanos();
+        // Of every three periods, the leader sends in the first and is silent in the others.
         !periods.is_multiple_of(3)
     }
 }

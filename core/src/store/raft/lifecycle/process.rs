@@ -140,7 +140,7 @@ async fn start(
     let requester = requester(context, engine)?;
     let opened = context.track_failure(Box::pin(open(context.node(), engine)).await)?;
     let log = opened.log.clone();
-    let replica = assemble(context, engine, (host, leadership), requester, opened);
+    let replica = assemble(context, engine, host, leadership, requester, opened);
     let replica = Box::pin(replica).await?;
     // The previous run stopped while bootstrapping a cluster.
     if matches!(replica.identity.get(), Affiliation::Bootstrapping(_))
@@ -164,7 +164,8 @@ async fn start(
 async fn assemble(
     context: &Context,
     engine: &RaftEngine,
-    (host, leadership): (&Arc<dyn Host>, Leadership),
+    host: &Arc<dyn Host>,
+    leadership: Leadership,
     requester: Requester<AnyRuntime>,
     opened: Opened,
 ) -> Result<Arc<Replica>, ExitReason> {

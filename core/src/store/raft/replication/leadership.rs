@@ -9,19 +9,32 @@ use crate::runtime::Timestamp;
 use crate::store::raft::adapter::Vote;
 use crate::sync::Mutex;
 
+/// The leader that is transferring leadership to this node.
+#[derive(Clone, Copy)]
+struct Predecessor {
+    vote: Vote,
+    /// The deadline for citing that vote.
+    until: Timestamp,
+}
+
+/// The leader according to another node.
+#[derive(Clone, Copy)]
+struct Hint {
+    leader: u32,
+    /// The leader known to openraft when the hint was received.
+    known: Option<u32>,
+}
+
 #[derive(Default)]
 struct State {
     /// The target of this leader's leadership transfer.
     transferee: Option<u32>,
-    /// The vote of the leader that is transferring leadership to this node, and the
-    /// deadline for citing it.
-    replaces: Option<(Vote, Timestamp)>,
+    replaces: Option<Predecessor>,
     /// The highest vote received from a leader.
     observed: Option<Vote>,
     /// The time of the last message from that leader.
     last_contact: Option<Timestamp>,
-    /// The leader known to openraft when a hint was received, and the hinted leader.
-    hint: Option<(Option<u32>, u32)>,
+    hint: Option<Hint>,
 }
 
 /// A node's view of leadership. Shared by the processes of one run.
@@ -66,15 +79,16 @@ impl Leadership {
 
     /// Records that the leader with this vote is transferring leadership to this node.
     pub(crate) fn replace(&self, leader: Vote, until: Timestamp) {
-        self.0.state.lock().replaces = Some((leader, until));
+        self.0.state.lock().replaces = Some(Predecessor {
+            vote: leader,
+            until,
+        });
     }
 
     /// Returns the vote of the leader that this node is currently replacing.
     pub(crate) fn replaces(&self, now: Timestamp) -> Option<Vote> {
-        let replaces = self.0.state.lock().replaces;
-        replaces
-            .filter(|(_, until)| now < *until)
-            .map(|(vote, _)| vote)
+        let predecessor = self.0.state.lock().replaces?;
+        (now < predecessor.until).then_some(predecessor.vote)
     }
 
     /// Records a message from the leader with this vote.
@@ -100,15 +114,14 @@ impl Leadership {
     /// Stores a leader hint from another node. It is valid while openraft's known leader is
     /// unchanged.
     pub(crate) fn set_hint(&self, known: Option<u32>, leader: Option<u32>) {
-        self.0.state.lock().hint = leader.map(|leader| (known, leader));
+        self.0.state.lock().hint = leader.map(|leader| Hint { leader, known });
     }
 
     /// Returns the leader hint, if openraft's known leader has not changed since it was
     /// stored.
     pub(crate) fn hint(&self, known: Option<u32>) -> Option<u32> {
-        let hint = self.0.state.lock().hint;
-        let (_, leader) = hint.filter(|(then, _)| *then == known)?;
-        Some(leader)
+        let hint = self.0.state.lock().hint?;
+        (hint.known == known).then_some(hint.leader)
     }
 }
 

@@ -6,7 +6,7 @@ use openraft::entry::RaftPayload as _;
 
 use super::log_reader::LogReader;
 use super::mark::MarkWriter;
-use super::record::{LogContent, Record};
+use super::record::{LogContent, Record, SegmentKind};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
 use crate::collections::SortedMap;
@@ -101,7 +101,7 @@ impl LogStore {
         let end = index(content.last()).unwrap_or(0);
         if content.writes == 0 || bytes.is_empty() || content.weight_since(0) <= SMALL_LOG {
             drop(bytes);
-            let bytes = content.begin_segment(true);
+            let bytes = content.begin_segment(SegmentKind::Complete);
             log.segments.replace_all(&bytes, end).await?;
         } else {
             let records = [
@@ -166,7 +166,7 @@ impl LogStore {
     /// write.
     async fn write_unmarked(&mut self) -> Result<u64, StorageError> {
         if self.is_blank {
-            return self.begin_segment(true).await;
+            return self.begin_segment(SegmentKind::Complete).await;
         }
         self.broken.clone().map_or(Ok(()), Err)?;
         let mut bytes = std::mem::take(&mut self.unwritten);
@@ -189,20 +189,19 @@ impl LogStore {
     }
 
     /// Starts and marks a segment; see [`LogContent::begin_segment`]. No purge may be pending.
-    async fn begin_segment(&mut self, complete: bool) -> Result<u64, StorageError> {
+    async fn begin_segment(&mut self, kind: SegmentKind) -> Result<u64, StorageError> {
         self.broken.clone().map_or(Ok(()), Err)?;
         // The new segment includes them.
         self.unwritten.clear();
         let (bytes, writes, vote, end) = {
             let mut content = self.content.lock();
-            let bytes = content.begin_segment(complete);
+            let bytes = content.begin_segment(kind);
             let end = index(content.last()).unwrap_or(0);
             (bytes, content.writes, content.vote, end)
         };
-        let written = if complete {
-            self.segments.replace_all(&bytes, end).await
-        } else {
-            self.segments.add(&bytes, end).await
+        let written = match kind {
+            SegmentKind::Complete => self.segments.replace_all(&bytes, end).await,
+            SegmentKind::Continuation => self.segments.add(&bytes, end).await,
         };
         self.track_outcome(written)?;
         let marks = self.context.marks.clone();
@@ -242,12 +241,12 @@ impl LogStore {
 
     /// Starts a segment; see [`LogContent::begin_segment`]. Does nothing if the log has no files
     /// yet, or while they hold purged entries that no saved snapshot includes.
-    pub(crate) async fn rotate(&mut self, complete: bool) -> Result<(), StorageError> {
+    pub(crate) async fn rotate(&mut self, kind: SegmentKind) -> Result<(), StorageError> {
         if self.is_blank || self.context.snapshots.last() < self.pending_purge {
             return Ok(());
         }
         self.purge_file().await?;
-        self.begin_segment(complete).await.map(drop)
+        self.begin_segment(kind).await.map(drop)
     }
 
     /// Adds a record that need not be durable before the next write.
@@ -274,7 +273,7 @@ impl LogStore {
             self.purge_file().await?;
         }
         if !self.is_blank && self.segments.last_len() >= self.context.segment_len {
-            self.begin_segment(false).await?;
+            self.begin_segment(SegmentKind::Continuation).await?;
         }
         // The end of a suspicion becomes durable with the next entries.
         if self.was_suspect && self.content.lock().suspect.is_none() {
@@ -330,7 +329,7 @@ impl LogStore {
         };
         // An installed snapshot empties the log, and does not end at a segment.
         if len.is_some_and(|len| len == 0 || self.segments.total_len() > 2 * len + SLACK_BYTES) {
-            return self.begin_segment(true).await.map(drop);
+            return self.begin_segment(SegmentKind::Complete).await.map(drop);
         }
         self.record(Record::Purged(purged)).await?;
         self.segments.release(purged.index);

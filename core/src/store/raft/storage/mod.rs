@@ -30,7 +30,7 @@ pub(super) use files::{Condition, Files};
 pub(super) use log_reader::LogReader;
 pub(super) use log_store::{LogContext, LogStore};
 pub(super) use mark::{DurableWrites, MarkWriter};
-pub(crate) use record::LogContent;
+pub(crate) use record::{LogContent, SegmentKind};
 pub(super) use recovery::{LoadError, Loss, Recovered, RecoveredData};
 pub(super) use shared_log::SharedLog;
 pub(super) use snapshot_file::{SnapshotFiles, SnapshotWriter};

@@ -148,13 +148,12 @@ impl LogContent {
         })
     }
 
-    /// Encodes the start of a segment as the next write. A `complete` one includes all entries
-    /// and replaces the earlier segments.
-    pub(crate) fn begin_segment(&mut self, complete: bool) -> Vec<u8> {
+    /// Encodes the start of a segment as the next write.
+    pub(crate) fn begin_segment(&mut self, kind: SegmentKind) -> Vec<u8> {
         let mut bytes = Vec::new();
         let records = [
             Some(Record::Begin(
-                (!complete).then(|| (self.writes, self.last())),
+                (kind == SegmentKind::Continuation).then(|| (self.writes, self.last())),
             )),
             self.purged.map(Record::Purged),
             self.vote.map(Record::Vote),
@@ -164,7 +163,7 @@ impl LogContent {
         for record in records.into_iter().flatten() {
             record.encode(&mut bytes);
         }
-        if complete {
+        if kind == SegmentKind::Complete {
             for stored in self.entries.values() {
                 Record::Entry(stored.entry.clone()).encode(&mut bytes);
             }
@@ -199,6 +198,15 @@ impl LogContent {
         };
         Replayed { len, tail }
     }
+}
+
+/// The relation of a new segment to the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SegmentKind {
+    /// It includes all entries, and replaces them.
+    Complete,
+    /// It follows them.
+    Continuation,
 }
 
 /// The result of replaying a segment.
@@ -316,8 +324,11 @@ mod tests {
             (content.purged, content.committed),
             (Some(log_id(1)), Some(log_id(2)))
         );
-        let (mut again, _) = replay(&content.begin_segment(true));
-        assert_eq!(again.begin_segment(true), content.begin_segment(true));
+        let (mut again, _) = replay(&content.begin_segment(SegmentKind::Complete));
+        assert_eq!(
+            again.begin_segment(SegmentKind::Complete),
+            content.begin_segment(SegmentKind::Complete)
+        );
     }
 
     #[test]
@@ -384,7 +395,7 @@ mod tests {
     #[test]
     fn segment_without_its_predecessor_reports_the_missing_entries() {
         let first = file(&[entry(1), entry(2), Record::Written(1)]);
-        let mut second = replay(&first).0.begin_segment(false);
+        let mut second = replay(&first).0.begin_segment(SegmentKind::Continuation);
         second.extend(file(&[entry(3), Record::Written(3)]));
         let (mut whole, _) = replay(&first);
         whole.replay(&second);

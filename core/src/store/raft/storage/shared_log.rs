@@ -11,7 +11,7 @@ use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use super::files::{Condition, Files};
 use super::log_reader::LogReader;
 use super::log_store::LogStore;
-use super::record::valid_len;
+use super::record::{SegmentKind, valid_len};
 use super::segments::Obsolete;
 use crate::runtime::{FileName, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, RaftStorageError, Types, Vote};
@@ -56,12 +56,14 @@ impl SharedLog {
     /// Starts a segment. The earlier ones are no longer needed once a snapshot includes the entry
     /// that is the last one when this returns.
     pub(crate) async fn seal(&self) -> Result<(), StorageError> {
-        self.with(async |log| log.rotate(false).await).await
+        self.with(async |log| log.rotate(SegmentKind::Continuation).await)
+            .await
     }
 
     /// Replaces all segments with the log in memory.
     pub(crate) async fn rewrite(&self) -> Result<(), StorageError> {
-        self.with(async |log| log.rotate(true).await).await
+        self.with(async |log| log.rotate(SegmentKind::Complete).await)
+            .await
     }
 
     /// Returns the names of the segments.

@@ -7,11 +7,16 @@ use crate::process::reply::{ReplySender, reply};
 use crate::store::raft::adapter::LogId;
 use crate::sync::Mutex;
 
+/// The log's wait for a snapshot up to the entry at `index`.
+struct Waiter {
+    index: u64,
+    sender: ReplySender<()>,
+}
+
 #[derive(Default)]
 struct State {
     last: Option<LogId>,
-    /// The log waits for a snapshot up to an entry.
-    waiting: Option<(u64, ReplySender<()>)>,
+    waiting: Option<Waiter>,
 }
 
 impl State {
@@ -33,17 +38,13 @@ impl SnapshotProgress {
             if !state.reaches(to.index) {
                 state.last = Some(to);
             }
-            match state.waiting.take() {
-                Some((index, waiter)) if state.reaches(index) => Some(waiter),
-                waiting => {
-                    state.waiting = waiting;
-                    None
-                }
-            }
+            let waiting = state.waiting.as_ref();
+            let is_reached = waiting.is_some_and(|waiter| state.reaches(waiter.index));
+            state.waiting.take_if(|_| is_reached)
         };
         if let Some(waiter) = reached {
             // The log may have been dropped meanwhile.
-            waiter.send(()).unwrap_or(());
+            waiter.sender.send(()).unwrap_or(());
         }
     }
 
@@ -75,8 +76,8 @@ impl SavedSnapshots {
             if state.reaches(index) {
                 return true;
             }
-            let (waiter, saved) = reply();
-            state.waiting = Some((index, waiter));
+            let (sender, saved) = reply();
+            state.waiting = Some(Waiter { index, sender });
             saved
         };
         saved.await.is_some()

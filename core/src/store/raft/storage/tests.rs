@@ -5,7 +5,7 @@ use openraft::{CommittedLeaderId, EntryPayload};
 use super::files::Files;
 use super::log_store::{AddError, LogContext, LogStore};
 use super::mark::{DurableWrites, MarkWriter};
-use super::record::Record;
+use super::record::{Record, SegmentKind};
 use super::recovery::{Loss, Recovered, load};
 use super::snapshot_file::SnapshotFiles;
 use crate::process::Node;
@@ -218,12 +218,12 @@ fn damaged_segment_is_dropped_only_if_the_snapshot_includes_its_entries() {
             let node = node.erased();
             let (mut log, snapshots) = start(&node).await.unwrap();
             log.add((0..6).map(|index| entry(1, index))).await.unwrap();
-            log.rotate(false).await.unwrap();
+            log.rotate(SegmentKind::Continuation).await.unwrap();
             // The damaged segment records a truncation and a vote.
             log.truncate(4).await.unwrap();
             log.vote(Vote::new(10, 1)).await.unwrap();
             let file = files(&node).list("log").await.unwrap().pop().unwrap();
-            log.rotate(false).await.unwrap();
+            log.rotate(SegmentKind::Continuation).await.unwrap();
             log.add([entry(2, 4)]).await.unwrap();
             save(&snapshots, log.reader().entries(snapshot.., 0)[0].log_id).await;
             let storage = node.runtime();
