@@ -116,8 +116,10 @@ pub(super) struct KeySpace {
     compacted: Revision,
     versions: PagedMap<Key, Row>,
     changes: PagedMap<Revision, Vec<Key>>,
+    /// The number of keys in `changes`.
     history_len: usize,
     live_bytes: usize,
+    /// The size of the replaced versions and the tombstones.
     history_bytes: usize,
     /// The wrapping sum of the hashes of all live versions.
     #[serde(skip)]
@@ -294,6 +296,8 @@ impl KeySpace {
             return;
         };
         let visible = versions.partition_point(|version| version.revision <= self.compacted);
+        // The newest version at the compaction revision is still readable, unless it is a
+        // tombstone.
         let mut removed = visible.saturating_sub(1);
         if let Some(version) = versions.get(removed)
             && version.live.is_none()
@@ -437,6 +441,7 @@ impl KeySpace {
     }
 }
 
+/// Returns the version that was current at `revision`.
 fn at(versions: &[Version], revision: Revision) -> Option<&Version> {
     let later = versions.partition_point(|version| version.revision <= revision);
     later.checked_sub(1).map(|index| &versions[index])

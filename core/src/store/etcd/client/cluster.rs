@@ -33,10 +33,12 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 #[derive(Clone)]
 pub struct EtcdCluster {
     pub(super) endpoints: Vec<String>,
+    /// The user name and password, in the form that `etcd_client` takes.
     pub(super) user: Option<(String, String)>,
     tls: Option<EtcdTls>,
     connect_limit: Duration,
-    probe: (Duration, Duration),
+    probe_interval: Duration,
+    probe_limit: Duration,
 }
 
 impl EtcdCluster {
@@ -57,7 +59,8 @@ impl EtcdCluster {
             user: None,
             tls: None,
             connect_limit: Duration::from_secs(1),
-            probe: (Duration::from_secs(10), Duration::from_secs(5)),
+            probe_interval: Duration::from_secs(10),
+            probe_limit: Duration::from_secs(5),
         }
     }
 
@@ -90,15 +93,17 @@ impl EtcdCluster {
     /// connections that probe more often than they allow, by default every 5 seconds.
     #[must_use]
     pub const fn probe(mut self, interval: Duration, limit: Duration) -> Self {
-        self.probe = (interval, limit);
+        self.probe_interval = interval;
+        self.probe_limit = limit;
         self
     }
 
     pub(super) fn options(&self) -> ConnectOptions {
-        let (interval, limit) = self.probe;
+        let interval = self.probe_interval.min(DURATION_MAX);
+        let limit = self.probe_limit.min(DURATION_MAX);
         let mut options = ConnectOptions::new()
             .with_connect_timeout(self.connect_limit.min(DURATION_MAX))
-            .with_keep_alive(interval.min(DURATION_MAX), limit.min(DURATION_MAX))
+            .with_keep_alive(interval, limit)
             .with_keep_alive_while_idle(false)
             // A member that is partitioned from its cluster must fail its watches, not
             // stall them.
