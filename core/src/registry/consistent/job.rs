@@ -47,12 +47,19 @@ impl Job {
     }
 }
 
+/// The store key of one row of a batch.
+pub(super) struct RowKey {
+    pub(super) key: store::Key,
+    /// Whether the registration is new.
+    pub(super) fresh: bool,
+}
+
 /// A change submitted to the store, with the state needed to reply.
 pub(super) enum Pending {
     Register {
         rows: Vec<Registration>,
-        /// The store key of each row, and whether the registration is new.
-        store_keys: Vec<(store::Key, bool)>,
+        /// The store key of each row.
+        store_keys: Vec<RowKey>,
         reply: ReplySender<BatchResult>,
     },
     Unregister {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::encoding::{Row, decoded, encoded};
-use super::job::{BatchResult, Job, Pending, Reply};
+use super::job::{BatchResult, Job, Pending, Reply, RowKey};
 use super::view::{Effects, Role, StoredRow, View};
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -19,15 +19,13 @@ use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted
 /// The transaction of a change, and the state needed to reply to its caller.
 pub(super) type Planned = (Transaction, Pending);
 
-type StoreKeys = Vec<(store::Key, bool)>;
-
 impl View {
     /// Returns the transaction for a job, or `None` if the job was completed without one.
     pub(super) fn plan(&mut self, job: Job, admits: Admits<'_>) -> Option<Planned> {
         match job {
             Job::Register { rows, reply } => match self.plan_register(&rows, admits) {
                 Ok((transaction, store_keys)) => {
-                    for ((store_key, _), row) in store_keys.iter().zip(&rows) {
+                    for (RowKey { key: store_key, .. }, row) in store_keys.iter().zip(&rows) {
                         let handle = (row.process, row.handle.clone());
                         self.handles.insert(store_key.clone(), handle);
                     }
@@ -139,7 +137,7 @@ impl View {
         &mut self,
         rows: &[Registration],
         admits: Admits<'_>,
-    ) -> Result<(Transaction, StoreKeys), (usize, RegistryError)> {
+    ) -> Result<(Transaction, Vec<RowKey>), (usize, RegistryError)> {
         if let Some(rejected) = self.first_rejected(rows, admits) {
             return Err(rejected);
         }
@@ -149,7 +147,7 @@ impl View {
         })?;
         let mut compares = Vec::new();
         let mut puts: BTreeMap<store::Key, Row> = BTreeMap::new();
-        let mut store_keys = StoreKeys::new();
+        let mut store_keys = Vec::new();
         for (index, request) in rows.iter().enumerate() {
             let keys = keys(&self.table, &request.key.scope);
             let keys = keys.map_err(|error| (index, error))?;
@@ -178,7 +176,10 @@ impl View {
                 });
             }
             puts.insert(store_key.clone(), row);
-            store_keys.push((store_key, fresh));
+            store_keys.push(RowKey {
+                key: store_key,
+                fresh,
+            });
         }
         let reads: Vec<_> = compares
             .iter()
@@ -341,7 +342,7 @@ impl View {
         &mut self,
         registry: &Label,
         rows: &[Registration],
-        store_keys: &[(store::Key, bool)],
+        store_keys: &[RowKey],
         result: TransactResult,
         out: &mut Effects,
     ) -> BatchResult {
@@ -357,9 +358,9 @@ impl View {
         };
         if done.succeeded {
             let rows = rows.iter().zip(store_keys).enumerate();
-            let registered = rows.map(|(index, (row, (store_key, fresh)))| {
+            let registered = rows.map(|(index, (row, RowKey { key, fresh }))| {
                 let process = row.process;
-                let entry = self.rows.get(store_key).and_then(StoredRow::entry);
+                let entry = self.rows.get(key).and_then(StoredRow::entry);
                 // The registration is being deleted.
                 let entry = entry.ok_or_else(|| {
                     if self.drained {
@@ -379,7 +380,8 @@ impl View {
         let holders: BTreeMap<_, _> = found(&done)
             .filter_map(|entry| Some((&entry.key, decoded::<Row>(&entry.value)?.process)))
             .collect();
-        for (index, (row, (store_key, _))) in rows.iter().zip(store_keys).enumerate() {
+        for (index, (row, RowKey { key: store_key, .. })) in rows.iter().zip(store_keys).enumerate()
+        {
             let holder = holders.get(store_key).copied();
             if let Some(holder) = holder.filter(|holder| *holder != row.process) {
                 self.record_rejection(registry, row, holder, out);
@@ -390,7 +392,7 @@ impl View {
         let own = rows.iter().zip(store_keys);
         let own = own
             .enumerate()
-            .find(|(_, (_, (store_key, _)))| holders.contains_key(store_key));
+            .find(|(_, (_, row_key))| holders.contains_key(&row_key.key));
         let (index, why) = match own {
             Some((index, (row, _))) => {
                 let why = "is or was recently held by another session of this node";
@@ -423,8 +425,8 @@ impl View {
         }
     }
 
-    fn forget_handles(&mut self, store_keys: &[(store::Key, bool)]) {
-        for (store_key, _) in store_keys {
+    fn forget_handles(&mut self, store_keys: &[RowKey]) {
+        for RowKey { key: store_key, .. } in store_keys {
             self.handles.remove(store_key);
         }
     }

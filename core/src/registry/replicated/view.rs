@@ -185,7 +185,8 @@ impl View {
         }
     }
 
-    /// Replaces the row with the same number.
+    /// Replaces the row with the same number. With `notify`, its entry gets a new revision, and
+    /// subscribers receive an update.
     pub(super) fn replace(
         &mut self,
         owner: NodeId,
