@@ -59,8 +59,14 @@ impl Codec {
 pub(crate) struct Page {
     /// Each key, with its record if the actor is active.
     pub(crate) actors: Vec<(Label, Option<ClusterChild>)>,
-    /// Whether the next page is in the database, and the key that it follows.
-    pub(crate) next: Option<(bool, Label)>,
+    pub(crate) next: Option<PageStart>,
+}
+
+/// The position of a page in the list of actors.
+pub(crate) struct PageStart {
+    pub(crate) is_in_database: bool,
+    /// The key that the page follows.
+    pub(crate) after: Label,
 }
 
 /// The actors of one type, which this node need not run.
@@ -137,8 +143,16 @@ impl Actors {
             keys = merged.into_iter().take(limit).collect();
         }
         let next = match keys.last() {
-            Some(last) => Some((is_in_database, last.clone())),
-            None => (self.database().is_some() && !is_in_database).then(|| (true, "".into())),
+            Some(last) => Some(PageStart {
+                is_in_database,
+                after: last.clone(),
+            }),
+            // The store is exhausted, and the database follows.
+            None if !is_in_database && self.database().is_some() => Some(PageStart {
+                is_in_database: true,
+                after: "".into(),
+            }),
+            None => None,
         };
         let actors = keys.into_iter().filter_map(|name| {
             let child = self.directory.describe(&Key::new(&self.actor_type, &name));

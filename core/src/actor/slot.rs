@@ -80,6 +80,7 @@ pub(super) struct Slot {
     token: FencingToken,
     fence: Fence,
     destination: Destination,
+    /// The number of saves, which orders this instance's rows in the database.
     sequence: u64,
     /// The revision of the key in the system's store.
     revision: Revision,
@@ -266,7 +267,9 @@ impl Slot {
             // If this future is dropped during the attempt, the key may still be created. The flag
             // is therefore set in advance, and restored once the outcome is known.
             let may_be_created = self.may_be_created;
-            self.may_be_created |= value.is_some() && self.revision == Revision::NONE;
+            if value.is_some() && self.revision == Revision::NONE {
+                self.may_be_created = true;
+            }
             let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
             self.may_be_created = may_be_created;
             let was_retry = std::mem::replace(&mut is_retry, true);
@@ -293,13 +296,16 @@ impl Slot {
                     }
                     "the keys of its batch keep changing".into()
                 }
+                // The retry is outside any batch, so this does not repeat.
                 Outcome::BatchFailed => continue,
                 Outcome::Rejected(problem) if urgency != Urgency::Final => {
                     return Err(SlotError::Save(problem));
                 }
                 Outcome::Rejected(problem) => problem,
                 Outcome::Failed(problem) => {
-                    self.may_be_created |= self.revision == Revision::NONE;
+                    if self.revision == Revision::NONE {
+                        self.may_be_created = true;
+                    }
                     problem
                 }
             };

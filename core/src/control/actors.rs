@@ -64,9 +64,9 @@ impl Handler<'_> {
             .step(FailureKind::Unavailable, "listing the actors", page)
             .await?;
         let listed = page.actors.into_iter();
-        let next = page.next.map(|(is_in_database, after)| Cursor {
-            is_in_database,
-            after: after.to_string(),
+        let next = page.next.map(|next| Cursor {
+            is_in_database: next.is_in_database,
+            after: next.after.to_string(),
         });
         Ok(Response::Actors {
             actors: Vec::from_iter(listed.map(|(name, child)| (name, child.map(describe)))),
