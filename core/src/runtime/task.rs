@@ -107,7 +107,9 @@ impl TaskHandle {
     #[must_use]
     pub fn end(&self) -> Option<TaskEnd> {
         let mut state = self.shared.state.lock();
-        state.observed |= state.end.is_some();
+        if state.end.is_some() {
+            state.observed = true;
+        }
         state.end.clone()
     }
 

@@ -36,6 +36,15 @@ struct Delivery {
     reply: Option<EncodedReply>,
 }
 
+/// The result of offering a message to its mailbox.
+#[derive(PartialEq, Eq)]
+enum Offer {
+    /// It was accepted or rejected.
+    Settled,
+    /// It waits for room, and the later messages of its lane must wait behind it.
+    Waiting,
+}
+
 /// The frames of a lane whose first message waits for room in its mailbox.
 #[derive(Default)]
 struct Backlog {
@@ -89,7 +98,8 @@ impl Incoming {
     ) -> Result<(), Malformed> {
         let caller = self.caller.take();
         let Some(backlog) = self.backlogs.get_mut(&envelope.lane) else {
-            if !Caller::decoding(caller, || self.offer(hub, id, envelope, body)) {
+            let offer = Caller::decoding(caller, || self.offer(hub, id, envelope, body));
+            if offer == Offer::Waiting {
                 self.backlogs.insert(envelope.lane, Backlog::default());
             }
             return Ok(());
@@ -105,27 +115,27 @@ impl Incoming {
         Ok(())
     }
 
-    /// Offers a message to its mailbox. Returns `false` if it waits for room.
-    fn offer(&mut self, hub: &Hub, id: u64, envelope: &Envelope<'_>, body: &[u8]) -> bool {
+    /// Offers a message to its mailbox.
+    fn offer(&mut self, hub: &Hub, id: u64, envelope: &Envelope<'_>, body: &[u8]) -> Offer {
         let lane = envelope.lane;
         let offered = hub.endpoints.find(envelope).and_then(|endpoint| {
-            let is_message = envelope.mode != Mode::Locate;
-            if !is_message {
+            if envelope.mode == Mode::Locate {
                 endpoint.is_located.store(true, Ordering::Relaxed);
+                return Ok((endpoint.process, None));
             }
-            let offered = is_message.then(|| endpoint.inlet.offer(envelope, body));
-            Ok((endpoint.process, offered.transpose()?))
+            let offered = endpoint.inlet.offer(envelope, body)?;
+            Ok((endpoint.process, Some(offered)))
         });
         let (receiver, offered) = match offered {
             Ok((receiver, Some(offered))) => (receiver, offered),
             Ok((receiver, None)) => {
                 self.accepted.insert(lane, id);
                 self.write_response(id, message::encode(&receiver, 0).map_err(invalid_result));
-                return true;
+                return Offer::Settled;
             }
             Err(cause) => {
                 self.refuse(hub, id, lane, envelope.type_name, cause);
-                return true;
+                return Offer::Settled;
             }
         };
         let delivery = Delivery {
@@ -141,11 +151,11 @@ impl Incoming {
             .sometimes("steadfast.cluster.mailbox_is_full", is_full);
         let Some(waiting) = offered.waiting else {
             self.accept(hub, id, delivery);
-            return true;
+            return Offer::Settled;
         };
         let waiting = async move { (delivery, waiting.await) };
         self.waiting.insert(id, Box::pin(waiting));
-        false
+        Offer::Waiting
     }
 
     fn accept(&mut self, hub: &Hub, id: u64, delivery: Delivery) {
@@ -219,7 +229,8 @@ impl Incoming {
         while let Some((frame, caller)) = backlog.frames.pop_front() {
             if let Ok(Some((Frame::Message(id, envelope), body))) = Frame::read(&mut &frame[..]) {
                 backlog.len -= body.len();
-                if !Caller::decoding(caller, || self.offer(hub, id, &envelope, body)) {
+                let offer = Caller::decoding(caller, || self.offer(hub, id, &envelope, body));
+                if offer == Offer::Waiting {
                     self.backlogs.insert(lane, backlog);
                     return;
                 }

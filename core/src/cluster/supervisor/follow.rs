@@ -32,6 +32,13 @@ enum DirectoryError {
     Unreadable(Key),
 }
 
+/// The source of a change of the view.
+#[derive(PartialEq, Eq)]
+enum Source {
+    Load,
+    Watch,
+}
+
 impl Directory {
     fn attest_view(&self, view: &View, is_loaded: bool) {
         if view.records.watched.len() > ATTESTED_MAX {
@@ -59,12 +66,13 @@ impl Directory {
     }
 
     /// Changes the view atomically, and reports the children that cannot run.
-    fn update(&self, is_load: bool, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
+    fn update(&self, source: Source, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
         let put = self.change(|view| {
             let was_omitted = view.records.watched.len() > ATTESTED_MAX;
             let put = change(view);
             view.is_cut_off = false;
-            self.attest_view(view, is_load || was_omitted);
+            // After states that were not attested, this one does not follow from the last that was.
+            self.attest_view(view, source == Source::Load || was_omitted);
             put
         });
         for (key, stored) in put {
@@ -95,13 +103,13 @@ impl Directory {
         let mut entries = Vec::new();
         loop {
             entries.append(&mut page.entries);
-            let (true, Some(last)) = (page.more, entries.last()) else {
+            let Some(last) = entries.last().filter(|_| page.more) else {
                 break;
             };
             let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
             page = self.store().read(read).await?;
         }
-        self.update(true, |view| {
+        self.update(Source::Load, |view| {
             let before = std::mem::take(&mut view.records.watched);
             runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
             view.hosts = Arc::default();
@@ -143,7 +151,7 @@ impl Directory {
         loop {
             let changes = first(watch.next(), self.detect_recovery()).await?;
             *next = Some(Revision(changes.revision.0 + 1));
-            self.update(false, |view| {
+            self.update(Source::Watch, |view| {
                 view.records.advance(changes.revision);
                 let put = changes.changes.iter().filter_map(|change| match change {
                     Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),

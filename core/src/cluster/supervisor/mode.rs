@@ -2,8 +2,8 @@
 //!
 //! A host that leaves must not end while a record names it, because other hosts would count that
 //! child as lost. Any node can assign it an actor until its key accepts no child types. So it first
-//! *withdraws* that offer, then finds out what it owns as of that write, and ends once it has released
-//! all of that.
+//! *withdraws* that offer, then finds the children that it owns as of that write, and ends
+//! once it has released them all.
 //!
 //! A host that leaves only because its view lags serves again as soon as the view has caught up.
 //! Otherwise one slow handover would keep all its child types unavailable.
@@ -141,7 +141,9 @@ impl Mode {
 
     /// Takes the transitions that the facts allow, and returns the time of the next step.
     pub(super) fn step(&mut self, facts: &Facts) -> Timestamp {
-        if let (Self::Withdrawing(leaving), Some(at)) = (&*self, facts.withdrawn_at) {
+        if let Self::Withdrawing(leaving) = &*self
+            && let Some(at) = facts.withdrawn_at
+        {
             *self = Self::Emptying(leaving.clone(), at);
         }
         if let Self::Emptying(leaving, at) = self
