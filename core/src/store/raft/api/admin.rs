@@ -12,7 +12,6 @@ use super::backup::{self, Backup, BackupError};
 use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
 use crate::runtime::{AnyRuntime, Clock as _, NodeId, RequestError, Runtime, timeout};
-use crate::store::Unavailable;
 use crate::store::raft::client::leader_calls;
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::{ChangeMembersError, join};
@@ -20,6 +19,7 @@ use crate::store::raft::options::RaftOptions;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{Problem, health};
 use crate::store::raft::transport::{Request, Response};
+use crate::store::{Consistency, Unavailable};
 
 /// The longest wait for a node that is still catching up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(24 * 3_600);
@@ -221,7 +221,8 @@ impl<R: Runtime> RaftStore<R> {
             let applied = engine.shared.lock().applied;
             (applied, self.snapshot_received())
         };
-        let mut caught_up = pin!(engine.with_state(true, CATCH_UP_MAX, |_| ()));
+        let mut caught_up =
+            pin!(engine.with_state(Consistency::Linearizable, CATCH_UP_MAX, |_| ()));
         let mut last = progress();
         while timeout(&engine.runtime, stall, caught_up.as_mut())
             .await

@@ -30,7 +30,7 @@ use crate::store::raft::codec::{decode, encode};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::storage::{Files, LoadError, Recovered, SnapshotFiles, recovery};
-use crate::store::{KeyRange, Revision, Unavailable};
+use crate::store::{Consistency, KeyRange, Revision, Unavailable};
 
 const MAGIC: [u8; 8] = *b"sfbackup";
 const VERSION: u32 = 2;
@@ -245,7 +245,9 @@ pub(crate) fn of_running(
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let machine = engine
-            .with_state(true, limit, |state| state.machine.clone())
+            .with_state(Consistency::Linearizable, limit, |state| {
+                state.machine.clone()
+            })
             .await?;
         let replica = engine.ready(deadline).await?;
         let cluster = replica.identity.get().cluster();

@@ -18,7 +18,7 @@ use crate::store::raft::state::{ReplicaState, SharedState};
 use crate::store::raft::storage::DurableWrites;
 use crate::store::raft::transport::{Request, Response, RpcError};
 use crate::store::readiness::Readiness;
-use crate::store::{Engine, Unavailable, Unknown};
+use crate::store::{Consistency, Engine, Unavailable, Unknown};
 use crate::sync::Mutex;
 
 /// The number of election timeouts without a leader after which this node queries other
@@ -468,20 +468,19 @@ impl RaftEngine {
         }
     }
 
-    /// Calls `f` with this node's state once it is serving and, if `linearizable`, has
+    /// Calls `f` with this node's state once it is serving and, for a linearizable read, has
     /// applied every write acknowledged before this call.
     pub(crate) async fn with_state<T>(
         &self,
-        linearizable: bool,
+        consistency: Consistency,
         limit: Duration,
         f: impl FnOnce(&mut ReplicaState) -> T + Send,
     ) -> Result<T, Unavailable> {
         let deadline = self.runtime.now() + limit;
         loop {
-            if linearizable {
-                self.catch_up(deadline, limit).await?;
-            } else {
-                self.ready(deadline).await?;
+            match consistency {
+                Consistency::Linearizable => self.catch_up(deadline, limit).await?,
+                Consistency::Local => drop(self.ready(deadline).await?),
             }
             let mut state = self.shared.lock();
             state.check_halted()?;

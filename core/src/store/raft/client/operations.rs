@@ -110,8 +110,7 @@ impl Engine for RaftEngine {
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
         Box::pin(async move {
             let deadline = self.runtime.now() + limit;
-            let linearizable = read.consistency == Consistency::Linearizable;
-            if linearizable {
+            if read.consistency == Consistency::Linearizable {
                 let max_wait = self.options.election;
                 if self.try_catch_up(deadline, limit, max_wait).await? {
                     if let Ok(state) = serving(&self.shared) {
@@ -123,7 +122,7 @@ impl Engine for RaftEngine {
                 }
             }
             let remaining = deadline.since(self.runtime.now());
-            self.with_state(linearizable, remaining, |_| ()).await?;
+            self.with_state(read.consistency, remaining, |_| ()).await?;
             evaluate(serving(&self.shared)?, &read)
         })
     }
@@ -178,7 +177,7 @@ impl Engine for RaftEngine {
 
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
-            let leases = self.with_state(true, limit, |state| {
+            let leases = self.with_state(Consistency::Linearizable, limit, |state| {
                 state.machine.leases().map(|(lease, _)| lease).collect()
             });
             Ok(leases.await?)
@@ -190,7 +189,7 @@ impl Engine for RaftEngine {
             let range = from.range;
             let watches_max = self.options.watches_max;
             // Linearizable: the watch starts after every previously acknowledged write.
-            let registered = self.with_state(true, limit, |state| {
+            let registered = self.with_state(Consistency::Linearizable, limit, |state| {
                 let watchers = &mut state.watchers;
                 let machine = &state.machine;
                 watchers.begin(machine, range, from.revision, watches_max)
