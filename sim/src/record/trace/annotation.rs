@@ -98,7 +98,7 @@ pub(crate) enum ProgramEvent {
         path: String,
         error: String,
     },
-    /// The annotations have reached a size limit, so later ones are missing as described.
+    /// Later annotations are missing for the given reason, such as a size limit.
     Truncated(String),
     /// The number of live tasks or actors of a site has changed.
     Count {

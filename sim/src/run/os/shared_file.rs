@@ -47,6 +47,11 @@ impl<T: Serialize + DeserializeOwned> SharedList<T> {
         Ok(bytes.len())
     }
 
+    /// Discards everything after the first `len` bytes. No other process may append meanwhile.
+    pub(crate) fn truncate(&self, len: usize) -> io::Result<()> {
+        self.0.set_len(len as u64)
+    }
+
     /// Returns the entries, except a last one that is incomplete.
     pub(crate) fn read(&self) -> io::Result<Vec<T>> {
         self.read_from(&mut 0)

@@ -3,6 +3,7 @@
 mod subscriber;
 
 use std::cell::{Cell, RefCell};
+use std::io;
 use std::sync::Arc;
 
 use steadfast::runtime::NodeId;
@@ -38,47 +39,96 @@ pub(crate) enum Verbosity {
     Off,
 }
 
-/// The destination of a run's annotations.
+/// The annotations that are still collected. The scope of a run only narrows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    All,
+    /// All but traffic and debug logs, which are the most numerous.
+    WithoutDetails,
+    Nothing,
+}
+
+impl Scope {
+    fn includes(self, event: &ProgramEvent) -> bool {
+        match self {
+            Self::All => true,
+            Self::WithoutDetails => !is_detail(event),
+            Self::Nothing => false,
+        }
+    }
+}
+
+fn is_detail(event: &ProgramEvent) -> bool {
+    match event {
+        ProgramEvent::Log(log) => log.level < Level::Info,
+        other => matches!(
+            other,
+            ProgramEvent::Wrote { .. } | ProgramEvent::Read { .. }
+        ),
+    }
+}
+
+/// The destination of a run's annotations. It is the only writer of its list.
 pub(crate) struct Annotator {
     list: Arc<SharedList<Annotation>>,
+    /// The size of the list's complete entries.
     bytes: usize,
+    scope: Scope,
 }
 
 impl Annotator {
+    const fn new(list: Arc<SharedList<Annotation>>) -> Self {
+        Self {
+            list,
+            bytes: 0,
+            scope: Scope::All,
+        }
+    }
+
     /// Returns the annotator of the run that starts on this thread, if it has one.
     pub(super) fn take() -> Option<Self> {
         NEXT.take()
     }
 
-    fn push(&mut self, mut annotation: Annotation) {
-        let is_detail = if let ProgramEvent::Log(log) = &annotation.event {
-            log.level < Level::Info
-        } else {
-            matches!(
-                annotation.event,
-                ProgramEvent::Wrote { .. } | ProgramEvent::Read { .. }
-            )
-        };
-        let before = self.bytes;
-        if before >= BYTES_MAX || is_detail && before >= DETAILS_BYTES_MAX {
+    fn push(&mut self, annotation: Annotation) {
+        if !self.scope.includes(&annotation.event) {
             return;
         }
-        // A failed write may have left part of an entry, which no other can follow.
-        self.bytes += self.list.push(&annotation).unwrap_or(BYTES_MAX);
-        let limits = [
-            (BYTES_MAX, "events"),
-            (DETAILS_BYTES_MAX, "traffic and debug events"),
-        ];
-        let reached = limits
-            .iter()
-            .find(|(limit, _)| before < *limit && *limit <= self.bytes);
-        if let Some((limit, what)) = reached {
-            let text = format!(
-                "the logs have reached {} MiB, so later {what} are omitted",
-                limit >> 20
+        match self.list.push(&annotation) {
+            Ok(len) => self.bytes += len,
+            Err(error) => return self.on_write_error(annotation, &error),
+        }
+        let reached = |limit: usize, omitted: &str| {
+            let limit = limit >> 20;
+            format!("the logs have reached {limit} MiB, so later {omitted} are omitted")
+        };
+        if self.bytes >= BYTES_MAX {
+            self.narrow(Scope::Nothing, annotation, reached(BYTES_MAX, "events"));
+        } else if self.bytes >= DETAILS_BYTES_MAX && self.scope == Scope::All {
+            let reason = reached(DETAILS_BYTES_MAX, "traffic and debug events");
+            self.narrow(Scope::WithoutDetails, annotation, reason);
+        }
+    }
+
+    /// Ends the collection, and records the cause if the list still has room for it.
+    fn on_write_error(&mut self, failed: Annotation, error: &io::Error) {
+        self.scope = Scope::Nothing;
+        // The write may have left part of an entry, after which no other could be decoded.
+        if self.list.truncate(self.bytes).is_ok() {
+            let reason = format!(
+                "cannot write the logs to the temporary directory, so later events are omitted: {error}"
             );
-            annotation.event = ProgramEvent::Truncated(text);
-            drop(self.list.push(&annotation));
+            self.narrow(Scope::Nothing, failed, reason);
+        }
+    }
+
+    /// Narrows the scope, and records the reason at the position of `last`.
+    fn narrow(&mut self, scope: Scope, last: Annotation, reason: String) {
+        self.scope = scope;
+        let event = ProgramEvent::Truncated(reason);
+        match self.list.push(&Annotation { event, ..last }) {
+            Ok(len) => self.bytes += len,
+            Err(_) => self.scope = Scope::Nothing,
         }
     }
 }
@@ -89,7 +139,7 @@ pub(crate) fn collect_annotations<T>(
     verbosity: Verbosity,
     run: impl FnOnce() -> T,
 ) -> T {
-    NEXT.set(Some(Annotator { list, bytes: 0 }));
+    NEXT.set(Some(Annotator::new(list)));
     // With only one subscriber, `tracing` would cache the interest of any default that the program sets.
     let _second = Dispatch::new(NoSubscriber::new());
     if verbosity != Verbosity::Off {
@@ -141,9 +191,43 @@ pub(super) fn annotate_as(state: &mut State, time: u64, source: Source, event: P
 pub(crate) fn annotate_node(runtime: &SimRuntime, event: impl FnOnce() -> ProgramEvent) {
     let instance = &runtime.0;
     let now = instance.shared.now();
+    // A destructor may log while the simulator holds the lock, so waiting for it could deadlock.
     if instance.is_alive()
         && let Some(mut state) = instance.shared.try_lock()
     {
         annotate(&mut state, now, instance.node, event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn started() -> Annotation {
+        Annotation {
+            index: 0,
+            time: 0,
+            source: Source {
+                node: None,
+                name: "client".into(),
+                task: None,
+            },
+            event: ProgramEvent::Started,
+        }
+    }
+
+    #[test]
+    fn failed_write_is_replaced_by_its_cause_and_ends_the_collection() {
+        let list = Arc::new(SharedList::new().unwrap());
+        let mut annotator = Annotator::new(list.clone());
+        annotator.push(started());
+        // These bytes stand for those that the failed write has left.
+        list.push(&started()).unwrap();
+        annotator.on_write_error(started(), &io::Error::other("no space"));
+        annotator.push(started());
+        let annotations = list.read().unwrap();
+        assert_eq!(annotations.len(), 2);
+        let reason = annotations[1].to_string();
+        assert!(reason.ends_with("omitted: no space"), "{reason}");
     }
 }
