@@ -35,17 +35,33 @@ struct File {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub(crate) file: FileName,
-    /// The name that the program uses, which `file` may only approximate.
-    pub(crate) path: String,
     /// The number of bytes lost, counted from the first byte that differs.
     pub(crate) len: u64,
-    /// The number of lost bytes that reports show, which excludes unchanged pages.
-    pub(crate) changed_len: u64,
     /// Whether part of the unsynced data survived.
     pub(crate) torn: bool,
+    /// Present with [`LossReport::Detailed`].
+    pub(crate) details: Option<LossDetails>,
+}
+
+/// The description of a [`Loss`] for an annotation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LossDetails {
+    /// The name that the program uses, which [`Loss::file`] may only approximate.
+    pub(crate) path: String,
+    /// The number of lost bytes that reports show, which excludes unchanged pages.
+    pub(crate) changed_len: u64,
     pub(crate) remainder: Remainder,
     /// Whether ext4 could lose the data, unless it is a file of `Storage` or the model has no journal.
     pub(crate) on_ext4: Option<OnExt4>,
+}
+
+/// The extent to which a crash describes its losses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LossReport {
+    /// Only the facts that the trace records.
+    Brief,
+    /// Also the [`LossDetails`], which take further passes over the files.
+    Detailed,
 }
 
 /// The disk of one node. Only synced data is guaranteed to survive a crash.
@@ -117,7 +133,12 @@ impl Disk {
     /// of the changes survives, and its last append may be partial. From
     /// [`SimulationModel::V2`] on, any subset of appended pages may survive instead. The
     /// path-based file system has more outcomes; see [`FileTree::crash`].
-    pub(crate) fn crash(&mut self, torn: Option<Key>, model: SimulationModel) -> Vec<Loss> {
+    pub(crate) fn crash(
+        &mut self,
+        torn: Option<Key>,
+        model: SimulationModel,
+        report: LossReport,
+    ) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
             // A replacement or removal is atomic, and ordered with the appends around it.
@@ -130,20 +151,21 @@ impl Disk {
                 Some(key) => Survivors::Prefix(key),
             };
             if let Some((len, torn)) = file.content.crash(survivors) {
-                let file = name.clone();
-                let path = name.to_string();
-                losses.push(Loss {
-                    file,
-                    path,
-                    len,
+                let details = (report == LossReport::Detailed).then(|| LossDetails {
+                    path: name.to_string(),
                     changed_len: len,
-                    torn,
                     remainder: Remainder::of_tail(torn),
                     on_ext4: None,
                 });
+                losses.push(Loss {
+                    file: name.clone(),
+                    len,
+                    torn,
+                    details,
+                });
             }
         }
-        losses.extend(self.tree.crash(torn));
+        losses.extend(self.tree.crash(torn, report));
         losses
     }
 
@@ -170,6 +192,7 @@ impl Disk {
 mod tests {
     use steadfast::__private::collections::SortedSet;
 
+    use super::LossReport::Detailed;
     use super::*;
 
     fn name(text: &str) -> FileName {
@@ -189,19 +212,22 @@ mod tests {
         sync(&mut disk, &file);
         disk.content(&file).append(b"lost");
         assert_eq!(disk.read(&file), Some(&b"kept lost"[..]));
-        let losses = disk.crash(None, SimulationModel::V2);
+        let losses = disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"kept "[..]));
-        let expected = Loss {
+        let details = LossDetails {
             path: file.to_string(),
-            file,
-            len: 4,
             changed_len: 4,
-            torn: false,
             remainder: Remainder::Earlier,
             on_ext4: None,
         };
+        let expected = Loss {
+            file,
+            len: 4,
+            torn: false,
+            details: Some(details),
+        };
         assert_eq!(losses, [expected]);
-        assert!(disk.crash(None, SimulationModel::V2).is_empty());
+        assert!(disk.crash(None, SimulationModel::V2, Detailed).is_empty());
     }
 
     #[test]
@@ -209,7 +235,7 @@ mod tests {
         let mut disk = Disk::new();
         let file = name("a");
         disk.content(&file).replace(b"x");
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), None);
         assert!(disk.list("").is_empty());
     }
@@ -221,15 +247,15 @@ mod tests {
         disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
         disk.content(&file).replace(b"new");
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.content(&file).remove();
         assert_eq!(disk.read(&file), None);
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.content(&file).remove();
         sync(&mut disk, &file);
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), None);
     }
 
@@ -241,7 +267,7 @@ mod tests {
         let point = disk.content(&file).begin_sync();
         disk.content(&file).append(b"2");
         assert_eq!(disk.content(&file).finish_sync(point), 1);
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"1"[..]));
     }
 
@@ -255,11 +281,11 @@ mod tests {
         disk.content(&file).append(b"3");
         sync(&mut disk, &file);
         assert_eq!(disk.read(&file), Some(&b"123"[..]));
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
         disk.content(&file).replace(b"again");
         sync(&mut disk, &file);
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), Some(&b"again"[..]));
     }
 
@@ -274,7 +300,7 @@ mod tests {
             disk.content(&file).append(b"abc");
             disk.content(&file).replace(b"new");
             disk.content(&file).append(b"xyz");
-            disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2);
+            disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2, Detailed);
             let content = disk.read(&file).unwrap().to_vec();
             seen.insert(String::from_utf8(content).unwrap());
         }
@@ -293,7 +319,7 @@ mod tests {
         disk.content(&file).append(b"1");
         sync(&mut disk, &file);
         assert!(disk.wipe());
-        disk.crash(None, SimulationModel::V2);
+        disk.crash(None, SimulationModel::V2, Detailed);
         assert_eq!(disk.read(&file), None);
         assert_eq!(disk.next_operation(&file), 2);
     }

@@ -17,7 +17,7 @@ use steadfast::runtime::NodeId;
 
 pub use self::moments::{has_moments, is_fault_due, reach_moment};
 pub(crate) use self::points::fault_point;
-use super::disk::corrupt;
+use super::disk::{LossReport, corrupt};
 use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::{Program, begin_stop, terminate_program};
@@ -178,23 +178,30 @@ pub(crate) fn crash(
 fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) -> bool {
     let seed = state.seed;
     let model = state.model;
+    let report = if state.annotator.is_some() {
+        LossReport::Detailed
+    } else {
+        LossReport::Brief
+    };
     let node_state = state.node_mut(node);
     let torn = !node_state.faults.torn_tail.is_empty();
     let key = Key::new(seed, "crash")
         .with(u64::from(node.0))
         .with(u64::from(incarnation));
     node_state.disk.tree.write_back(now);
-    let losses = node_state.disk.crash(torn.then_some(key), model);
+    let losses = node_state.disk.crash(torn.then_some(key), model, report);
     let undone_changes = node_state.disk.take_undone_changes();
     let is_torn = losses.iter().any(|loss| loss.torn);
     let has_lost = !losses.is_empty();
     for loss in losses {
-        annotate(state, now, node, || ProgramEvent::Lost {
-            path: loss.path,
-            len: loss.changed_len,
-            remainder: loss.remainder,
-            on_ext4: loss.on_ext4,
-        });
+        if let Some(details) = loss.details {
+            annotate(state, now, node, || ProgramEvent::Lost {
+                path: details.path,
+                len: details.changed_len,
+                remainder: details.remainder,
+                on_ext4: details.on_ext4,
+            });
+        }
         let event = TraceEvent::Disk(DiskEvent::Lost {
             file: loss.file,
             len: loss.len,

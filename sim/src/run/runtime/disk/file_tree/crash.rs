@@ -9,8 +9,8 @@ use super::journal::Step;
 use super::undone::{self, Uncommitted};
 use super::{Entry, FileTree, Names};
 use crate::plan::{Key, SimulationModel};
-use crate::run::runtime::disk::Loss;
 use crate::run::runtime::disk::file_content::{PAGE, Survivors, copy, lost_bytes};
+use crate::run::runtime::disk::{Loss, LossDetails, LossReport};
 use crate::trace::annotation::{OnExt4, Remainder};
 
 /// The course of a crash, as far as it is needed to describe the losses.
@@ -28,7 +28,7 @@ struct Crash {
 
 impl FileTree {
     /// Discards unsynced changes, as in a crash. A `torn` key selects changes that survive.
-    pub(crate) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
+    pub(crate) fn crash(&mut self, torn: Option<Key>, report: LossReport) -> Vec<Loss> {
         self.apply_due_writes(u64::MAX);
         self.writeback.waiting.clear();
         let unsynced_files = self.unsynced_files();
@@ -56,7 +56,7 @@ impl FileTree {
         }
         let files = crash.before.iter().filter(|(_, entry)| !entry.is_folder());
         files
-            .filter_map(|(path, entry)| self.loss(&crash, path, entry))
+            .filter_map(|(path, entry)| self.loss(&crash, path, entry, report))
             .collect()
     }
 
@@ -127,7 +127,7 @@ impl FileTree {
     }
 
     /// Returns the loss, if any, of the file that was at `path` before the crash.
-    fn loss(&self, crash: &Crash, path: &Path, entry: &Entry) -> Option<Loss> {
+    fn loss(&self, crash: &Crash, path: &Path, entry: &Entry, report: LossReport) -> Option<Loss> {
         let left = self.names.get(path).filter(|left| !left.is_folder());
         let has_name = left.is_some_and(|left| left.is(entry));
         let old = match crash.unsynced_files.get(path) {
@@ -136,29 +136,39 @@ impl FileTree {
             None => &entry.with_bytes(copy),
         };
         let torn = crash.torn_paths.contains(path);
-        let (len, remainder) = match left {
-            Some(left) => left.with_bytes(|left| compare(old, left, torn)),
-            None if self.has_intact(entry, old) => (old.len() as u64, Remainder::Renamed),
-            None => (old.len() as u64, Remainder::Missing),
-        };
-        let changed_len = left.map_or(len, |left| left.with_bytes(|left| changed_bytes(old, left)));
-        let on_ext4 = match crash.data_on_ext4.get(&entry.inode()) {
-            _ if self.is_ext4() || !has_name && crash.uncommitted.contains(path, entry) => {
-                OnExt4::Possible
+        let len = left.map_or(old.len() as u64, |left| {
+            left.with_bytes(|left| lost_bytes(old, left))
+        });
+        if len == 0 && left.is_some() {
+            return None;
+        }
+        let details = (report == LossReport::Detailed).then(|| {
+            let (changed_len, remainder) = match left {
+                Some(left) => left.with_bytes(|left| compare(old, left, len, torn)),
+                None if self.has_intact(entry, old) => (len, Remainder::Renamed),
+                None => (len, Remainder::Missing),
+            };
+            let on_ext4 = match crash.data_on_ext4.get(&entry.inode()) {
+                _ if self.is_ext4() || !has_name && crash.uncommitted.contains(path, entry) => {
+                    OnExt4::Possible
+                }
+                None | Some(OnExt4::Impossible) => OnExt4::Impossible,
+                // ext4 would have kept the name, and tears data in fewer ways.
+                Some(_) if !has_name || torn => OnExt4::Partly,
+                Some(on_ext4) => *on_ext4,
+            };
+            LossDetails {
+                path: path.display().to_string(),
+                changed_len,
+                remainder,
+                on_ext4: self.has_journal().then_some(on_ext4),
             }
-            None | Some(OnExt4::Impossible) => OnExt4::Impossible,
-            // ext4 would have kept the name, and tears data in fewer ways.
-            Some(_) if !has_name || torn => OnExt4::Partly,
-            Some(on_ext4) => *on_ext4,
-        };
-        (len > 0 || left.is_none()).then(|| Loss {
+        });
+        Some(Loss {
             file: trace_name(path),
-            path: path.display().to_string(),
             len,
-            changed_len,
             torn,
-            remainder,
-            on_ext4: self.has_journal().then_some(on_ext4),
+            details,
         })
     }
 
@@ -182,15 +192,17 @@ impl FileTree {
     }
 }
 
-/// Returns the number of bytes of `old` that a crash has lost, and the kind of contents `left`.
-fn compare(old: &[u8], left: &[u8], is_torn: bool) -> (u64, Remainder) {
-    let len = lost_bytes(old, left);
-    let remainder = match &left[old.len() - len as usize..] {
+/// Returns the [`changed_bytes`] and the kind of contents `left`, which differ from `old` in its last
+/// `lost` bytes.
+fn compare(old: &[u8], left: &[u8], lost: u64, is_torn: bool) -> (u64, Remainder) {
+    let equal = old.len() - lost as usize;
+    let remainder = match &left[equal..] {
         _ if left.is_empty() => Remainder::Empty,
         rest @ [_, ..] if rest.iter().all(|byte| *byte == 0) => Remainder::Zeros,
         _ => Remainder::of_tail(is_torn),
     };
-    (len, remainder)
+    let start = equal - equal % PAGE;
+    (changed_bytes(&old[start..], &left[start..]), remainder)
 }
 
 /// Returns the number of bytes of `old` that are beyond the end of `left`, or between the first and

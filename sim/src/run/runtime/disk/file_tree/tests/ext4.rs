@@ -283,7 +283,7 @@ fn crashes_leave_exactly_the_published_states() {
             let torn = (0..SEEDS).map(|seed| Some(Key::new(seed, "crash").with(end as u64)));
             for torn in torn.chain([None]) {
                 let mut tree = run(FileSystem::Ext4, litmus.files, &litmus.program[..end]);
-                tree.crash(torn);
+                tree.crash(torn, Detailed);
                 found.insert(state(&tree));
             }
         }
@@ -334,7 +334,7 @@ fn plain_crash_keeps_what_commits_and_writeback_have_stored() {
     for (start, rest, expected) in cases {
         for file_system in [FileSystem::Ext4, FileSystem::Ext4Flushing] {
             let mut tree = run(file_system, &[('f', 1)], &[*start, *rest].concat());
-            tree.crash(None);
+            tree.crash(None, Detailed);
             assert_eq!(state(&tree), *expected, "{start:?} {rest:?}");
         }
     }
@@ -366,8 +366,9 @@ fn posix_disk_reports_whether_ext4_allows_a_loss() {
     ];
     for (start, rest, on_ext4, remainder) in cases {
         let mut tree = run(FileSystem::Posix, &[('f', 1)], &[*start, *rest].concat());
-        let losses = tree.crash(None).into_iter();
-        let found: Vec<_> = losses.map(|loss| (loss.on_ext4, loss.remainder)).collect();
+        let losses = tree.crash(None, Detailed).into_iter();
+        let details = losses.map(|loss| loss.details.unwrap());
+        let found: Vec<_> = details.map(|it| (it.on_ext4, it.remainder)).collect();
         assert_eq!(found, [(Some(*on_ext4), *remainder)], "{start:?} {rest:?}");
     }
 }
@@ -382,7 +383,8 @@ fn second_model_has_no_journal() {
     rename(&mut tree, "/t", "/f");
     sync(&mut tree, "/");
     write(&mut tree, "/g", b"a");
-    tree.at(34 * SECOND, SimulationModel::V2).crash(None);
+    tree.at(34 * SECOND, SimulationModel::V2)
+        .crash(None, Detailed);
     assert_eq!(state(&tree), "f=");
 }
 
@@ -405,7 +407,7 @@ fn synced_file_survives_any_crash_after_any_program() {
         };
         let program: Vec<Op> = (0..12).map(op).chain([Sync('f')]).collect();
         let mut tree = run(FileSystem::Ext4, &[('f', 100)], &program);
-        let losses = tree.crash(Some(Key::new(seed, "crash")));
+        let losses = tree.crash(Some(Key::new(seed, "crash")), Detailed);
         assert_eq!(losses, [], "{program:?}");
     }
 }
@@ -421,7 +423,7 @@ fn committed_truncations_discard_the_writes_beyond_them() {
     }
     sync(&mut tree, "/f");
     assert_eq!(
-        (tree.crash(None), state(&tree)),
+        (tree.crash(None, Detailed), state(&tree)),
         (vec![], "f=10o2a3_".into())
     );
 

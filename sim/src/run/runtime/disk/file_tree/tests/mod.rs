@@ -8,6 +8,7 @@ use steadfast::runtime::FileName;
 use super::crash::trace_name;
 use super::*;
 use crate::plan::Key;
+use crate::run::runtime::disk::LossReport::Detailed;
 
 const WRITE: OpenFlags = OpenFlags {
     read: true,
@@ -50,7 +51,7 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
         if let Some(synced) = synced {
             sync(&mut tree, synced);
         }
-        let losses = tree.crash(None);
+        let losses = tree.crash(None, Detailed);
         let state = read(&tree, "/state").unwrap();
         let new = read(&tree, "/new");
         match synced {
@@ -75,7 +76,7 @@ fn v1_torn_crash_may_keep_a_rename_without_the_data() {
         sync(&mut tree, "/state");
         write(&mut tree, "/new", b"new");
         tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
-        tree.crash(Some(Key::new(seed, "crash")));
+        tree.crash(Some(Key::new(seed, "crash")), Detailed);
         seen.insert(read(&tree, "/state").unwrap());
     }
     let seen: Vec<_> = seen.iter().map(String::as_str).collect();
@@ -90,7 +91,7 @@ fn v1_entries_become_durable_in_order() {
     tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
     write(&mut tree, "/log", b"2");
     sync(&mut tree, "/log");
-    tree.crash(None);
+    tree.crash(None, Detailed);
     assert_eq!(read(&tree, "/log.1").as_deref(), Some("1"));
     assert_eq!(read(&tree, "/log").as_deref(), Some("2"));
 }
@@ -118,7 +119,7 @@ fn outcomes<T: Ord>(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -
     let states = (0..300).map(|seed| {
         let mut tree = v2();
         prepare(&mut tree);
-        tree.crash(Some(Key::new(seed, "crash")));
+        tree.crash(Some(Key::new(seed, "crash")), Detailed);
         state(&tree)
     });
     states.collect::<SortedSet<_>>().into_iter().collect()
@@ -142,7 +143,7 @@ fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
         for path in synced {
             sync(&mut tree, path);
         }
-        tree.crash(None);
+        tree.crash(None, Detailed);
         assert_eq!(paths(&tree), expected, "{synced:?}");
     }
 }
@@ -155,7 +156,7 @@ fn directory_sync_covers_only_changes_made_before_it_started() {
     let point = tree.begin_sync(Path::new("/"), &root);
     write(&mut tree, "/late", b"");
     tree.finish_sync(&root, point);
-    tree.crash(None);
+    tree.crash(None, Detailed);
     assert_eq!(paths(&tree), "/early");
 }
 
@@ -167,7 +168,7 @@ fn synced_entries_follow_a_renamed_directory() {
     sync(&mut tree, "/");
     rename(&mut tree, "/old", "/new");
     sync(&mut tree, "/new");
-    tree.crash(None);
+    tree.crash(None, Detailed);
     assert_eq!(paths(&tree), "/old /old/file");
 }
 
