@@ -4,13 +4,15 @@
 //! Each function in this file calls the method of the same name, which documents it.
 //!
 //! Two kinds of hidden items are elsewhere. Methods of traits cannot be moved, so `Checker`,
-//! `Model`, `Scenario` and `Vocabulary` have hidden methods with defaults. The methods of files and
-//! sockets through which `steadfast-host` serves system calls are hidden on their types.
+//! `Model`, `Scenario` and `Vocabulary` have hidden methods with defaults. The released methods of
+//! files and sockets through which `steadfast-host` serves system calls are hidden on their types.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::fault::{Swarm, Target};
+use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
 use crate::{BoxFuture, CapsuleFolder, NodeId, Scenario, SimRuntime, Test};
@@ -48,6 +50,10 @@ pub fn with_operation(test: Test, at: Duration, action: &'static str, value: u64
 
 pub const fn selected(index: u32) -> NodeId {
     Target::selected(index)
+}
+
+pub fn mark_direct(file: &SimFile, range: Range<u64>) {
+    file.mark_direct(range);
 }
 
 pub fn set_peer_timeouts(stream: &TcpStream, timeouts: PeerTimeouts) {

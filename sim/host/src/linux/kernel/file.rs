@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use nix::libc;
+use steadfast_sim::__private::mark_direct;
 use steadfast_sim::files::SimFile;
 
 use super::call::{Call, Outcome, fail};
@@ -146,7 +147,7 @@ pub(super) async fn write(
     if syncs || description.has(libc::O_DSYNC) {
         file.file.sync_range(written).await?;
     } else if description.has(libc::O_DIRECT) {
-        file.file.mark_direct(written);
+        mark_direct(&file.file, written);
     }
     Ok(bytes.len() as i64)
 }

@@ -614,8 +614,7 @@ impl SimFile {
     }
 
     /// Declares that the last write to a range has bypassed the page cache, as with `O_DIRECT`.
-    #[doc(hidden)]
-    pub fn mark_direct(&self, range: Range<u64>) {
+    pub(crate) fn mark_direct(&self, range: Range<u64>) {
         let range = range.start as usize..range.end as usize;
         let runtime = &self.files.0;
         runtime.with_tree(|tree| tree.order_direct_write(&self.entry, range));
