@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use steadfast::runtime::{NodeId, Observer as _};
 
+use super::injector::Selection;
 use super::runtime::{QueuedEvent, SimRuntime, arm_episodes, describe_outage, failed};
 use super::world::World;
 use crate::fault::Episode;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// Returns the world of a node.
 #[must_use]
@@ -50,13 +52,25 @@ pub fn awaits_selection(runtime: &SimRuntime, selector: NodeId) -> bool {
     runtime.0.shared.lock().injector.awaits_selection(selector)
 }
 
-/// Starts the episodes that wait for a selector, with `node` in place of its placeholder.
+/// Starts the episodes that wait for a selector, with `node` in place of its placeholder. Notes
+/// those that cannot start.
 pub fn select(runtime: &SimRuntime, selector: NodeId, node: NodeId) {
     let now = runtime.0.shared.now();
     let mut state = runtime.0.shared.lock();
-    for episode in state.injector.select(selector, node) {
-        let start = QueuedEvent::EpisodeStart(episode);
-        state.event_queue.push(now, now, start);
+    for selection in state.injector.select(selector, node) {
+        match selection {
+            Selection::Aimed(episode) => {
+                let start = QueuedEvent::EpisodeStart(episode);
+                state.event_queue.push(now, now, start);
+            }
+            Selection::Skipped(episode) => {
+                let host = state.program_name(node);
+                let text =
+                    format!("fault {episode} is skipped: selecting {host} leaves it no peer");
+                let note = RunEvent::Note { text: text.into() };
+                state.record(now, None, TraceEvent::Run(note));
+            }
+        }
     }
     state.event_queue.wake_pump();
 }

@@ -28,6 +28,7 @@ use crate::trace::{EventKind, TraceEvent};
 pub use moments::Moment;
 pub(crate) use moments::{Moments, Subject};
 pub(crate) use node_faults::{FaultPoints, NodeFaults};
+pub(crate) use selection::Selection;
 
 /// The time after its end, in nanoseconds, for which a fault may explain an error. It exceeds a
 /// failover at the default session TTL.
