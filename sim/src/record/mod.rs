@@ -24,6 +24,6 @@ pub use build::Build;
 pub use decode::DecodedText;
 pub(crate) use installed::{InstalledFiles, target_directory};
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
-pub(crate) use outcome::{StallBound, WAITING_FOR};
+pub(crate) use outcome::{Reporter, StallBound, TaskLine};
 pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};
 pub use subject::Subject;

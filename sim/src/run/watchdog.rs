@@ -16,7 +16,7 @@ use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
 use crate::explain::explain;
 use crate::plan::{Plan, SimulationModel};
-use crate::record::{Outcome, PlannedRun, Run, RunReport, WALL_CLOCK};
+use crate::record::{Outcome, PlannedRun, Run, RunReport, StallBound};
 use crate::report::explanation_lines_max;
 use crate::trace::Capture;
 use crate::trace::annotation::Annotation;
@@ -220,10 +220,7 @@ pub(crate) fn run_watched<T: Serialize + DeserializeOwned + Send>(
             if !watchdog.is_silent {
                 watcher.note("killed by the watchdog");
             }
-            Outcome::Stalled {
-                bound: WALL_CLOCK.to_owned(),
-                live: watcher.into_diagnosis(),
-            }
+            Outcome::stalled(StallBound::WallClock, watcher.into_diagnosis())
         }
         Ending::Signalled {
             signal,

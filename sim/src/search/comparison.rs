@@ -1,7 +1,7 @@
 //! Repeats failed runs, and checks whether two runs of one plan were identical.
 
 use super::capsule::Capsule;
-use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
+use crate::record::{Outcome, PlannedRun, StallBound};
 use crate::report::with_own_failure;
 use crate::run::isolation::{IsolationError, Separation};
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
@@ -39,7 +39,12 @@ pub(crate) fn run_source(
     }
     let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog.silent())?;
     // Capturing the trace takes time, so a timeout is no evidence of nondeterminism.
-    if matches!(&second.run.report.outcome, Outcome::Stalled { bound, .. } if bound == WALL_CLOCK) {
+    if second
+        .run
+        .report
+        .outcome
+        .is_stalled_on(StallBound::WallClock)
+    {
         return Ok(first);
     }
     match compare(&first, &second) {

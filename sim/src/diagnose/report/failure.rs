@@ -7,7 +7,7 @@ use super::description::description;
 use super::plan::{describe_named_episode, describe_run};
 use crate::plan::Plan;
 use crate::record::{
-    EpisodeReport, Outcome, PlannedRun, RunReport, Subject, Violation, WAITING_FOR, WALL_CLOCK,
+    EpisodeReport, Outcome, PlannedRun, RunReport, StallBound, Subject, TaskLine, Violation,
 };
 use crate::trace::Recorder;
 use crate::trace::annotation::ProgramNames;
@@ -221,7 +221,7 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
                 .chain(detail.lines().map(str::to_owned))
                 .collect()
         }
-        Outcome::Stalled { bound, live } if bound == WALL_CLOCK => {
+        Outcome::Stalled { live, .. } if report.outcome.is_stalled_on(StallBound::WallClock) => {
             let killed =
                 "the run was killed at its timeout (`--watchdog`, or `.watchdog(…)` in a test)";
             let mut lines = vec![killed.to_owned()];
@@ -264,8 +264,8 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
 /// Explains an exceeded plan limit and how to configure it.
 fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
     let limits = &plan.limits;
-    match bound {
-        "safety" => {
+    match report.outcome.stall_bound() {
+        Some(StallBound::Safety) => {
             let mut lines = vec![
                 format!(
                     "the workload did not finish within {:?} of simulated time: plan.limits.safety",
@@ -278,19 +278,21 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
             lines.extend(obstacle(plan, report));
             lines
         }
-        "liveness" => vec![format!(
+        Some(StallBound::Liveness) => vec![format!(
             "the healed nodes had not converged after {:?} of simulated time: plan.limits.liveness",
             limits.liveness
         )],
-        "stop" => vec![format!(
+        Some(StallBound::Stop) => vec![format!(
             "the nodes did not shut down within {:?} each: plan.limits.stop",
             limits.stop
         )],
-        "records_max" => vec![format!(
+        Some(StallBound::Records) => vec![format!(
             "the trace has more than {} records: plan.limits.records_max",
             limits.records_max
         )],
-        _ => vec![bound.to_owned()],
+        Some(StallBound::MergeBuffer | StallBound::WallClock | StallBound::Deadlock) | None => {
+            vec![bound.to_owned()]
+        }
     }
 }
 
@@ -350,17 +352,23 @@ fn failure_time(report: &RunReport) -> String {
 /// Lists the live tasks: one line per distinct known wait, then one line per node for
 /// the others, omitting those that have live descendants.
 fn tasks(live: &[String]) -> Vec<String> {
-    let (waiting, live): (Vec<_>, Vec<_>) =
-        live.iter().partition(|task| task.contains(WAITING_FOR));
-    let path = |task: &str| task.split(" (").next().unwrap_or(task).to_owned();
-    let paths: Vec<String> = live.iter().map(|task| path(task)).collect();
+    let mut waiting = Vec::new();
+    let mut named = Vec::new();
+    for line in live {
+        match TaskLine::parse(line) {
+            TaskLine::Waiting(line) => waiting.push(line),
+            TaskLine::Named { owner, path } => named.push((owner, path)),
+        }
+    }
     let mut nodes: Vec<(&str, Vec<&str>)> = Vec::new();
-    for task in &paths {
-        let below = format!("{task}/");
-        if paths.iter().any(|other| other.starts_with(&below)) {
+    for &(node, name) in &named {
+        let below = format!("{name}/");
+        if named
+            .iter()
+            .any(|&(owner, path)| owner == node && path.starts_with(&below))
+        {
             continue;
         }
-        let (node, name) = task.split_once(' ').unwrap_or(("", task));
         match nodes.last_mut() {
             Some((last, names)) if *last == node => names.push(name),
             Some(_) | None => nodes.push((node, vec![name])),

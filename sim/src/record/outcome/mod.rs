@@ -1,42 +1,13 @@
 //! The outcome of a run.
 
+mod encoding;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The name of the bound that a run reports when it exceeds the timeout of its watchdog.
-pub const WALL_CLOCK: &str = "wall clock";
-
-/// Separates a task's name from its waits in a line of [`Outcome::Stalled`].
-pub(crate) const WAITING_FOR: &str = " is waiting for ";
-
-/// A limit inside a run that ends it as [`Outcome::Stalled`] when it is exceeded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StallBound {
-    /// The time limit of the safety phase.
-    Safety,
-    /// The time limit of the liveness phase.
-    Liveness,
-    /// The time limit of the stop phase.
-    Stop,
-    /// The maximum number of trace records.
-    Records,
-    /// The capacity of the buffer that merges the events of real nodes.
-    MergeBuffer,
-}
-
-impl StallBound {
-    /// Returns the name under which the bound is stored in an outcome.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Safety => "safety",
-            Self::Liveness => "liveness",
-            Self::Stop => "stop",
-            Self::Records => "records_max",
-            Self::MergeBuffer => "events that wait for a node",
-        }
-    }
-}
+pub use encoding::WALL_CLOCK;
+pub(crate) use encoding::{Reporter, StallBound, TaskLine};
 
 /// The outcome of a run. Every run has exactly one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,11 +45,6 @@ pub enum Outcome {
 impl Outcome {
     /// The maximum number of live tasks listed in a stalled outcome.
     pub const TASKS_MAX: usize = 20;
-
-    /// Returns `true` if the run stalled because it exceeded `limit`.
-    pub(crate) fn is_stalled_on(&self, limit: StallBound) -> bool {
-        matches!(self, Self::Stalled { bound, .. } if bound == limit.as_str())
-    }
 
     /// Returns a one-word name for use in tables.
     #[must_use]
@@ -124,13 +90,6 @@ pub struct Violation {
     pub index: u64,
     /// The simulated time of the violation, in nanoseconds.
     pub time: u64,
-}
-
-impl Violation {
-    /// Returns `true` if the detail is an error of the user's code, or describes that code.
-    pub(crate) fn is_from_user(&self) -> bool {
-        matches!(self.checker.as_str(), "workload" | "program")
-    }
 }
 
 impl fmt::Display for Violation {

@@ -29,7 +29,7 @@ use super::runtime::ownership::{check_encodings, conclude_findings};
 use super::runtime::{Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
-use crate::record::{Outcome, Run, Violation};
+use crate::record::{Outcome, Run, StallBound, Violation};
 use crate::run::injector::Moments;
 use crate::run::invariants;
 use crate::trace::Capture;
@@ -173,10 +173,8 @@ fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
     if caught.text != NOTHING_CAN_RUN {
         return caught.into();
     }
-    Outcome::Stalled {
-        bound: "nothing can run".to_owned(),
-        live: shared.map_or_else(Vec::new, |shared| shared.lock().last_tasks.clone()),
-    }
+    let live = shared.map_or_else(Vec::new, |shared| shared.lock().last_tasks.clone());
+    Outcome::stalled(StallBound::Deadlock, live)
 }
 
 fn invalid_plan(error: &PlanError) -> Run {

@@ -16,7 +16,7 @@ use super::protocol::NodeCommand;
 use super::proxy::Proxy;
 use crate::check::{CONVERGENCE_CHECK, REAL_TIME};
 use crate::plan::{Plan, PlanError};
-use crate::record::{Outcome, PlannedRun, StallBound};
+use crate::record::{Outcome, PlannedRun, Reporter, StallBound};
 use crate::run::injector::{Injector, Transition};
 use crate::run::invariants;
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
@@ -319,9 +319,8 @@ impl Controller<'_> {
             let incarnation = state.incarnation;
             format!("{node}.{incarnation}: up {up}, booted {booted}, settled {settled}")
         });
-        let live = live.collect();
-        let bound = bound.as_str().to_owned();
-        self.end(Outcome::Stalled { bound, live });
+        let outcome = Outcome::stalled(bound, live.collect());
+        self.end(outcome);
         Aborted::Ended
     }
 
@@ -396,11 +395,11 @@ impl Controller<'_> {
             }
             Report::Driven(result) => {
                 state.is_driven = true;
-                self.check_result(result, "workload", invariants::workload::SUCCEEDS);
+                self.check_result(result, Reporter::Workload, invariants::workload::SUCCEEDS);
             }
             Report::Settled(result) => {
                 state.is_settled = true;
-                self.check_result(result, "liveness", CONVERGENCE_CHECK);
+                self.check_result(result, Reporter::Liveness, CONVERGENCE_CHECK);
             }
             Report::DiskFaultHit(fault) => self.on_disk_fault_hit(node, fault),
             Report::Ended(outcome) => self.end(outcome),
@@ -412,11 +411,11 @@ impl Controller<'_> {
         self.merge.begin(Some(node), now);
     }
 
-    fn check_result(&mut self, result: Result<(), String>, checker: &str, invariant: &str) {
+    fn check_result(&mut self, result: Result<(), String>, reporter: Reporter, invariant: &str) {
         if let Err(text) = result {
             let now = self.now();
             self.flush_all();
-            self.journal.violate(now, checker, invariant, text);
+            self.journal.violate(now, reporter.key(), invariant, text);
         }
     }
 

@@ -349,8 +349,7 @@ impl State {
             live.insert(0, workload);
             live.truncate(Outcome::TASKS_MAX);
         }
-        let bound = bound.as_str().to_owned();
-        self.journal.end(Outcome::Stalled { bound, live });
+        self.journal.end(Outcome::stalled(bound, live));
         self.wake_director();
     }
 

@@ -1,54 +1,84 @@
 //! Determines whether two runs failed in the same way.
 
-use crate::record::{Outcome, Violation};
-use crate::sweep::{PlannedRun, WALL_CLOCK};
+use crate::record::{Outcome, Reporter, StallBound, Violation};
+use crate::sweep::PlannedRun;
 
-/// The failure that a smaller plan must reproduce: the [key](Outcome::key), plus further
-/// detail where the key is too coarse to distinguish failures.
+/// The failure that a smaller plan must reproduce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
+    /// The result of [`Outcome::key`].
     key: String,
-    detail: String,
-    diverges: bool,
+    cause: Cause,
+}
+
+/// The part of a failure that distinguishes it from others with the same key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Cause {
+    /// The key names an invariant or a source location, and so suffices.
+    InKey,
+    /// An error or a panic of which only the message is known.
+    Message(Wording),
+    /// A finding at this site.
+    Finding(Option<String>),
+    Stall(Option<StallBound>),
+    Divergence,
 }
 
 impl Failure {
     /// Returns the failure of a run, or `None` if it passed.
     pub(super) fn from_run(planned: &PlannedRun) -> Option<Self> {
         let outcome = &planned.run.report.outcome;
-        let detail = match outcome {
+        let cause = match outcome {
             Outcome::Passed => return None,
-            Outcome::Violated(violation) if is_scenario_error(violation) => {
-                wording(&violation.detail)
-            }
-            // The last line of a finding depends only on its site.
-            Outcome::Violated(violation) if violation.checker == "program" => violation
-                .detail
-                .lines()
-                .last()
-                .unwrap_or_default()
-                .to_owned(),
-            Outcome::Stalled { bound, .. } => bound.clone(),
-            Outcome::Panicked { text, place: None } => wording(text),
-            Outcome::Violated(_) | Outcome::Panicked { .. } | Outcome::Diverged { .. } => {
-                String::new()
-            }
+            Outcome::Violated(violation) => Cause::of_violation(violation),
+            Outcome::Stalled { .. } => Cause::Stall(outcome.stall_bound()),
+            Outcome::Panicked { text, place: None } => Cause::Message(Wording::new(text)),
+            Outcome::Panicked { place: Some(_), .. } => Cause::InKey,
+            Outcome::Diverged { .. } => Cause::Divergence,
         };
-        Some(Self {
-            key: outcome.key(),
-            detail,
-            diverges: matches!(outcome, Outcome::Diverged { .. }),
-        })
+        let key = outcome.key();
+        Some(Self { key, cause })
     }
 
     /// Returns whether the run hung and its process was killed.
-    pub(super) fn is_hang(&self) -> bool {
-        self.detail == WALL_CLOCK
+    pub(super) const fn is_hang(&self) -> bool {
+        matches!(self.cause, Cause::Stall(Some(StallBound::WallClock)))
     }
 
     /// Returns whether the failure is a divergence, which takes two runs to detect.
     pub(super) const fn is_divergence(&self) -> bool {
-        self.diverges
+        matches!(self.cause, Cause::Divergence)
+    }
+}
+
+impl Cause {
+    fn of_violation(violation: &Violation) -> Self {
+        match violation.reporter() {
+            // All errors of one function of a scenario have the same key, and are plain strings.
+            Some(Reporter::Workload | Reporter::Liveness | Reporter::Boot | Reporter::Host) => {
+                Self::Message(Wording::new(&violation.detail))
+            }
+            Some(Reporter::Program) => Self::Finding(violation.finding_site().map(str::to_owned)),
+            None => Self::InKey,
+        }
+    }
+}
+
+/// The words in the first line of a message. Numbers and repetitions are omitted, because the values
+/// in a message and the lengths of its lists change with the plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Wording(Vec<String>);
+
+impl Wording {
+    fn new(message: &str) -> Self {
+        let line = message.lines().next().unwrap_or_default();
+        let words = line.split(|char: char| !char.is_alphabetic());
+        let mut words: Vec<String> = words
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect();
+        words.dedup();
+        Self(words)
     }
 }
 
@@ -57,30 +87,12 @@ pub(crate) fn is_same_failure(one: &PlannedRun, other: &PlannedRun) -> bool {
     Failure::from_run(one) == Failure::from_run(other)
 }
 
-/// Returns whether the violation is an error returned by the scenario. All errors of one
-/// scenario function share the same checker and invariant.
-fn is_scenario_error(violation: &Violation) -> bool {
-    matches!(
-        violation.checker.as_str(),
-        "workload" | "liveness" | "boot" | "host"
-    )
-}
-
-/// Returns the words of the first line. Numbers are omitted, because their values and count
-/// change with the plan.
-fn wording(text: &str) -> String {
-    let line = text.lines().next().unwrap_or_default();
-    let mut words: Vec<&str> = line.split(|char: char| !char.is_alphabetic()).collect();
-    words.retain(|word| !word.is_empty());
-    words.dedup();
-    words.join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::plan::Plan;
     use crate::shrink::tests::lost_run;
+    use crate::sweep::WALL_CLOCK;
 
     fn failure(outcome: Outcome) -> Option<Failure> {
         Failure::from_run(&lost_run(Plan::new("any", 1, 3), outcome))

@@ -13,6 +13,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
 use crate::plan::Key;
+use crate::record::Reporter;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::faults::fault_point;
@@ -298,6 +299,8 @@ pub fn violate(runtime: &SimRuntime, invariant: &str, detail: String) {
     let shared = &runtime.0.shared;
     let now = shared.now();
     let mut state = shared.lock();
-    state.journal.violate(now, "host", invariant, detail);
+    state
+        .journal
+        .violate(now, Reporter::Host.key(), invariant, detail);
     state.wake_director();
 }

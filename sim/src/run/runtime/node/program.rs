@@ -11,6 +11,7 @@ use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
 use super::service::{ManagedSystem, Service, restart_or_fail};
+use crate::record::Reporter;
 use crate::run::invariants;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::ownership::leaks::on_host_error;
@@ -222,7 +223,9 @@ fn program_ended(
     } else if restart_or_fail(state, now, node, &error) && is_fatal {
         let detail = format!("{name} on {node}: {error}");
         let invariant = invariants::host::NO_ERROR_WITHOUT_FAULTS;
-        state.journal.violate(now, "host", invariant, detail);
+        state
+            .journal
+            .violate(now, Reporter::Host.key(), invariant, detail);
     }
 }
 
@@ -263,9 +266,12 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
         record_exit(state, now, node, "the boot", Some(error));
     } else {
         let detail = format!("{node}.{}: {error}", instance.incarnation);
-        state
-            .journal
-            .violate(now, "boot", invariants::boot::SUCCEEDS, detail);
+        state.journal.violate(
+            now,
+            Reporter::Boot.key(),
+            invariants::boot::SUCCEEDS,
+            detail,
+        );
     }
 }
 

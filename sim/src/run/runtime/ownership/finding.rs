@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
-use crate::record::Outcome;
+use crate::record::{Outcome, Reporter, Violation};
 use crate::run::invariants;
 use crate::run::os::SharedList;
 use crate::run::runtime::State;
@@ -334,9 +334,7 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
         }
         match policy.invariant(finding.problem, state.ids().count()) {
             Some(invariant) if !state.journal.is_closed() => {
-                let place = &*finding.site.place;
-                let detail =
-                    format!("{finding}\nif this is intended, add `.allow_site({place:?})`");
+                let detail = Violation::format_finding(&finding.to_string(), &finding.site.place);
                 if finding.source.task.is_some() {
                     annotate_as(
                         state,
@@ -345,7 +343,9 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
                         ProgramEvent::Task(TaskChange::Reported),
                     );
                 }
-                state.journal.violate(now, "program", invariant, detail);
+                state
+                    .journal
+                    .violate(now, Reporter::Program.key(), invariant, detail);
             }
             Some(_) | None => observe(state, Observation::Finding(finding)),
         }

@@ -7,7 +7,7 @@ use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{LiveTask, describe};
-use crate::record::{Outcome, WAITING_FOR};
+use crate::record::{Outcome, TaskLine};
 use crate::run::runtime::State;
 use crate::run::runtime::sockets::socket_waits;
 use crate::trace::conventions::is_tokio_task;
@@ -116,7 +116,7 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
         (_, None) if is_tokio_task(&task.name) => {
             format!("{} task from {}", state.program_name(id), task.place)
         }
-        (true, None) => format!("workload {} ({})", task.name, task.place),
+        (true, None) => TaskLine::format_named("workload", &task.name, &task.place),
         (false, Some(host)) => format!("host {:?}", host.as_str()),
         (false, None) => describe(id, node.incarnation, task),
     }
@@ -153,5 +153,5 @@ fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> Str
     if waits.is_empty() {
         waits.push(unidentified.to_owned());
     }
-    format!("{name}{WAITING_FOR}{}", waits.join(" or "))
+    TaskLine::format_waiting(name, &waits)
 }

@@ -26,6 +26,7 @@ use steadfast::runtime::{NodeId, TaskEnd, TaskHandle};
 use self::current::swap_current;
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
+use crate::record::TaskLine;
 use crate::run::panic::portable_path;
 use crate::trace::{TaskEvent, TaskId};
 
@@ -277,7 +278,7 @@ impl LocationLabels {
 
 /// Returns a one-line description of a task.
 pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> String {
-    format!("{node}.{incarnation} {} ({})", task.name, task.place)
+    TaskLine::format_named(&format!("{node}.{incarnation}"), &task.name, &task.place)
 }
 
 /// Evidence that the handle of a raw task was dropped.

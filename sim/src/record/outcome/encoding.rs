@@ -1,0 +1,206 @@
+//! The typed values that an [`Outcome`] holds as text.
+//!
+//! `Outcome` and [`Violation`] are exhaustive, and stored in capsules and journals, so they cannot get
+//! further fields. Each value is therefore printed into an existing string, and parsed back here.
+
+use super::{Outcome, Violation};
+
+/// The name of the bound that a run reports when it exceeds the timeout of its watchdog.
+pub const WALL_CLOCK: &str = "wall clock";
+
+/// The cause of an [`Outcome::Stalled`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StallBound {
+    /// The time limit of the safety phase.
+    Safety,
+    /// The time limit of the liveness phase.
+    Liveness,
+    /// The time limit of the stop phase.
+    Stop,
+    /// The maximum number of trace records.
+    Records,
+    /// The capacity of the buffer that merges the events of real nodes.
+    MergeBuffer,
+    /// The timeout of the watchdog.
+    WallClock,
+    /// No task can make progress.
+    Deadlock,
+}
+
+impl StallBound {
+    const ALL: [Self; 7] = [
+        Self::Safety,
+        Self::Liveness,
+        Self::Stop,
+        Self::Records,
+        Self::MergeBuffer,
+        Self::WallClock,
+        Self::Deadlock,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Safety => "safety",
+            Self::Liveness => "liveness",
+            Self::Stop => "stop",
+            Self::Records => "records_max",
+            Self::MergeBuffer => "events that wait for a node",
+            Self::WallClock => WALL_CLOCK,
+            Self::Deadlock => "nothing can run",
+        }
+    }
+}
+
+impl Outcome {
+    pub(crate) fn stalled(bound: StallBound, live: Vec<String>) -> Self {
+        let bound = bound.name().to_owned();
+        Self::Stalled { bound, live }
+    }
+
+    /// Returns the cause of a stall, or `None` if the outcome is not from [`stalled`](Self::stalled).
+    pub(crate) fn stall_bound(&self) -> Option<StallBound> {
+        let Self::Stalled { bound, .. } = self else {
+            return None;
+        };
+        StallBound::ALL.into_iter().find(|it| it.name() == bound)
+    }
+
+    /// Returns `true` if the run stalled because it exceeded `bound`.
+    pub(crate) fn is_stalled_on(&self, bound: StallBound) -> bool {
+        self.stall_bound() == Some(bound)
+    }
+}
+
+/// A line of the live tasks in an [`Outcome::Stalled`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TaskLine<'a> {
+    /// The whole line of a task whose waits are known.
+    Waiting(&'a str),
+    /// Any other task, without its source location. `owner` is an incarnation such as `n1.2`, or a
+    /// word such as `client`.
+    Named { owner: &'a str, path: &'a str },
+}
+
+impl<'a> TaskLine<'a> {
+    const WAITING_FOR: &'static str = " is waiting for ";
+
+    /// Formats a line that parses as [`Waiting`](Self::Waiting).
+    pub(crate) fn format_waiting(task: &str, waits: &[String]) -> String {
+        format!("{task}{}{}", Self::WAITING_FOR, waits.join(" or "))
+    }
+
+    /// Formats a line that parses as [`Named`](Self::Named).
+    pub(crate) fn format_named(owner: &str, path: &str, location: &str) -> String {
+        format!("{owner} {path} ({location})")
+    }
+
+    pub(crate) fn parse(line: &'a str) -> Self {
+        if line.contains(Self::WAITING_FOR) {
+            return Self::Waiting(line);
+        }
+        let task = line.split_once(" (").map_or(line, |(task, _location)| task);
+        let (owner, path) = task.split_once(' ').unwrap_or(("", task));
+        Self::Named { owner, path }
+    }
+}
+
+/// A part of a run that reports violations without a checker. Its key is in [`Violation::checker`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reporter {
+    /// The workload has returned an error.
+    Workload,
+    /// The check for convergence has returned an error.
+    Liveness,
+    /// The boot of a node has returned an error.
+    Boot,
+    /// A host has failed, or has broken a rule of the simulation.
+    Host,
+    /// The test denies a finding in its programs.
+    Program,
+}
+
+impl Reporter {
+    const ALL: [Self; 5] = [
+        Self::Workload,
+        Self::Liveness,
+        Self::Boot,
+        Self::Host,
+        Self::Program,
+    ];
+
+    pub(crate) const fn key(self) -> &'static str {
+        match self {
+            Self::Workload => "workload",
+            Self::Liveness => "liveness",
+            Self::Boot => "boot",
+            Self::Host => "host",
+            Self::Program => "program",
+        }
+    }
+}
+
+impl Violation {
+    const REMEDY_START: &'static str = "if this is intended, add `.allow_site(";
+    const REMEDY_END: &'static str = ")`";
+
+    /// Returns the part of the run whose key the violation has, if any.
+    pub(crate) fn reporter(&self) -> Option<Reporter> {
+        Reporter::ALL
+            .into_iter()
+            .find(|it| it.key() == self.checker)
+    }
+
+    /// Returns `true` if the detail is an error of the user's code, or describes that code.
+    pub(crate) fn is_from_user(&self) -> bool {
+        matches!(
+            self.reporter(),
+            Some(Reporter::Workload | Reporter::Program)
+        )
+    }
+
+    /// Formats the detail of a [`Reporter::Program`], whose last line names the finding's site.
+    pub(crate) fn format_finding(finding: &str, site: &str) -> String {
+        format!(
+            "{finding}\n{}{site:?}{}",
+            Self::REMEDY_START,
+            Self::REMEDY_END
+        )
+    }
+
+    /// Returns the site in a detail from [`format_finding`](Self::format_finding), still quoted.
+    pub(crate) fn finding_site(&self) -> Option<&str> {
+        let remedy = self.detail.lines().last()?;
+        remedy
+            .strip_prefix(Self::REMEDY_START)?
+            .strip_suffix(Self::REMEDY_END)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_survive_their_encoding() {
+        for bound in StallBound::ALL {
+            assert_eq!(
+                Outcome::stalled(bound, Vec::new()).stall_bound(),
+                Some(bound)
+            );
+        }
+        let line = TaskLine::format_named("n1.2", "root/worker", "src/lib.rs:7");
+        let (owner, path) = ("n1.2", "root/worker");
+        assert_eq!(TaskLine::parse(&line), TaskLine::Named { owner, path });
+        let line = TaskLine::format_waiting(&line, &["a timer".to_owned()]);
+        assert_eq!(TaskLine::parse(&line), TaskLine::Waiting(&line));
+        let violation = Violation {
+            checker: Reporter::Program.key().to_owned(),
+            invariant: String::new(),
+            detail: Violation::format_finding("one\ntwo", "cache.rs:7"),
+            index: 0,
+            time: 0,
+        };
+        assert_eq!(violation.reporter(), Some(Reporter::Program));
+        assert_eq!(violation.finding_site(), Some("\"cache.rs:7\""));
+    }
+}
