@@ -8,7 +8,8 @@ use steadfast::runtime::NodeId;
 
 use super::census::{Group, recount};
 use super::census_run::CensusRun;
-use super::finding::{Problem, REPEATS_MIN, Site, report};
+use super::finding::{Problem, REPEATS_MIN, report};
+use super::site::Site;
 use super::tasks::source;
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::{Shared, State};

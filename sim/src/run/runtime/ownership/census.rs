@@ -8,7 +8,7 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use super::finding::Site;
+use super::site::Site;
 use super::tasks::source;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
-use steadfast::Label;
 
+use super::growth::Growth;
+use super::site::Site;
 use crate::record::{Outcome, Reporter, Violation};
 use crate::run::invariants;
 use crate::run::os::SharedList;
@@ -20,6 +21,9 @@ use crate::trace::render::OneLine;
 
 /// The number of panics or failures in one run from which a process counts as failing repeatedly.
 pub(super) const REPEATS_MIN: u64 = 3;
+
+/// The number of counts that a finding lists before the last one.
+const LISTED_MAX: usize = 5;
 
 /// The maximum length of a finding's description, in characters.
 const DETAIL_MAX: usize = 500;
@@ -87,38 +91,6 @@ pub(crate) fn is_orphan(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Violated(it) if it.invariant == invariants::program::NO_ORPHANED_TASK)
 }
 
-/// The code that a finding is about.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Site {
-    /// The `file:line` of a `spawn`, or the name of an actor type or an operation.
-    pub(crate) place: Label,
-    /// The path of the spawned function, or of the function that contains the `async` block.
-    pub(crate) function: Label,
-}
-
-impl Site {
-    pub(crate) fn named(name: impl Into<Label>) -> Self {
-        let name = name.into();
-        Self {
-            place: name.clone(),
-            function: name,
-        }
-    }
-
-    /// Returns `true` if `pattern` is the end of the place, of its file or of the function.
-    pub(super) fn matches(&self, pattern: &str) -> bool {
-        let file = self
-            .place
-            .rsplit_once(".rs:")
-            .map(|(stem, _)| format!("{stem}.rs"));
-        let names = [Some(&*self.place), Some(&*self.function), file.as_deref()];
-        let mut starts = names
-            .into_iter()
-            .filter_map(|name| name?.strip_suffix(pattern));
-        starts.any(|start| start.is_empty() || start.ends_with('/') || start.ends_with("::"))
-    }
-}
-
 /// All occurrences of one problem at one site, in one run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Finding {
@@ -126,15 +98,43 @@ pub(crate) struct Finding {
     pub(crate) site: Site,
     count: u64,
     /// The successive counts of a site that has grown.
-    growth: String,
+    growth: Option<Growth>,
     /// The source and the description of the first occurrence.
     source: Source,
     detail: String,
 }
 
+impl Finding {
+    /// Creates a finding whose occurrences have yet to be counted.
+    pub(super) fn new(problem: Problem, site: Site, source: Source, detail: &str) -> Self {
+        Self {
+            problem,
+            site,
+            count: 0,
+            growth: None,
+            source,
+            detail: detail.chars().take(DETAIL_MAX).collect(),
+        }
+    }
+
+    /// Adds the growth that has left the site with `count` tasks or actors.
+    pub(super) fn with_growth(self, count: u64, growth: Growth) -> Self {
+        Self {
+            count,
+            growth: Some(growth),
+            ..self
+        }
+    }
+}
+
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (place, growth) = (&self.site.place, &self.growth);
+        let place = &self.site.place;
+        let growth = self
+            .growth
+            .as_ref()
+            .map(describe_growth)
+            .unwrap_or_default();
         let counted = |noun: &str| match self.count {
             1 => format!("1 {noun}"),
             count => format!("{count} {noun}s"),
@@ -275,40 +275,15 @@ pub(crate) fn report(
     if policy.is_none_or(|policy| policy.allows(site)) || state.census_run.is_some() {
         return;
     }
-    let first = || Finding {
-        problem,
-        site: site.clone(),
-        count: 0,
-        growth: String::new(),
-        source,
-        detail: detail.chars().take(DETAIL_MAX).collect(),
-    };
-    findings
-        .found
-        .entry((problem, site.clone()))
-        .or_insert_with(first)
-        .count += 1;
+    let entry = findings.found.entry((problem, site.clone()));
+    let finding = entry.or_insert_with(|| Finding::new(problem, site.clone(), source, detail));
+    finding.count += 1;
 }
 
 /// Reports the growth of a site. Of several hosts, the first is kept.
-pub(super) fn report_growth(
-    state: &mut State,
-    problem: Problem,
-    site: Site,
-    source: Source,
-    count: u64,
-    growth: String,
-    detail: &str,
-) {
-    let entry = state.findings.found.entry((problem, site.clone()));
-    entry.or_insert_with(|| Finding {
-        problem,
-        site,
-        count,
-        growth,
-        source,
-        detail: detail.chars().take(DETAIL_MAX).collect(),
-    });
+pub(super) fn report_growth(state: &mut State, finding: Finding) {
+    let key = (finding.problem, finding.site.clone());
+    state.findings.found.entry(key).or_insert(finding);
 }
 
 /// Passes an observation to the test. A warning that cannot be passed on fails the run.
@@ -318,6 +293,7 @@ pub(super) fn observe(state: &mut State, observation: Observation) {
         && let Err(error) = observations.push(&(state.seed, observation))
     {
         let text = format!("cannot write a warning to the temporary directory: {error}");
+        // `Outcome` is exhaustive, and this variant covers the failures of the simulator itself.
         state.end(Outcome::Panicked { text, place: None });
     }
 }
@@ -352,6 +328,26 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
     }
 }
 
+fn describe_growth(growth: &Growth) -> String {
+    match growth {
+        Growth::Time { counts, interval } => {
+            let interval = duration_text(Duration::from_nanos(*interval));
+            format!("{} at intervals of {interval}", list(counts))
+        }
+        Growth::Repetitions(counts) => format!("{} after each run of the clients", list(counts)),
+        Growth::Rounds(counts) => format!("{} after each round of work", list(counts)),
+        Growth::Unexamined(counts) => list(counts),
+    }
+}
+
+fn list(counts: &[usize]) -> String {
+    let mut texts = Vec::from_iter(counts.iter().map(ToString::to_string));
+    if texts.len() > LISTED_MAX + 1 {
+        texts.splice(LISTED_MAX..texts.len() - 1, ["…".to_owned()]);
+    }
+    texts.join(", ")
+}
+
 /// Returns the length of a wait, in a unit that suits it.
 pub(super) fn duration_text(duration: Duration) -> String {
     match duration.as_secs() {
@@ -359,30 +355,5 @@ pub(super) fn duration_text(duration: Duration) -> String {
         seconds @ 10..600 => format!("{seconds} s"),
         seconds @ 600..36_000 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3_600),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pattern_matches_whole_segments_of_the_place_or_function() {
-        let site = Site {
-            place: "src/cache.rs:42".into(),
-            function: "shop::cache::refresh".into(),
-        };
-        for pattern in [
-            "src/cache.rs:42",
-            "cache.rs:42",
-            "cache.rs",
-            "refresh",
-            "cache::refresh",
-        ] {
-            assert!(site.matches(pattern), "{pattern}");
-        }
-        for pattern in ["", "42", "cache.rs:4", "ache.rs", "fresh", "cache"] {
-            assert!(!site.matches(pattern), "{pattern}");
-        }
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! Only tasks that are still alive count, so each rule also requires that the count has not fallen.
 
+use serde::{Deserialize, Serialize};
+
 /// The number of separate increases from which a count is growing.
 const INCREASES_MIN: usize = 3;
 
@@ -57,7 +59,7 @@ pub(super) struct Population {
 }
 
 /// The evidence of a leak.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Growth {
     /// The counts at equal intervals after the workload.
     Time { counts: Vec<usize>, interval: u64 },
@@ -65,6 +67,8 @@ pub(super) enum Growth {
     Repetitions(Vec<usize>),
     /// The counts after each round of work that the program has done by itself.
     Rounds(Vec<usize>),
+    /// The [suspicious counts](Population::suspicious_counts) of a run that has failed.
+    Unexamined(Vec<usize>),
 }
 
 impl Population {

@@ -6,7 +6,7 @@ use steadfast::__private::collections::CompactSort;
 
 use super::census::Group;
 use super::census_run::{CUT_SHORT, WAIT_MAX};
-use super::finding::{Problem, duration_text, report_growth};
+use super::finding::{Finding, Problem, duration_text, report_growth};
 use super::growth::{Growth, Population, Repetitions};
 use super::orphans::inspect;
 use super::samples::{Sample, samples};
@@ -17,9 +17,6 @@ use crate::run::runtime::{Shared, State};
 
 /// The number of a site's oldest tasks whose waits are determined.
 const INSPECTED_MAX: usize = 10;
-
-/// The number of counts that a report lists before the last one.
-const LISTED_MAX: usize = 5;
 
 /// Returns `true` if a count that repetitions may still raise has risen after `since`.
 pub(crate) fn has_risen(state: &State, since: u64) -> bool {
@@ -74,7 +71,7 @@ pub(crate) fn report_leaks(state: &mut State, now: u64, is_complete: bool) {
     let mut findings = Vec::new();
     for sample in samples(state, run) {
         let growth = sample.population.growth(&run.repetitions, now);
-        let finding = match (growth, &run.repetitions.failure) {
+        let (problem, growth, detail) = match (growth, &run.repetitions.failure) {
             _ if awaits_timeout(&sample, now) => continue,
             (Some(growth), _) if is_complete => {
                 let problem = match sample.group {
@@ -91,7 +88,7 @@ pub(crate) fn report_leaks(state: &mut State, now: u64, is_complete: bool) {
                 if let Some(failure) = &run.repetitions.failure {
                     detail += &format!("; the clients failed when they were repeated: {failure}");
                 }
-                (problem, summary(&growth), detail)
+                (problem, growth, detail)
             }
             (_, Some(failure)) => {
                 // The counts of the clients need no repetition.
@@ -101,17 +98,22 @@ pub(crate) fn report_leaks(state: &mut State, now: u64, is_complete: bool) {
                     continue;
                 };
                 let detail = format!("a repetition of the clients has failed: {failure}");
-                (Problem::UnexaminedGrowth, list(&counts), detail)
+                (
+                    Problem::UnexaminedGrowth,
+                    Growth::Unexamined(counts),
+                    detail,
+                )
             }
             (_, None) => continue,
         };
         let first = sample.tasks.first().map(|(number, _)| *number);
         let source = source(state, sample.host, first);
         let count = sample.population.spawns.len() as u64;
-        findings.push((sample.group.site(), source, count, finding));
+        let finding = Finding::new(problem, sample.group.site(), source, &detail);
+        findings.push(finding.with_growth(count, growth));
     }
-    for (site, source, count, (problem, summary, detail)) in findings {
-        report_growth(state, problem, site, source, count, summary, &detail);
+    for finding in findings {
+        report_growth(state, finding);
     }
 }
 
@@ -132,25 +134,6 @@ fn awaits_timeout(sample: &Sample<'_>, now: u64) -> bool {
     waits.peek().is_some()
         && waits
             .all(|(wait, age)| wait.idle > age / 2 && wait.operations.contains(&Operation::Timer))
-}
-
-fn summary(growth: &Growth) -> String {
-    match growth {
-        Growth::Time { counts, interval } => {
-            let interval = duration_text(Duration::from_nanos(*interval));
-            format!("{} at intervals of {interval}", list(counts))
-        }
-        Growth::Repetitions(counts) => format!("{} after each run of the clients", list(counts)),
-        Growth::Rounds(counts) => format!("{} after each round of work", list(counts)),
-    }
-}
-
-fn list(counts: &[usize]) -> String {
-    let mut texts = Vec::from_iter(counts.iter().map(ToString::to_string));
-    if texts.len() > LISTED_MAX + 1 {
-        texts.splice(LISTED_MAX..texts.len() - 1, ["…".to_owned()]);
-    }
-    texts.join(", ")
 }
 
 /// Describes what the members of a group wait for, and the connections that they hold open.

@@ -11,6 +11,7 @@
 //! | `census_run` | the runs that repeat their workload to see which numbers grow |
 //! | `growth` | the pure rules that distinguish a leak from a bounded number |
 //! | `samples`, `leaks` | the input of those rules, and the report of their result |
+//! | `site` | the code that a result is about |
 //! | `finding` | the results, and a test's policy for them |
 
 mod actors;
@@ -21,6 +22,7 @@ mod growth;
 pub(crate) mod leaks;
 mod orphans;
 mod samples;
+mod site;
 mod tasks;
 mod tracked;
 mod verdict;
@@ -32,9 +34,10 @@ pub use census::Census;
 pub(super) use census::{Counts, Group, clear_counts, recount};
 pub(super) use finding::Findings;
 pub(crate) use finding::{
-    Finding, Observation, Policy, Problem, Site, conclude_findings, is_orphan, report,
+    Finding, Observation, Policy, Problem, conclude_findings, is_orphan, report,
 };
 pub(crate) use orphans::{LINGER, Suspects, describe_waits, inspect_all};
+pub(crate) use site::Site;
 pub(crate) use tasks::source;
 pub(super) use tasks::{Link, Tasks, report_exit_error, used};
 pub(crate) use tracked::track_program;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::census_run::{CUT_SHORT, WAIT_MAX};
-use super::finding::{Observation, Problem, Site, duration_text, observe, report};
+use super::finding::{Observation, Problem, duration_text, observe, report};
+use super::site::Site;
 use super::tasks::{Handle, Task, report_error, source};
 use super::verdict::{Cause, Facts, Operation, Spawner};
 use crate::run::runtime::annotate::annotate_as;

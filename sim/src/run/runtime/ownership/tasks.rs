@@ -8,7 +8,8 @@ use steadfast::Label;
 use steadfast::runtime::NodeId;
 
 use super::census::{Activity, Group, recount};
-use super::finding::{Problem, Site, report};
+use super::finding::{Problem, report};
+use super::site::Site;
 use super::tracked::current_task;
 use super::verdict::Spawner;
 use super::wait::Wait;

@@ -13,7 +13,7 @@ use steadfast::__private::audit::{error_in, message_in};
 use steadfast::Label;
 
 use super::census::Activity;
-use super::finding::Site;
+use super::site::Site;
 use super::tasks::{self, Handle};
 use super::wait::poll_and_inspect;
 use crate::run::panic::payload_text;
@@ -268,10 +268,8 @@ pub fn track<Code, F>(
 ) -> (Tracked<F>, TaskOwner) {
     let location = Location::caller();
     let running = runtime.and_then(|runtime| {
-        let site = Site {
-            place: runtime.0.shared.lock().locations.label(location),
-            function: function_name(type_name::<Code>()).into(),
-        };
+        let place = runtime.0.shared.lock().locations.label(location);
+        let site = Site::at(place, function_name(type_name::<Code>()).into());
         let mut running = Running::new(runtime, Some(site), None)?;
         running.inner_error = inner_error;
         Some(running)

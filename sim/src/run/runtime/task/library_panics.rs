@@ -51,7 +51,8 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
         let mut state = instance.shared.lock();
         let place = caught.place.as_deref().and_then(|it| it.rsplit_once(':'));
         let place = place.map_or("", |(line, _column)| line);
-        let site = Site::named(place.to_owned());
+        // The function that has panicked is unknown.
+        let site = Site::at(place.into(), place.into());
         let policy = state.findings.policy.clone();
         let is_allowed = policy.as_ref().is_some_and(|policy| policy.allows(&site));
         if state.ignores_lost_panics || is_allowed || is_caught_within_task(&backtrace.to_string())
