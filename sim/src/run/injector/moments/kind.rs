@@ -40,6 +40,21 @@ pub enum Moment {
     Datagram,
 }
 
+/// The name that similar moments share, such as `write of /data/log.*`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Kind(String);
+
+impl Kind {
+    /// Returns the kind of the moments for which a host has too many kinds already.
+    pub(super) fn overflow() -> Self {
+        Self("another operation".to_owned())
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.0
+    }
+}
+
 /// Names the moments of one host.
 #[derive(Default)]
 pub(super) struct Classifier {
@@ -61,8 +76,10 @@ impl Classifier {
         incarnation: u32,
         moment: &Moment,
         name_of: impl FnOnce(IpAddr) -> String,
-    ) -> Option<String> {
-        if std::mem::replace(&mut self.incarnation, incarnation) != incarnation && incarnation > 1 {
+    ) -> Option<Kind> {
+        let has_restarted = incarnation > 1 && incarnation != self.incarnation;
+        self.incarnation = incarnation;
+        if has_restarted {
             self.recovers_until = now.saturating_add(RECOVERY_MAX);
             self.last_change = None;
         }
@@ -94,11 +111,8 @@ impl Classifier {
             }
             Moment::Datagram => "datagram".to_owned(),
         };
-        Some(if is_recovering {
-            format!("{kind} in recovery")
-        } else {
-            kind
-        })
+        let suffix = if is_recovering { " in recovery" } else { "" };
+        Some(Kind(kind + suffix))
     }
 
     pub(super) const fn is_recovering(&self, now: u64) -> bool {

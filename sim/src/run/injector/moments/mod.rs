@@ -15,7 +15,7 @@ use std::time::Duration;
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
-use self::kind::Classifier;
+use self::kind::{Classifier, Kind};
 use crate::fault::{Aim, Choice};
 use crate::plan::{Key, Plan};
 use crate::run::os::{MomentCount, MomentCounts};
@@ -23,9 +23,8 @@ use crate::trace::render::without_numbers;
 
 pub use kind::Moment;
 
-/// The number of a host's kinds after which further ones are [`OTHER`].
+/// The number of a host's kinds after which further ones are [`Kind::overflow`].
 const KINDS_MAX: usize = 128;
-const OTHER: &str = "another operation";
 
 /// The sum of the probabilities that one kind may get in one window. A moment gets at most half of
 /// the rest, so that the first steps of a rare procedure leave a chance to its last.
@@ -50,7 +49,30 @@ pub(crate) struct Moments {
 struct Host {
     name: String,
     classifier: Classifier,
-    kinds: SortedMap<String, MomentCount>,
+    kinds: SortedMap<Kind, MomentCount>,
+}
+
+impl Host {
+    /// Returns `kind`, unless it is new and the host has no room for it.
+    fn bounded(&self, kind: Kind) -> Kind {
+        if self.kinds.len() < KINDS_MAX || self.kinds.contains_key(&kind) {
+            kind
+        } else {
+            Kind::overflow()
+        }
+    }
+
+    /// Counts a moment that occurs `elapsed` after the origin.
+    fn count(&mut self, kind: &Kind, now: u64, elapsed: Duration) -> Rarity {
+        let count = self.kinds.entry(kind.clone()).or_default();
+        count.seen += 1;
+        let interval = elapsed.as_secs_f64() / count.seen as f64;
+        Rarity {
+            interval,
+            kinds: self.kinds.len(),
+            is_recovering: self.classifier.is_recovering(now),
+        }
+    }
 }
 
 /// An episode that waits for its moment.
@@ -58,8 +80,21 @@ struct Waiting {
     episode: u32,
     aim: Aim,
     ends_program: bool,
-    /// The occurrences of each kind in the window, and the sum of their probabilities.
-    kinds: SortedMap<String, (u32, f64)>,
+    kinds: SortedMap<Kind, InWindow>,
+}
+
+/// The moments of one kind in the window of an episode so far.
+#[derive(Default)]
+struct InWindow {
+    occurrences: u32,
+    /// The sum of their probabilities.
+    spent: f64,
+}
+
+/// The episodes that a moment starts.
+pub(crate) struct Starts {
+    pub(crate) kind: Kind,
+    pub(crate) episodes: Vec<u32>,
 }
 
 /// The frequency of a moment's kind on its host.
@@ -125,48 +160,47 @@ impl Moments {
         self.origin = None;
     }
 
-    /// Counts a moment. If it starts episodes, returns its kind and their indexes.
+    /// Counts a moment, and returns the episodes that it starts, if any.
     pub(crate) fn reach(
         &mut self,
         now: u64,
         subject: Subject<'_>,
         moment: &Moment,
         name_of: impl FnOnce(IpAddr) -> String,
-    ) -> Option<(String, Vec<u32>)> {
+    ) -> Option<Starts> {
         let elapsed = Duration::from_nanos(now.saturating_sub(self.origin?));
         let host = self.hosts.entry(subject.node).or_insert_with(|| Host {
             name: without_numbers(subject.name),
             ..Host::default()
         });
         let classifier = &mut host.classifier;
-        let mut kind = classifier.kind(now, subject.incarnation, moment, name_of)?;
-        if host.kinds.len() >= KINDS_MAX && !host.kinds.contains_key(&kind) {
-            OTHER.clone_into(&mut kind);
-        }
-        let kinds = host.kinds.len() + usize::from(!host.kinds.contains_key(&kind));
-        let count = host.kinds.entry(kind.clone()).or_default();
-        count.seen += 1;
-        let rarity = Rarity {
-            interval: elapsed.as_secs_f64() / count.seen as f64,
-            kinds,
-            is_recovering: host.classifier.is_recovering(now),
-        };
-        let key = Key::new(self.seed, "moment").with_text(&kind);
+        let kind = classifier.kind(now, subject.incarnation, moment, name_of)?;
+        let kind = host.bounded(kind);
+        let rarity = host.count(&kind, now, elapsed);
+        let key = Key::new(self.seed, "moment").with_text(kind.name());
         let mut episodes = Vec::new();
-        let mut is_hit = false;
-        self.waiting.retain_mut(|waiting| {
-            let is_open = waiting.aim.node == subject.node && waiting.aim.window.contains(&elapsed);
-            let chosen = is_open.then(|| waiting.choose(&kind, rarity, key));
-            let Some(aim) = chosen.flatten() else {
-                return true;
+        let mut ends_program = false;
+        for waiting in &mut self.waiting {
+            if waiting.aim.node != subject.node || !waiting.aim.window.contains(&elapsed) {
+                continue;
+            }
+            let Some(aim) = waiting.choose(&kind, rarity, key) else {
+                continue;
             };
-            is_hit |= waiting.ends_program;
+            ends_program |= waiting.ends_program;
             episodes.push(waiting.episode);
             self.started.push((waiting.episode, aim));
-            false
-        });
-        count.hit += u64::from(is_hit);
-        (!episodes.is_empty()).then_some((kind, episodes))
+        }
+        if episodes.is_empty() {
+            return None;
+        }
+        self.waiting
+            .retain(|waiting| !episodes.contains(&waiting.episode));
+        // The summary lists the moments from which a program had to recover, so other faults are no hits.
+        if ends_program {
+            host.kinds.entry(kind.clone()).or_default().hit += 1;
+        }
+        Some(Starts { kind, episodes })
     }
 
     /// Writes the moments that the seed has chosen into the plan, which then has the same run. Its
@@ -181,7 +215,7 @@ impl Moments {
         let mut counts = MomentCounts::default();
         for host in self.hosts.values() {
             for (kind, count) in &host.kinds {
-                counts.add(format!("{} after {kind}", host.name), *count);
+                counts.add(format!("{} after {}", host.name, kind.name()), *count);
             }
         }
         counts
@@ -191,25 +225,25 @@ impl Moments {
 impl Waiting {
     /// Counts a moment in the window, and returns the aim that names it if the episode starts. The
     /// choice does not depend on other episodes, so naming their moments does not change it.
-    fn choose(&mut self, kind: &str, rarity: Rarity, key: Key) -> Option<Aim> {
+    fn choose(&mut self, kind: &Kind, rarity: Rarity, key: Key) -> Option<Aim> {
         let Aim {
             node,
             window,
             moment,
         } = &self.aim;
-        let (occurrence, spent) = self.kinds.entry(kind.to_owned()).or_default();
-        *occurrence = occurrence.saturating_add(1);
+        let InWindow { occurrences, spent } = self.kinds.entry(kind.clone()).or_default();
+        *occurrences = occurrences.saturating_add(1);
         let is_chosen = if let Choice::Named(wanted, count) = moment {
-            wanted == kind && *occurrence >= *count
+            wanted == kind.name() && *occurrences >= *count
         } else {
             let probability = rarity.probability(&self.aim);
             let probability = probability.min((SHARE_MAX - *spent) / 2.0);
             *spent += probability;
             let key = key.with(node.0.into()).with(window.start.as_nanos() as u64);
-            key.with((*occurrence).into()).chance(probability)
+            key.with((*occurrences).into()).chance(probability)
         };
         is_chosen.then(|| Aim {
-            moment: Choice::Named(kind.to_owned(), *occurrence),
+            moment: Choice::Named(kind.name().to_owned(), *occurrences),
             ..self.aim.clone()
         })
     }

@@ -46,12 +46,13 @@ fn serve(plan: &Plan) -> Moments {
 fn kinds(incarnation: u32, moments: impl IntoIterator<Item = Moment>) -> Vec<String> {
     let mut classifier = Classifier::default();
     let kind = |moment| classifier.kind(0, incarnation, &moment, |_| "db2".to_owned());
-    moments.into_iter().filter_map(kind).collect()
+    let kinds = moments.into_iter().filter_map(kind);
+    kinds.map(|kind| kind.name().to_owned()).collect()
 }
 
 #[test]
 fn rare_kind_is_hit_about_as_often_as_a_frequent_one() {
-    let mut hits = SortedMap::<String, u64>::new();
+    let mut hits = SortedMap::<Kind, u64>::new();
     for seed in 0..100 {
         for (kind, count) in &serve(&aimed_plan(seed)).hosts[&DB.node].kinds {
             *hits.entry(kind.clone()).or_default() += count.hit;

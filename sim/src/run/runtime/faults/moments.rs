@@ -27,6 +27,7 @@ pub fn reach_moment(runtime: &SimRuntime, moment: &Moment) {
         name: &name,
         incarnation: instance.incarnation.0,
     };
+    // The closure below borrows the whole state.
     let mut moments = std::mem::take(&mut state.injector.moments);
     let started = moments.reach(now, subject, moment, |address| {
         let peer = state.ids().find(|id| address_of(&state, *id) == address);
@@ -36,12 +37,12 @@ pub fn reach_moment(runtime: &SimRuntime, moment: &Moment) {
         )
     });
     state.injector.moments = moments;
-    let Some((kind, episodes)) = started else {
+    let Some(started) = started else {
         return;
     };
-    let text = format!("a fault starts after {kind}").into();
+    let text = format!("a fault starts after {}", started.kind.name()).into();
     state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
-    for episode in episodes {
+    for episode in started.episodes {
         let start = QueuedEvent::EpisodeStart(episode);
         state.event_queue.push(now, now, start);
     }
