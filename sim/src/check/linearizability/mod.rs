@@ -70,6 +70,7 @@ pub use models::{
 pub(super) use recorded::Recorded;
 pub use set::FinalRead;
 pub use verdict::{CheckResult, UnknownReason, Verdict};
+pub(crate) use witness::WitnessPositions;
 pub use witness::{Fact, Placement, Witness};
 
 use crate::check::framework::{ANY_CHECKER, Names};

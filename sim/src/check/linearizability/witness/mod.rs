@@ -2,6 +2,7 @@
 
 mod explain;
 mod minimal_conflict;
+mod positions;
 
 use std::fmt;
 
@@ -11,6 +12,7 @@ use steadfast::Label;
 pub(super) use self::explain::explain;
 #[cfg(test)]
 pub(super) use self::minimal_conflict::minimal_conflict;
+pub(crate) use self::positions::WitnessPositions;
 use crate::history::{Moment, Operation, Outcome};
 
 /// Maximum number of entries shown per list.
@@ -142,6 +144,7 @@ impl Witness {
     }
 
     /// Writes the contradicting results first, because short reports truncate the end.
+    /// [`WitnessPositions`] parses this format.
     fn write(&self, text: &mut fmt::Formatter<'_>, place: &str) -> fmt::Result {
         let (start, end) = self.window;
         if !self.key.is_empty() {

@@ -1,8 +1,7 @@
 //! The cause of a failure and its location in the trace.
 
-use steadfast::__private::collections::SortedMap;
-
 use super::rows::{Bar, Group, Point, Row};
+use crate::check::linearizability::WitnessPositions;
 use crate::diagnose::report::violation_text;
 use crate::record::{Outcome, StallBound};
 use crate::trace::Record;
@@ -17,22 +16,8 @@ pub(crate) struct Failure {
     pub(crate) title: String,
     /// The full failure message.
     pub(crate) detail: String,
-    /// The operations that the message mentions.
-    pub(super) operations: Roles,
-}
-
-/// Operations, keyed by the record index of their invocation.
-pub(super) type Roles = SortedMap<u64, Role>;
-
-/// The role of an operation in a failure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Role {
-    /// Whether this is the operation that cannot be linearized.
-    pub(super) is_culprit: bool,
-    /// Whether this is one of the conflicting operations.
-    pub(super) is_conflicting: bool,
-    /// Its position in the linearization of the other operations, starting at 1.
-    pub(super) rank: Option<u64>,
+    /// The operations of a non-linearizable history that the message lists.
+    pub(super) witness: WitnessPositions,
 }
 
 impl Failure {
@@ -82,28 +67,33 @@ impl Failure {
                 (last, format!("panicked at {place}"), text.clone())
             }
         };
-        let (operations, ended) = operations(&detail);
+        let witness = WitnessPositions::parse(&detail);
+        let completed = witness.culprit.and_then(|culprit| culprit.completed);
         let at = records
             .iter()
-            .find(|record| Some(record.index) == ended)
+            .find(|record| Some(record.index) == completed)
             .map_or(at, Point::from_record);
         Some(Self {
             at,
             title,
             detail,
-            operations,
+            witness,
         })
     }
 
     /// Returns `true` if the failure message refers to `bar`.
+    ///
+    /// The message may be the free text of a user's checker or workload, so this searches it for the
+    /// bar's name. A false match only highlights another bar.
     pub(super) fn mentions(&self, row: &Row, bar: &Bar) -> bool {
         match row.group {
             Group::Processes => self.detail.contains(&bar.text),
             Group::Leaders | Group::Locks | Group::Names => {
-                let names = row.path.last().and_then(|name| name.split(' ').next_back());
-                let named = names.is_some_and(|name| has_word(&self.detail, name));
-                let open = bar.to.is_none_or(|to| to >= self.at);
-                named && open && bar.from <= self.at
+                // A row's name may start with its kind or its registry, as in `log main`.
+                let name = row.path.last().and_then(|name| name.split(' ').next_back());
+                let is_named = name.is_some_and(|name| has_word(&self.detail, name));
+                let is_held = bar.from <= self.at && bar.to.is_none_or(|to| to >= self.at);
+                is_named && is_held
             }
             Group::Phases | Group::Faults | Group::Nodes | Group::Clients => false,
         }
@@ -123,46 +113,4 @@ fn has_word(text: &str, name: &str) -> bool {
         let after = text[start + name.len()..].chars().next();
         !before.is_some_and(is_part) && !after.is_some_and(is_part)
     })
-}
-
-/// Parses the operations in a [witness](crate::check::linearizability::Witness). Also
-/// returns the completion record of the first one, which is the one that cannot be
-/// linearized.
-///
-/// Operation lines look like `1222 to 1223    process a: read -> 5`. Lines of a
-/// linearization end with the resulting state, `=> 5`, and may follow `… 83 before these`.
-fn operations(detail: &str) -> (Roles, Option<u64>) {
-    let mut operations = Roles::new();
-    let mut ended = None;
-    let mut rank = 0;
-    for line in detail.lines() {
-        let words: Vec<&str> = line.split_whitespace().take(4).collect();
-        let (invoked, end) = match words.as_slice() {
-            [invoked, "to", end, "process"] => (invoked.parse(), end),
-            ["…", before, "before", "these"] => {
-                rank = before.parse().unwrap_or(0);
-                continue;
-            }
-            _ => {
-                rank = 0;
-                continue;
-            }
-        };
-        let Ok(invoked) = invoked else {
-            continue;
-        };
-        let is_culprit = operations.is_empty();
-        if is_culprit {
-            ended = end.parse().ok();
-        }
-        let named: &mut Role = operations.entry(invoked).or_default();
-        named.is_culprit |= is_culprit;
-        if line.contains("  => ") {
-            rank += 1;
-            named.rank = Some(rank);
-        } else {
-            named.is_conflicting = true;
-        }
-    }
-    (operations, ended)
 }

@@ -15,14 +15,10 @@ const UNKNOWN: &str = "outcome unknown";
 /// mentions are highlighted.
 pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Rows) {
     let mut open: OpenBars<(Label, Label)> = OpenBars::new();
-    let roles = failure
-        .map(|failure| failure.operations.clone())
+    let witness = failure
+        .map(|failure| failure.witness.clone())
         .unwrap_or_default();
-    let culprits: SortedSet<u64> = roles
-        .iter()
-        .filter(|(_, role)| role.is_culprit)
-        .map(|(invoked, _)| *invoked)
-        .collect();
+    let culprits: SortedSet<u64> = witness.culprit.iter().map(|span| span.invoked).collect();
     let ranks = linearization::ranks(records, &culprits);
     for record in records {
         let Some((history, entry)) = record.history_entry() else {
@@ -41,9 +37,9 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
                 UNKNOWN.clone_into(&mut bar.end);
                 bar.style = Style::Faint;
                 bar.rank = ranks.get(&record.index).copied();
-                if let Some(role) = roles.get(&record.index) {
-                    bar.marked = role.is_conflicting;
-                    bar.rank = role.rank;
+                if witness.contains(record.index) {
+                    bar.marked = witness.conflicting.contains(&record.index);
+                    bar.rank = witness.ranks.get(&record.index).copied();
                 }
                 open.begin(rows, key, row, bar);
                 continue;
