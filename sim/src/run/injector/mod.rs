@@ -46,18 +46,60 @@ struct EpisodeState {
     start_events: Vec<EventPattern>,
     /// The event that ends the episode, if any.
     end_event: Option<EventPattern>,
-    armed: bool,
+    stage: Stage,
     /// The number of times that its trigger has occurred.
     occurrences: u32,
     /// The nodes of the event that started it.
     placeholders: Placeholders,
-    fired: Option<u64>,
-    ended: Option<u64>,
-    active: bool,
-    effective: bool,
-    /// Whether it had an effect that the trace does not record.
-    effective_untraced: bool,
-    healed: bool,
+    effect: Effect,
+}
+
+/// The lifecycle of an episode. It passes through the stages in order, and may stay in any of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Planned,
+    /// It waits for its start time, trigger, moment or selector.
+    Armed,
+    Active {
+        fired: u64,
+    },
+    Healed {
+        fired: u64,
+        ended: u64,
+    },
+}
+
+impl Stage {
+    const fn fired(self) -> Option<u64> {
+        match self {
+            Self::Planned | Self::Armed => None,
+            Self::Active { fired } | Self::Healed { fired, .. } => Some(fired),
+        }
+    }
+
+    const fn ended(self) -> Option<u64> {
+        match self {
+            Self::Planned | Self::Armed | Self::Active { .. } => None,
+            Self::Healed { ended, .. } => Some(ended),
+        }
+    }
+}
+
+/// The evidence that an episode has changed the run, weakest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    None,
+    /// Only the report shows it.
+    Untraced,
+    Traced,
+}
+
+/// An episode that has just ended.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Healed {
+    pub(crate) episode: u32,
+    /// The time for which it was active.
+    pub(crate) after: Duration,
 }
 
 /// An active message fault on a link.
@@ -113,14 +155,9 @@ impl Injector {
                 placeholders: Placeholders::default(),
                 episode: episode.clone(),
                 key,
-                armed: false,
+                stage: Stage::Planned,
                 occurrences: 0,
-                fired: None,
-                ended: None,
-                active: false,
-                effective: false,
-                effective_untraced: false,
-                healed: false,
+                effect: Effect::None,
             }
         });
         Self {
@@ -141,7 +178,9 @@ impl Injector {
     pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
         let mut starts = Vec::new();
         for (index, state) in (0..).zip(&mut self.episodes) {
-            state.armed = true;
+            if state.stage == Stage::Planned {
+                state.stage = Stage::Armed;
+            }
             starts.push(match &state.episode.start {
                 Start::At(at) => (index, Some(*at)),
                 Start::On { .. } => (index, None),
@@ -224,7 +263,7 @@ impl Injector {
         self.is_start_due = false;
         let frozen = self.frozen;
         let state = self.episodes.get_mut(index as usize)?;
-        if frozen || state.fired.is_some() {
+        if frozen || state.stage.fired().is_some() {
             return None;
         }
         if let Some(selector) = state.episode.target.selector() {
@@ -236,15 +275,13 @@ impl Injector {
             ..state.placeholders
         };
         state.episode.target = state.episode.target.resolve(placeholders)?;
-        state.fired = Some(now);
-        state.active = true;
+        state.stage = Stage::Active { fired: now };
         self.generation += 1;
         Some(state.episode.clone())
     }
 
-    /// Ends an episode and returns how long it was active, or `None` if it is not active or the
-    /// injector is frozen.
-    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<Duration> {
+    /// Ends an episode, unless it is not active or the injector is frozen.
+    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<Healed> {
         if self.frozen {
             return None;
         }
@@ -253,7 +290,7 @@ impl Injector {
 
     /// Freezes the injector and heals the quorum `core`. Returns the episodes that affected
     /// only the quorum, which have now ended.
-    pub(crate) fn heal_core(&mut self, now: u64, core: &[NodeId]) -> Vec<(u32, Duration)> {
+    pub(crate) fn heal_core(&mut self, now: u64, core: &[NodeId]) -> Vec<Healed> {
         self.freeze();
         self.healed = core.iter().copied().collect();
         self.generation += 1;
@@ -263,7 +300,7 @@ impl Injector {
         };
         let ended: Vec<u32> = (0..)
             .zip(&self.episodes)
-            .filter(|(_, state)| state.active && within(state))
+            .filter(|(_, state)| state.is_active() && within(state))
             .filter(|(_, state)| !reaches_outside(&state.episode))
             .map(|(index, _)| index)
             .collect();
@@ -271,11 +308,11 @@ impl Injector {
     }
 
     /// Heals all remaining episodes except crashes, so crashed nodes stay down.
-    pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<(u32, Duration)> {
+    pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<Healed> {
         self.freeze();
         let left = (0..)
             .zip(&self.episodes)
-            .filter(|(_, state)| state.active)
+            .filter(|(_, state)| state.is_active())
             .filter(|(_, state)| !state.episode.fault.ends_program())
             .map(|(index, _)| index)
             .collect();
@@ -283,14 +320,16 @@ impl Injector {
     }
 
     /// Heals all remaining episodes.
-    pub(crate) fn heal_all(&mut self, now: u64) -> Vec<(u32, Duration)> {
+    pub(crate) fn heal_all(&mut self, now: u64) -> Vec<Healed> {
         self.freeze();
         self.finish_all(now, (0..self.episodes.len() as u32).collect())
     }
 
     /// Returns whether any episode has started.
     pub(crate) fn has_fired(&self) -> bool {
-        self.episodes.iter().any(|state| state.fired.is_some())
+        self.episodes
+            .iter()
+            .any(|state| state.stage.fired().is_some())
     }
 
     /// Returns the healed nodes in ascending order. Empty before the healing.
@@ -301,14 +340,14 @@ impl Injector {
     /// Marks an episode as effective in the report only.
     pub(crate) fn mark_effective_untraced(&mut self, index: u32) {
         if let Some(state) = self.episodes.get_mut(index as usize) {
-            state.effective_untraced = true;
+            state.effect = state.effect.max(Effect::Untraced);
         }
     }
 
     /// Marks an episode as effective, and returns whether it was not already marked.
     pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
         match self.episodes.get_mut(index as usize) {
-            Some(state) => !std::mem::replace(&mut state.effective, true),
+            Some(state) => std::mem::replace(&mut state.effect, Effect::Traced) != Effect::Traced,
             None => false,
         }
     }
@@ -326,7 +365,7 @@ impl Injector {
         }
         for (index, state) in (0..).zip(&self.episodes) {
             let Episode { fault, target, .. } = &state.episode;
-            if !state.active || !target.covers_node(node) {
+            if !state.is_active() || !target.covers_node(node) {
                 continue;
             }
             if target.is_disk() {
@@ -353,7 +392,7 @@ impl Injector {
         };
         let active = (0..)
             .zip(&self.episodes)
-            .filter(|(_, state)| state.active && applies(&state.episode));
+            .filter(|(_, state)| state.is_active() && applies(&state.episode));
         active
             .map(|(episode, state)| LinkFault {
                 episode,
@@ -378,7 +417,7 @@ impl Injector {
     /// that has ended without any effect cannot.
     pub(crate) fn explains_error(&self, time: u64) -> bool {
         self.episodes_since(time.saturating_sub(AFTERMATH))
-            .any(|state| state.ended.is_none() || state.effective || state.effective_untraced)
+            .any(|state| state.stage.ended().is_none() || state.is_effective())
     }
 
     /// Returns `true` if a fault other than a graceful stop can explain an error at the past `time`.
@@ -386,22 +425,25 @@ impl Injector {
     pub(crate) fn had_accident_at(&self, time: u64) -> bool {
         let stop = ExtendedFault::Stop.into();
         self.episodes_since(time.saturating_sub(AFTERMATH))
-            .any(|state| state.fired <= Some(time) && state.episode.fault != stop)
+            .any(|state| state.stage.fired() <= Some(time) && state.episode.fault != stop)
     }
 
     fn episodes_since(&self, time: u64) -> impl Iterator<Item = &EpisodeState> {
-        let fired = self.episodes.iter().filter(|state| state.fired.is_some());
+        let fired = self
+            .episodes
+            .iter()
+            .filter(|state| state.stage.fired().is_some());
         fired.filter(move |state| {
             let fault = state.episode.fault;
             let is_lasting = fault.corrupts() || fault == Fault::Crash { wipe_disk: true };
-            is_lasting || state.ended.is_none_or(|ended| ended >= time)
+            is_lasting || state.stage.ended().is_none_or(|ended| ended >= time)
         })
     }
 
     /// Returns the last time at which an effective episode has ended.
     pub(crate) fn last_effective_end(&self) -> Option<Duration> {
-        let effective = (self.episodes.iter()).filter(|it| it.effective || it.effective_untraced);
-        let ends = effective.filter_map(|state| state.ended.or(state.fired));
+        let effective = (self.episodes.iter()).filter(|it| it.is_effective());
+        let ends = effective.filter_map(|state| state.stage.ended().or(state.stage.fired()));
         ends.max().map(Duration::from_nanos)
     }
 
@@ -410,10 +452,10 @@ impl Injector {
             fault: (state.episode.fault)
                 .word_on(&state.episode.target)
                 .to_owned(),
-            armed: state.armed,
-            fired: state.fired.is_some(),
-            effective: state.effective || state.effective_untraced,
-            healed: state.healed,
+            armed: state.stage != Stage::Planned,
+            fired: state.stage.fired().is_some(),
+            effective: state.is_effective(),
+            healed: state.stage.ended().is_some(),
         });
         reports.collect()
     }
@@ -424,26 +466,35 @@ impl Injector {
         self.update_awaited_kinds();
     }
 
-    fn finish(&mut self, now: u64, index: u32) -> Option<Duration> {
+    fn finish(&mut self, now: u64, index: u32) -> Option<Healed> {
         let state = self.episodes.get_mut(index as usize)?;
-        if !state.active {
+        let Stage::Active { fired } = state.stage else {
             return None;
-        }
-        let fired = state.fired?;
-        state.active = false;
-        state.ended = Some(now);
-        state.healed = true;
+        };
+        state.stage = Stage::Healed { fired, ended: now };
         self.generation += 1;
-        Some(Duration::from_nanos(now.saturating_sub(fired)))
+        let after = Duration::from_nanos(now.saturating_sub(fired));
+        Some(Healed {
+            episode: index,
+            after,
+        })
     }
 
-    fn finish_all(&mut self, now: u64, indexes: Vec<u32>) -> Vec<(u32, Duration)> {
-        let finish = |index| Some((index, self.finish(now, index)?));
+    fn finish_all(&mut self, now: u64, indexes: Vec<u32>) -> Vec<Healed> {
+        let finish = |index| self.finish(now, index);
         indexes.into_iter().filter_map(finish).collect()
     }
 }
 
 impl EpisodeState {
+    const fn is_active(&self) -> bool {
+        matches!(self.stage, Stage::Active { .. })
+    }
+
+    fn is_effective(&self) -> bool {
+        self.effect != Effect::None
+    }
+
     /// Returns whether the start trigger has occurred the required number of times.
     const fn is_triggered(&self) -> bool {
         match self.episode.start {
@@ -454,7 +505,7 @@ impl EpisodeState {
 
     /// Returns the event that the episode is currently waiting for.
     fn awaited(&self) -> Option<&EventPattern> {
-        if !self.armed {
+        if self.stage == Stage::Planned {
             None
         } else if self.is_triggered() {
             self.end_event.as_ref()

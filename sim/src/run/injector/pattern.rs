@@ -26,8 +26,10 @@ enum Filter {
     Prefix(Label),
     /// Events of this node.
     OnNode(NodeId),
-    /// Events of the store's leader (`true`) or of all other nodes (`false`).
-    OfLeader(bool),
+    /// Events of the store's leader.
+    OfLeader,
+    /// Events of all other nodes.
+    OfFollower,
     Abnormal,
     OnLink(NodeId, NodeId),
 }
@@ -39,6 +41,7 @@ impl EventPattern {
         let Start::On { event, .. } = start else {
             return (Vec::new(), None);
         };
+        // An aim is encoded as a note trigger, but waits for a moment and not for a note.
         if Aim::of(start).is_some() {
             return (Vec::new(), None);
         }
@@ -54,9 +57,9 @@ impl EventPattern {
             Trigger::NodeStarted(node) => (Kind::NodeStarted, Filter::OnNode(*node)),
             Trigger::MessageSent { from, to } => (Kind::MessageSent, Filter::OnLink(*from, *to)),
             Trigger::Led => (Kind::StoreLed, Filter::Any),
-            Trigger::LeaderStored => (Kind::StoreStored, Filter::OfLeader(true)),
-            Trigger::FollowerStored => (Kind::StoreStored, Filter::OfLeader(false)),
-            Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader(true)),
+            Trigger::LeaderStored => (Kind::StoreStored, Filter::OfLeader),
+            Trigger::FollowerStored => (Kind::StoreStored, Filter::OfFollower),
+            Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader),
             Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
         };
         let kinds = KindSet::from_kinds(&[kind]);
@@ -88,7 +91,8 @@ impl EventPattern {
                 name(node, event).is_some_and(|name| name.starts_with(&**prefix))
             }
             Filter::OnNode(named) => node == Some(*named),
-            Filter::OfLeader(wanted) => is_leader == *wanted,
+            Filter::OfLeader => is_leader,
+            Filter::OfFollower => !is_leader,
             Filter::Abnormal => matches!(
                 event,
                 TraceEvent::Core(Event::Process(ProcessEvent::Exited { reason, .. }))

@@ -1,7 +1,6 @@
 //! Applies faults to processes, network paths and disks.
 
 use std::fs;
-use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use steadfast::__private::collections::SortedSet;
@@ -13,7 +12,7 @@ use super::path::PathCondition;
 use super::protocol::{NodeCommand, NodeConfig};
 use crate::fault::{AnyFault, Episode, Fault};
 use crate::plan::Plan;
-use crate::run::injector::{NodeFaults, Transition};
+use crate::run::injector::{Healed, NodeFaults, Transition};
 use crate::run::runtime::{DiskFault, DiskFaults, nanoseconds};
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
@@ -134,10 +133,10 @@ impl Controller<'_> {
                 self.crash(index, &episode);
             }
             Transition::End(index) => {
-                let Some(after) = self.injector.end(now, index) else {
+                let Some(healed) = self.injector.end(now, index) else {
                     return;
                 };
-                self.healed(&[(index, after)]);
+                self.healed(&[healed]);
             }
         }
         self.update();
@@ -155,8 +154,8 @@ impl Controller<'_> {
         self.update();
     }
 
-    fn healed(&mut self, episodes: &[(u32, Duration)]) {
-        for &(episode, after) in episodes {
+    fn healed(&mut self, episodes: &[Healed]) {
+        for &Healed { episode, after } in episodes {
             self.record_fault(FaultEvent::Healed { episode, after });
         }
     }
@@ -325,6 +324,8 @@ impl Controller<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::fault::{Corruption, ExtendedFault, Target};
 

@@ -11,7 +11,6 @@ mod points;
 mod tests;
 
 use std::task::Waker;
-use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
@@ -25,6 +24,7 @@ use super::sockets::Kernel;
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::{Key, SimulationModel};
+use crate::run::injector::Healed;
 use crate::run::runtime::annotate::annotate;
 use crate::trace::annotation::ProgramEvent;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
@@ -227,8 +227,8 @@ pub(crate) fn end_episode(
     index: u32,
     commands: &mut Vec<NodeCommand>,
 ) {
-    if let Some(after) = state.injector.end(now, index) {
-        on_healed(state, now, &[(index, after)], commands);
+    if let Some(healed) = state.injector.end(now, index) {
+        on_healed(state, now, &[healed], commands);
     }
 }
 
@@ -265,13 +265,8 @@ pub(crate) fn heal_all(state: &mut State, now: u64, commands: &mut Vec<NodeComma
 
 /// Records that episodes have healed and lifts the effects that no other episode
 /// sustains.
-fn on_healed(
-    state: &mut State,
-    now: u64,
-    episodes: &[(u32, Duration)],
-    commands: &mut Vec<NodeCommand>,
-) {
-    for &(episode, after) in episodes {
+fn on_healed(state: &mut State, now: u64, episodes: &[Healed], commands: &mut Vec<NodeCommand>) {
+    for &Healed { episode, after } in episodes {
         record_fault(state, now, FaultEvent::Healed { episode, after });
     }
     release_throttled(state, now);
