@@ -30,9 +30,16 @@ pub(crate) struct Journal {
     #[cfg(not(steadfast_minimal))]
     pub(crate) releases: ReleaseLog,
     recorded_outcome: Option<Outcome>,
-    /// Whether the record limit was reached. The live tasks have yet to be listed.
-    full: bool,
-    closed: bool,
+    stage: Stage,
+}
+
+/// The lifecycle of a journal, which never opens again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Open,
+    Closed,
+    /// It was closed at the record limit. Its owner, which knows the live tasks, sets the outcome.
+    Full,
 }
 
 impl Journal {
@@ -49,14 +56,13 @@ impl Journal {
             #[cfg(not(steadfast_minimal))]
             releases: ReleaseLog::default(),
             recorded_outcome: None,
-            full: false,
-            closed: false,
+            stage: Stage::Open,
         }
     }
 
     /// Records an event and returns whether it ended the run.
     pub(crate) fn record(&mut self, time: u64, node: Option<NodeId>, event: TraceEvent) -> bool {
-        if self.closed {
+        if self.is_closed() {
             return false;
         }
         let traffic = matches!(event, TraceEvent::Net(_) | TraceEvent::Disk(_));
@@ -70,7 +76,8 @@ impl Journal {
                     checker.observe(record, &mut self.findings);
                 }
             });
-            if self.end_on_findings(checked) {
+            self.end_on_findings(checked);
+            if self.is_closed() {
                 return true;
             }
         }
@@ -79,7 +86,7 @@ impl Journal {
 
     /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
-        if !self.closed {
+        if !self.is_closed() {
             #[cfg(not(steadfast_minimal))]
             if let Evidence::Upgrade(evidence) = evidence {
                 self.releases.audit(time, evidence);
@@ -97,7 +104,7 @@ impl Journal {
         if !self.messages_are_unseen {
             return self.record(time, Some(node), TraceEvent::Net(event));
         }
-        if self.closed {
+        if self.is_closed() {
             return false;
         }
         self.recorder.hash_message(time, Some(node), &event);
@@ -106,7 +113,7 @@ impl Journal {
 
     /// Ends the run. Only the first outcome is kept.
     pub(crate) fn end(&mut self, outcome: Outcome) {
-        self.closed = true;
+        self.close();
         if self.recorded_outcome.is_none() {
             self.recorded_outcome = Some(outcome);
         }
@@ -127,11 +134,12 @@ impl Journal {
     /// checks.
     pub(crate) fn conclude(&mut self, time: u64) {
         let finished = TraceEvent::Run(RunEvent::Finished);
-        if self.closed {
+        if self.is_closed() {
             self.recorder.record(time, None, finished);
             return;
         }
-        if self.record(time, None, finished) {
+        self.record(time, None, finished);
+        if self.is_closed() {
             return;
         }
         let checked = catch(|| {
@@ -140,7 +148,7 @@ impl Journal {
                 checker.finish(&mut self.findings);
             }
         });
-        self.closed = true;
+        self.close();
         self.end_on_findings(checked);
     }
 
@@ -156,7 +164,9 @@ impl Journal {
 
     /// Stops recording.
     pub(crate) const fn close(&mut self) {
-        self.closed = true;
+        if matches!(self.stage, Stage::Open) {
+            self.stage = Stage::Closed;
+        }
     }
 
     /// Returns the number of records so far.
@@ -165,11 +175,11 @@ impl Journal {
     }
 
     pub(crate) const fn is_closed(&self) -> bool {
-        self.closed
+        !matches!(self.stage, Stage::Open)
     }
 
     pub(crate) const fn is_full(&self) -> bool {
-        self.full
+        matches!(self.stage, Stage::Full)
     }
 
     /// Returns the outcome, unless the run passed.
@@ -182,7 +192,10 @@ impl Journal {
     pub(crate) fn into_run(self, failure: Option<Outcome>) -> Run {
         let outcome = failure.or(self.recorded_outcome).unwrap_or(Outcome::Passed);
         let mut violations = self.findings.violations().to_vec();
-        if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
+        // A violation from outside the checkers is not among their findings.
+        if violations.is_empty()
+            && let Outcome::Violated(violation) = &outcome
+        {
             violations.push(violation.clone());
         }
         let digest = self.recorder.digest();
@@ -210,25 +223,17 @@ impl Journal {
 
     fn close_if_full(&mut self) -> bool {
         if self.recorder.is_full() {
-            self.full = true;
-            self.closed = true;
+            self.stage = Stage::Full;
         }
-        self.closed
+        self.is_closed()
     }
 
     /// Ends the run if a checker panicked or reported a violation.
-    fn end_on_findings(&mut self, checked: Result<(), Caught>) -> bool {
-        let recorded_outcome = match checked {
-            Err(caught) => Some(caught.into()),
-            Ok(()) => {
-                let first = self.findings.violations().first();
-                first.map(|violation| Outcome::Violated(violation.clone()))
-            }
-        };
-        let ends = recorded_outcome.is_some();
-        if let Some(outcome) = recorded_outcome {
-            self.end(outcome);
+    fn end_on_findings(&mut self, checked: Result<(), Caught>) {
+        if let Err(caught) = checked {
+            self.end(caught.into());
+        } else if let Some(violation) = self.findings.violations().first() {
+            self.end(Outcome::Violated(violation.clone()));
         }
-        ends
     }
 }
