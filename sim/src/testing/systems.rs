@@ -12,7 +12,7 @@ use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemError};
 
 use crate::plan::Plan;
-use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime};
+use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime, SystemStop};
 use crate::run::{BoxFuture, TestError, World, error_chain};
 
 /// The delay before a failed start is retried.
@@ -106,14 +106,18 @@ impl ManagedSystem for Managed {
         self.stop_limit
     }
 
-    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)> {
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, SystemStop> {
         let system = self.system();
         Box::pin(async move {
             let Some(system) = system else {
-                return (true, Ok(()));
+                return SystemStop {
+                    is_in_time: true,
+                    result: Ok(()),
+                };
             };
             let (is_in_time, result) = stop_within(&system, limit).await;
-            (is_in_time, result.map_err(|error| error_chain(&error)))
+            let result = result.map_err(|error| error_chain(&error));
+            SystemStop { is_in_time, result }
         })
     }
 }

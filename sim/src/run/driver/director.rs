@@ -141,9 +141,8 @@ impl<'a> Director<'a> {
     pub(super) fn kill_all(&self) {
         let now = self.shared.now();
         let hosts = self.shared.lock().hosts();
-        let wipe_disk = false;
         for node in hosts {
-            let dead = crash(&mut self.shared.lock(), now, node, wipe_disk);
+            let dead = crash(&mut self.shared.lock(), now, node);
             self.kill(node);
             drop(dead);
         }
@@ -389,10 +388,10 @@ impl<'a> Director<'a> {
             // The limit applies to each root process separately; a node usually has one.
             limit.saturating_mul(2).saturating_add(BOOT_MAX)
         });
-        if self
+        let have_stopped = self
             .wait_until(deadline, |state| state.stopped == stopping)
-            .await?
-        {
+            .await?;
+        if have_stopped {
             return Ok(());
         }
         self.shared.lock().stall(StallBound::Stop);
@@ -645,6 +644,7 @@ async fn stop_node(
         .copied()
         .unwrap_or(0);
     let mut state = shared.lock();
+    // The boot and the driver of tokio's runtime are madsim tasks that `tasks` does not list.
     let known = state.node(instance.node).tasks.len()
         + usize::from(state.node(instance.node).booting)
         + usize::from(instance.tokio.get().is_some());

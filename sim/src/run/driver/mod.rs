@@ -162,7 +162,7 @@ impl Drop for TeardownGuard<'_> {
         shared.lock().event_queue.set_alarm(Waker::noop().clone());
         let hosts = shared.lock().hosts();
         for node in hosts {
-            let dead = crash(&mut shared.lock(), now, node, false);
+            let dead = crash(&mut shared.lock(), now, node);
             drop(dead);
         }
     }

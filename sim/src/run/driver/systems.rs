@@ -11,7 +11,8 @@ use crate::plan::SimulationModel;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report, source};
 use crate::run::runtime::{
-    ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, begin_stop, program_failed,
+    FailsRun, ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, SystemStop,
+    begin_stop, program_failed,
 };
 
 /// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.
@@ -45,7 +46,7 @@ pub(super) async fn stop_processes(
         return processes.stop(limit).await;
     };
     let since = shared.now().saturating_sub(AFTERMATH);
-    let (is_in_time, result) = system.stop(limit).await;
+    let SystemStop { is_in_time, result } = system.stop(limit).await;
     // A tree that has given up may have been waiting for its other children to stop.
     let result = system.end().unwrap_or(Ok(())).and(result);
     let mut state = shared.lock();
@@ -90,7 +91,7 @@ pub(super) fn handle_failure(
         let error = format!(
             "{error}\nif this is expected, add `.restart_on_failure(…)` or `.allow_failure(…)`"
         );
-        program_failed(&mut state, now, node, error, true);
+        program_failed(&mut state, now, node, error, FailsRun::Immediately);
         return None;
     }
     if has_fault {
@@ -100,12 +101,17 @@ pub(super) fn handle_failure(
         report_error(&mut state, node, &error);
     }
     begin_stop(&mut state, now, node);
+    let fails = if had_fault {
+        FailsRun::AtRecovery
+    } else {
+        FailsRun::Immediately
+    };
     Some(async move {
         // Like `run`, report the error of the tree instead of that of the stop.
         drop(system.stop(stop_limit(&instance)).await);
         if instance.is_alive() {
             let now = instance.shared.now();
-            program_failed(&mut instance.shared.lock(), now, node, error, !had_fault);
+            program_failed(&mut instance.shared.lock(), now, node, error, fails);
         }
     })
 }

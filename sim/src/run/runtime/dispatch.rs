@@ -20,7 +20,7 @@ use super::faults::{
 };
 use super::node::terminate_program;
 use super::shared::Shared;
-use super::sockets::Kernel;
+use super::sockets::{Exit, Kernel};
 use super::state::{State, nanoseconds};
 use crate::plan::Key;
 
@@ -51,7 +51,7 @@ pub(crate) fn dispatch_due(
                 }
             }
             QueuedEvent::ProgramExit(node) => {
-                if let Some(dead) = terminate_program(state, now, node, false) {
+                if let Some(dead) = terminate_program(state, now, node, Exit::Orderly) {
                     let dead = Box::new(dead);
                     commands.push(NodeCommand::Kill { node, dead });
                     restart_if_due(state, now, node, commands);
@@ -203,7 +203,7 @@ impl Simulator for WorldSimulator {
             let mut state = world.lock();
             state
                 .find_madsim(id)
-                .and_then(|node| crash(&mut state, now, node, false))
+                .and_then(|node| crash(&mut state, now, node))
         };
         // Drop outside the lock, because destructors of the code under test may run.
         drop(dead);

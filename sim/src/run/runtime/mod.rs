@@ -54,9 +54,9 @@ pub use faults::{has_moments, is_fault_due, reach_moment};
 pub(crate) use journal::Journal;
 pub(crate) use network::{delay_time, noting_payloads};
 pub(crate) use node::{
-    ManagedSystem, NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, begin_stop,
-    boot_failed, describe_outage, end_detached, failed, name_main_task, program_failed, recovering,
-    request_exit, run_program,
+    FailsRun, ManagedSystem, NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service,
+    SystemStop, begin_stop, boot_failed, describe_outage, end_detached, failed, name_main_task,
+    program_failed, recovering, request_exit, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub use ownership::Census;

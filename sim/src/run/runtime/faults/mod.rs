@@ -20,7 +20,7 @@ use super::disk::{LossReport, corrupt};
 use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::{Program, begin_stop, terminate_program};
-use super::sockets::Kernel;
+use super::sockets::{Exit, Kernel};
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::{Key, SimulationModel};
@@ -89,7 +89,8 @@ pub(crate) fn begin_episode(
     if episode.is_on_links() {
         if fault == (AnyFault::Cut { in_flight: true }) {
             let target = episode.target;
-            if state.lose_in_flight(now, |from, to| target.covers_link(from, to)) {
+            let has_lost = state.lose_in_flight(now, |from, to| target.covers_link(from, to));
+            if has_lost {
                 state.mark_effective(now, index);
             }
         }
@@ -99,7 +100,8 @@ pub(crate) fn begin_episode(
         }
     } else {
         for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
-            if end_program(state, now, node, fault, commands) {
+            let has_effect = end_program(state, now, node, fault, commands);
+            if has_effect {
                 state.mark_effective(now, index);
             }
         }
@@ -119,22 +121,34 @@ fn end_program(
         return restart(state, now, node, commands);
     }
     let dead = if let AnyFault::Crash { wipe_disk } = fault {
-        crash(state, now, node, wipe_disk)
+        if state.node(node).instance.is_none() {
+            return crash_idle_machine(state, now, node, wipe_disk);
+        }
+        crash_machine(state, now, node, wipe_disk)
     } else if fault == AnyFault::Extended(ExtendedFault::Kill) {
-        terminate_program(state, now, node, true)
+        terminate_program(state, now, node, Exit::Killed)
     } else {
         None
     };
     let Some(dead) = dead.map(Box::new) else {
-        let AnyFault::Crash { wipe_disk } = fault else {
-            return false;
-        };
-        // A program that was killed or has stopped may have left data in the page cache.
-        let has_lost = state.model != SimulationModel::V1 && lose_page_cache(state, now, node, 0);
-        return wipe_disk && state.node_mut(node).disk.wipe() || has_lost;
+        return false;
     };
     commands.push(NodeCommand::Kill { node, dead });
     true
+}
+
+/// Crashes a machine on which no program runs. Returns whether it has lost data.
+fn crash_idle_machine(state: &mut State, now: u64, node: NodeId, wipe_disk: bool) -> bool {
+    let mut has_lost = false;
+    if state.model != SimulationModel::V1 {
+        // A program that was killed or has stopped may have left data in the page cache.
+        let no_incarnation = 0;
+        has_lost = lose_page_cache(state, now, node, no_incarnation);
+    }
+    if wipe_disk {
+        has_lost |= state.node_mut(node).disk.wipe();
+    }
+    has_lost
 }
 
 /// Stops a node's program gracefully. It starts again once it has exited and no episode keeps it
@@ -157,7 +171,13 @@ pub(super) fn restart(
 
 /// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was
 /// down.
-pub(crate) fn crash(
+pub(crate) fn crash(state: &mut State, now: u64, node: NodeId) -> Option<DeadIncarnation> {
+    let wiped = false;
+    crash_machine(state, now, node, wiped)
+}
+
+/// Like [`crash`], and also deletes the synced data if `wiped` is set.
+fn crash_machine(
     state: &mut State,
     now: u64,
     node: NodeId,
@@ -327,7 +347,8 @@ pub(super) fn restart_if_due(
     let node = state.node_mut(id);
     let is_blocked = !node.faults.crash.is_empty() || !node.faults.disk_stall.is_empty();
     let can_start = node.instance.is_none() && !is_blocked && !is_stopping;
-    if can_start && node.program.restart_at.take_if(|due| *due <= now).is_some() {
+    if can_start && node.program.restart_at.is_some_and(|due| due <= now) {
+        node.program.restart_at = None;
         commands.push(NodeCommand::Start(id));
     }
 }
@@ -356,8 +377,11 @@ pub(crate) fn apply_clock_faults(state: &mut State, now: u64, node: NodeId) {
     if let Some(instance) = &node_state.instance {
         instance.set_clock_offset(node_state.clock.ahead());
     }
-    if changed && state.event_queue.reschedule(now, node, &node_state.clock) > 0 {
-        state.note_timer_set(now, node);
+    if changed {
+        let moved = state.event_queue.reschedule(now, node, &node_state.clock);
+        if moved > 0 {
+            state.note_timer_set(now, node);
+        }
     }
 }
 

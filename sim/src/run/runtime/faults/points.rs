@@ -39,7 +39,8 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
     else {
         return false;
     };
-    if node_state.points_fired.insert((episode, name)) {
+    let is_first = node_state.points_fired.insert((episode, name));
+    if is_first {
         state.mark_effective(now, episode);
         let text = format!("the fault point {name} fires").into();
         state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));

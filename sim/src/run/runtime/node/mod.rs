@@ -11,10 +11,10 @@ pub(crate) use instance::NodeInstance;
 pub use instance::{SimRuntime, violate};
 pub use program::asked_to_end;
 pub(crate) use program::{
-    Program, begin_stop, boot_failed, end_detached, name_main_task, program_failed, request_exit,
-    run_program, terminate_program,
+    FailsRun, Program, begin_stop, boot_failed, end_detached, name_main_task, program_failed,
+    request_exit, run_program, terminate_program,
 };
 pub(crate) use service::{
-    ManagedSystem, RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed,
-    recovering,
+    ManagedSystem, RECOVERY_MAX, Recovered, RestartPolicy, Service, SystemStop, describe_outage,
+    failed, recovering,
 };

@@ -38,6 +38,15 @@ impl Default for Signal {
     }
 }
 
+/// The time at which a program that stays down after an error fails the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FailsRun {
+    /// At once, because no fault can have caused the error.
+    Immediately,
+    /// In the recovery check, unless a crash restarts the program before it.
+    AtRecovery,
+}
+
 /// The state of a node's program.
 ///
 /// The flags are not stages of one lifecycle: a program can give up, be stopped and fail in the same
@@ -120,7 +129,12 @@ pub(crate) fn run_program(
                 let fails_early = service.is_some_and(|service| service.fails_early);
                 let is_fatal = instance.shared.plan.episodes.is_empty()
                     || fails_early && !state.injector.has_fired();
-                program_ended(&mut state, now, instance.node, &name, result, is_fatal);
+                let fails = if is_fatal {
+                    FailsRun::Immediately
+                } else {
+                    FailsRun::AtRecovery
+                };
+                program_ended(&mut state, now, instance.node, &name, result, fails);
             }
             Err(caught) => state.end(caught.into()),
         }
@@ -166,9 +180,10 @@ pub(crate) fn begin_stop(state: &mut State, now: u64, node: NodeId) -> bool {
     else {
         return false;
     };
-    if std::mem::replace(&mut node_state.program.is_stopping, true) {
+    if node_state.program.is_stopping {
         return false;
     }
+    node_state.program.is_stopping = true;
     let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
     state.record(now, Some(node), event);
     true
@@ -201,15 +216,14 @@ pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) 
     !instance.is_alive()
 }
 
-/// Handles the return of a program's main function. If `is_fatal` is set, because no fault can
-/// have caused an error, a program that stays down fails the run at once.
+/// Handles the return of a program's main function.
 fn program_ended(
     state: &mut State,
     now: u64,
     node: NodeId,
     name: &Label,
     result: Result<(), String>,
-    is_fatal: bool,
+    fails: FailsRun,
 ) {
     let error = result.as_ref().err().map(String::as_str);
     record_exit(state, now, node, name, error);
@@ -220,7 +234,10 @@ fn program_ended(
         if service.is_some_and(|service| !service.may_fail) {
             report_exit_error(state, node, &error);
         }
-    } else if restart_or_fail(state, now, node, &error) && is_fatal {
+        return;
+    }
+    let stays_down = restart_or_fail(state, now, node, &error);
+    if stays_down && fails == FailsRun::Immediately {
         let detail = format!("{name} on {node}: {error}");
         let invariant = invariants::host::NO_ERROR_WITHOUT_FAULTS;
         state
@@ -229,15 +246,15 @@ fn program_ended(
     }
 }
 
-/// Terminates a program whose system has given up. See [`program_ended`] for `is_fatal`.
+/// Terminates a program whose system has given up.
 pub(crate) fn program_failed(
     state: &mut State,
     now: u64,
     node: NodeId,
     error: String,
-    is_fatal: bool,
+    fails: FailsRun,
 ) {
-    program_ended(state, now, node, &"the system".into(), Err(error), is_fatal);
+    program_ended(state, now, node, &"the system".into(), Err(error), fails);
     state.wake_director();
 }
 
@@ -281,12 +298,13 @@ pub(crate) fn terminate_program(
     state: &mut State,
     now: u64,
     node: NodeId,
-    is_killed: bool,
+    exit: Exit,
 ) -> Option<DeadIncarnation> {
     let incarnation = state.node(node).instance.as_ref()?.incarnation;
     let processes = state.node(node).processes.as_ref();
     // Remaining processes are not stopped gracefully, so for them this is a crash.
-    let crashes = is_killed || processes.is_some_and(|processes| processes.process_count() > 0);
+    let crashes =
+        exit == Exit::Killed || processes.is_some_and(|processes| processes.process_count() > 0);
     let exit = if crashes {
         Exit::Killed
     } else {

@@ -65,8 +65,15 @@ pub(crate) trait ManagedSystem: Send + Sync {
     /// Returns its configured `stop_limit`.
     fn stop_limit(&self) -> Duration;
 
-    /// Stops it. Returns whether that completed in time, and the error that `run` would return.
-    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)>;
+    /// Stops it, with the timeout `limit`.
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, SystemStop>;
+}
+
+/// The result of [`ManagedSystem::stop`].
+pub(crate) struct SystemStop {
+    pub(crate) is_in_time: bool,
+    /// The result that `SystemBuilder::run` would return.
+    pub(crate) result: Result<(), String>,
 }
 
 /// A scenario's own way to stop a node.
@@ -81,9 +88,14 @@ impl ManagedSystem for StopFunction {
         Duration::MAX
     }
 
-    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)> {
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, SystemStop> {
         let stopping = self.0(limit);
-        Box::pin(async move { (stopping.await, Ok(())) })
+        Box::pin(async move {
+            SystemStop {
+                is_in_time: stopping.await,
+                result: Ok(()),
+            }
+        })
     }
 }
 

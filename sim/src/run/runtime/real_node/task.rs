@@ -11,7 +11,7 @@ use steadfast::Label;
 use steadfast::runtime::{BoxFuture, Spawner as _, TaskHandle};
 
 use super::RealNode;
-use crate::run::runtime::task::{record_task_end, register_task as announce_task};
+use crate::run::runtime::task::{Owner, record_task_end, register_task};
 use crate::run::runtime::{NodeInstance, run_on};
 
 // The owner of a new task can only be determined from the spawning thread.
@@ -29,9 +29,8 @@ pub(crate) fn spawn(
     system: bool,
     task: BoxFuture<'static, ()>,
 ) -> TaskHandle {
-    let owner = POLLED.get();
-    let owner = (owner != 0).then_some(owner);
-    let ordinal = announce_task(instance, owner, name.clone(), place, false);
+    let owner = Owner::from_polled(POLLED.get());
+    let ordinal = register_task(instance, owner, name.clone(), place);
     let task = RealTask {
         instance: instance.clone(),
         ordinal,

@@ -58,6 +58,26 @@ pub(crate) struct LiveTask {
     pub(crate) waker: WakerId,
 }
 
+/// The owner of a new task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Owner {
+    /// The task with this ordinal.
+    Task(u64),
+    /// Code outside any task, such as the boot.
+    Node,
+    Detached,
+}
+
+impl Owner {
+    /// Returns the task that is being polled, given its ordinal or 0 for none.
+    pub(crate) const fn from_polled(ordinal: u64) -> Self {
+        match ordinal {
+            0 => Self::Node,
+            _ => Self::Task(ordinal),
+        }
+    }
+}
+
 /// Spawns a task on madsim. Its owner is the task that is being polled.
 pub(super) fn start<F>(
     instance: &Arc<NodeInstance>,
@@ -73,8 +93,8 @@ where
         drop(task);
         return handle;
     }
-    let owner = instance.polled.load(Ordering::Relaxed);
-    let ordinal = register_task(instance, (owner != 0).then_some(owner), name, place, false);
+    let owner = Owner::from_polled(instance.polled.load(Ordering::Relaxed));
+    let ordinal = register_task(instance, owner, name, place);
     // Dropping madsim's handle detaches the task.
     drop(run(instance, ordinal, task, handle.end_is_seen()));
     with_drop_marker(handle, instance, ordinal)
@@ -91,7 +111,7 @@ pub(crate) fn start_detached<F>(
     F: Future<Output = TaskEnd> + Send + Unpin + 'static,
 {
     if instance.is_alive() {
-        let ordinal = register_task(instance, None, name, place, true);
+        let ordinal = register_task(instance, Owner::Detached, name, place);
         let handle = run(instance, ordinal, task, is_seen);
         let mut state = instance.shared.lock();
         if instance.node == state.workload_host()
@@ -129,10 +149,9 @@ where
 /// Registers a new task, emits its spawn event and returns its ordinal.
 pub(crate) fn register_task(
     instance: &NodeInstance,
-    owner: Option<u64>,
+    owner: Owner,
     name: Label,
     place: &'static Location<'static>,
-    is_detached: bool,
 ) -> u64 {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
@@ -143,7 +162,7 @@ pub(crate) fn register_task(
     let live = LiveTask {
         name: name.clone(),
         place: place.clone(),
-        is_detached,
+        is_detached: owner == Owner::Detached,
         is_thread: false,
         waker: WakerId::default(),
     };
@@ -152,7 +171,10 @@ pub(crate) fn register_task(
     let task = |ordinal| instance.task_id(ordinal);
     let event = TaskEvent::Spawned {
         task: task(ordinal),
-        owner: owner.map(task),
+        owner: match owner {
+            Owner::Task(owner) => Some(task(owner)),
+            Owner::Node | Owner::Detached => None,
+        },
         name,
         place,
     };
@@ -241,7 +263,9 @@ where
         instance.polled.store(outer, Ordering::Relaxed);
         let Poll::Ready(end) = polled else {
             let waker = WakerId::new(context.waker());
-            if std::mem::replace(&mut this.known_waker, waker) != waker && instance.is_alive() {
+            // The waker rarely changes, so most polls need no lock.
+            if this.known_waker != waker && instance.is_alive() {
+                this.known_waker = waker;
                 let mut state = instance.shared.lock();
                 if let Some(live) = state.node_mut(instance.node).tasks.get_mut(&this.ordinal) {
                     live.waker = waker;

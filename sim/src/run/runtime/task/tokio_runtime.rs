@@ -296,6 +296,7 @@ impl Future for Driver {
         }
         // `run_on` would mark the node as active, so it would never become idle.
         swap_current(&mut this.current);
+        // A start time of 0 would mean that no poll is in progress.
         tokio_runtime
             .poll_start
             .store(now.max(1), Ordering::Relaxed);
@@ -306,7 +307,8 @@ impl Future for Driver {
         tokio_runtime.poll_start.store(0, Ordering::Relaxed);
         swap_current(&mut this.current);
         let alive = metrics.num_alive_tasks();
-        if std::mem::replace(&mut this.counted, alive) != alive && instance.is_alive() {
+        if this.counted != alive && instance.is_alive() {
+            this.counted = alive;
             recount(
                 &mut shared.lock(),
                 now,
@@ -369,6 +371,7 @@ impl ParkSignal {
         self.times.store(0, Ordering::Relaxed);
         std::future::poll_fn(|context| {
             let times = self.times.load(Ordering::Relaxed);
+            // The timers fire during the first park. Only tasks that they wake need a second one.
             if times >= 2 || times == 1 && metrics.num_alive_tasks() == 0 {
                 return Poll::Ready(());
             }
