@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
-use crate::trace::annotation::{Annotation, ProgramEvent, ProgramNames};
+use crate::trace::annotation::{Annotation, CrashKind, ProgramEvent, ProgramNames};
 use crate::trace::conventions::is_tokio_task;
 use crate::trace::render::{OneLine, Options, Renderer, time};
 use crate::trace::{Record, TaskEvent, TraceEvent};
@@ -50,8 +50,8 @@ pub(crate) struct Timeline<'a> {
     pub(crate) names: ProgramNames,
     /// The position of each TCP write, and of the read that returned its first byte.
     pub(crate) reads: SortedMap<usize, usize>,
-    /// Whether each crash was a power failure, by the index of the record after it.
-    crashes: SortedMap<u64, bool>,
+    /// The kind of each crash, by the index of the record after it.
+    crashes: SortedMap<u64, CrashKind>,
 }
 
 impl<'a> Timeline<'a> {
@@ -70,8 +70,11 @@ impl<'a> Timeline<'a> {
                 entries.push(Entry::Annotation(annotation));
             }
             if let TraceEvent::Task(TaskEvent::Spawned { task, name, .. }) = &record.event {
-                is_replaced =
-                    !annotations.is_empty() && is_tokio_task(name) && tokio_tasks.insert(*task);
+                // Annotations describe the spawn and the end of a tokio task.
+                is_replaced = !annotations.is_empty() && is_tokio_task(name);
+                if is_replaced {
+                    tokio_tasks.insert(*task);
+                }
             } else if let TraceEvent::Task(TaskEvent::Ended { task, .. }) = &record.event {
                 is_replaced = tokio_tasks.remove(task);
             }
@@ -82,8 +85,8 @@ impl<'a> Timeline<'a> {
         entries.extend(pending.map(Entry::Annotation));
         let mut crashes = SortedMap::new();
         for annotation in all {
-            if let ProgramEvent::Crashed { is_power_failure } = annotation.event {
-                crashes.insert(annotation.index, is_power_failure);
+            if let ProgramEvent::Crashed(kind) = annotation.event {
+                crashes.insert(annotation.index, kind);
             }
         }
         Self {
@@ -108,8 +111,8 @@ impl<'a> Timeline<'a> {
     /// Returns a remark on the kind of crash, if the record with this index is one.
     pub(crate) fn crash_remark(&self, index: u64) -> &'static str {
         match self.crashes.get(&(index + 1)) {
-            Some(true) => ", power failure: peers get no reset",
-            Some(false) => ", connections closed",
+            Some(CrashKind::PowerFailure) => ", power failure: peers get no reset",
+            Some(CrashKind::Killed) => ", connections closed",
             None => "",
         }
     }

@@ -387,7 +387,7 @@ impl Focus {
         Some(match &annotation.event {
             ProgramEvent::Task(TaskChange::Reported)
             | ProgramEvent::Read { .. }
-            | ProgramEvent::Crashed { .. }
+            | ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,

@@ -80,9 +80,7 @@ pub(crate) enum ProgramEvent {
         step: String,
     },
     /// The kind of the crash in the previous record.
-    Crashed {
-        is_power_failure: bool,
-    },
+    Crashed(CrashKind),
     /// A crash has discarded unsynced data of a file.
     Lost {
         path: String,
@@ -105,6 +103,15 @@ pub(crate) enum ProgramEvent {
         site: Label,
         count: u64,
     },
+}
+
+/// The effect of a crash on the connections of its host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum CrashKind {
+    /// The operating system closes them.
+    Killed,
+    /// They vanish without a reset.
+    PowerFailure,
 }
 
 /// The state of a file that has lost data in a crash.
@@ -223,7 +230,7 @@ impl ProgramEvent {
 
     /// Returns `true` if the event has a line of its own in reports and traces.
     pub(crate) const fn has_line(&self) -> bool {
-        !matches!(self, Self::Crashed { .. } | Self::Count { .. })
+        !matches!(self, Self::Crashed(_) | Self::Count { .. })
     }
 }
 
@@ -324,7 +331,7 @@ impl Annotation {
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
                 write!(f, "{}", OneLine(text))
             }
-            ProgramEvent::Crashed { .. } | ProgramEvent::Count { .. } => Ok(()),
+            ProgramEvent::Crashed(_) | ProgramEvent::Count { .. } => Ok(()),
         }
     }
 }

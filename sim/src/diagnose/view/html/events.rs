@@ -172,7 +172,7 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) | ProgramEvent::DiskFailed { .. } => {
             "disk"
         }
-        ProgramEvent::Crashed { .. } => "node",
+        ProgramEvent::Crashed(_) => "node",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }

@@ -93,6 +93,8 @@ impl Connection {
     const SILENCE_MAX: u64 = 924_600 * MILLISECOND;
     /// The time for which a closed endpoint is kept to respond to late segments.
     const CLOSED_MAX: u64 = 60_000 * MILLISECOND;
+    /// The number of duplicate acknowledgements that trigger a fast retransmit (RFC 5681).
+    const DUPLICATES_MIN: u32 = 3;
 }
 
 const MILLISECOND: u64 = 1_000_000;
@@ -147,22 +149,45 @@ pub(crate) enum ReadMode {
     Peek,
 }
 
+/// The program's hold on an endpoint.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Hold {
+    #[default]
+    Held,
+    /// The program has closed the socket.
+    Released,
+    /// The peer has also acknowledged the end of the stream. The endpoint responds to late segments
+    /// until this time.
+    Lingering { until: u64 },
+}
+
+/// The progress of keepalive probing.
+#[derive(Debug, Clone, Copy)]
+struct Keepalive {
+    next_probe_at: u64,
+    unanswered: u32,
+}
+
+/// An estimate of the round-trip time, in nanoseconds.
+#[derive(Debug, Clone, Copy)]
+struct RoundTrip {
+    mean: u64,
+    deviation: u64,
+}
+
 /// One endpoint of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     status: Status,
     variation: TcpVariation,
-    /// If keepalive is on, the time of the next probe and the number of unanswered ones.
-    keepalive: Option<(u64, u32)>,
+    /// Set if keepalive is on.
+    keepalive: Option<Keepalive>,
     pub(super) timeouts: PeerTimeouts,
     /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
     /// Whether a reset must be sent to the peer.
     owes_reset: bool,
-    /// Whether the program has closed the socket. `forget_at` is when the endpoint is
-    /// discarded.
-    released: bool,
-    forget_at: Option<u64>,
+    hold: Hold,
 
     /// Bytes written by the program and not yet acknowledged.
     unacknowledged: VecDeque<u8>,
@@ -181,13 +206,14 @@ pub(crate) struct Connection {
     probe: bool,
     /// Data sent before this offset may have been lost.
     recover: u64,
+    /// The number of duplicate acknowledgements in a row.
     duplicates: u32,
     retransmit_at: Option<u64>,
+    /// The number of timeouts since the last progress, each of which doubles the next.
     attempts: u32,
     /// The time of the last acknowledgement, or when the wait for one began.
     progress_at: u64,
-    /// The smoothed round-trip time and its deviation.
-    round_trip: Option<(u64, u64)>,
+    round_trip: Option<RoundTrip>,
 
     /// Bytes received in order and not yet read.
     unread: VecDeque<u8>,
@@ -240,12 +266,15 @@ impl Connection {
 
     /// Returns whether the program has closed the socket.
     pub(crate) const fn is_released(&self) -> bool {
-        self.released
+        !matches!(self.hold, Hold::Held)
     }
 
     /// Turns keepalive probes on or off.
     pub(crate) fn set_keepalive(&mut self, now: u64, is_on: bool) {
-        self.keepalive = (is_on && !self.is_broken()).then_some((now + self.timeouts.idle, 0));
+        self.keepalive = (is_on && !self.is_broken()).then_some(Keepalive {
+            next_probe_at: now + self.timeouts.idle,
+            unanswered: 0,
+        });
     }
 
     /// Returns the number of bytes that the program has written.
@@ -300,7 +329,7 @@ impl Connection {
 
     /// Returns the pending error, unless the program has closed the socket.
     pub(crate) fn error(&self) -> Option<Errno> {
-        if self.released { None } else { self.error }
+        if self.is_released() { None } else { self.error }
     }
 
     /// Takes the pending [`error`](Self::error).
@@ -348,6 +377,7 @@ impl Connection {
         let len = first.len() + second.len();
         if mode == ReadMode::Consume {
             self.unread.drain(..len);
+            // Update a nearly closed window only once it has opened widely, to avoid tiny segments.
             let is_blocked = self.advertised < self.received + Self::SEGMENT_MAX as u64;
             let opened = self.own_window_end().saturating_sub(self.advertised);
             if is_blocked && opened >= Self::UNREAD_MAX as u64 / 2 && self.is_open() {
@@ -392,7 +422,9 @@ impl Connection {
 
     /// Closes the socket. Unread data resets the connection even if the close is graceful.
     pub(crate) fn release(&mut self, now: u64, close: Close) {
-        self.released = true;
+        if self.hold == Hold::Held {
+            self.hold = Hold::Released;
+        }
         self.start_close_timer(now);
         match self.status {
             Status::Open if close == Close::Reset || !self.unread.is_empty() => self.reset(),
@@ -410,13 +442,14 @@ impl Connection {
 
     /// Returns whether the endpoint can be discarded.
     pub(crate) fn is_finished(&self, now: u64) -> bool {
+        // Only the endpoint that has closed first must wait for late segments, as in `TIME_WAIT`.
         let has_closed = self.is_acknowledged_to_the_end() && self.has_ended();
-        self.released
+        self.is_released()
             && match self.status {
                 Status::Broken => !self.owes_reset,
                 Status::Connecting | Status::Accepting => false,
                 Status::Open => {
-                    has_closed && self.ended_second || self.forget_at.is_some_and(|at| at <= now)
+                    has_closed && self.ended_second || self.forget_at().is_some_and(|at| at <= now)
                 }
             }
     }
@@ -457,6 +490,7 @@ impl Connection {
             self.update_round_trip(now, segment.echo);
         }
         self.echo = segment.time;
+        // Any segment restarts the idle time.
         self.set_keepalive(now, self.keepalive.is_some());
         self.receive_ack(now, segment);
         if !segment.bytes.is_empty() || segment.ends || segment.kind == SegmentKind::Probe {
@@ -467,23 +501,40 @@ impl Connection {
 
     /// Starts the expiry timer once the connection is closed.
     fn start_close_timer(&mut self, now: u64) {
-        let is_closed = self.released && self.is_acknowledged_to_the_end();
-        if is_closed && self.forget_at.is_none() {
-            self.forget_at = Some(now + Self::CLOSED_MAX);
+        if self.hold == Hold::Released && self.is_acknowledged_to_the_end() {
+            self.hold = Hold::Lingering {
+                until: now + Self::CLOSED_MAX,
+            };
+        }
+    }
+
+    /// Returns the time at which a closed endpoint is discarded.
+    const fn forget_at(&self) -> Option<u64> {
+        match self.hold {
+            Hold::Held | Hold::Released => None,
+            Hold::Lingering { until } => Some(until),
         }
     }
 
     /// Handles the expiry of [`deadline`](Self::deadline).
     pub(crate) fn tick(&mut self, now: u64) {
-        if let Some((_, probes)) = self.keepalive.filter(|(at, _)| *at <= now) {
+        if let Some(Keepalive {
+            next_probe_at,
+            unanswered,
+        }) = self.keepalive
+            && next_probe_at <= now
+        {
             if self.status != Status::Open || self.acknowledged < self.written {
                 // As on Linux, only the retransmissions watch a connection that is not idle.
                 self.set_keepalive(now, true);
-            } else if self.timeouts.are_exhausted(probes) {
+            } else if self.timeouts.are_exhausted(unanswered) {
                 self.abort(Errno::ETIMEDOUT);
                 return;
             } else {
-                self.keepalive = Some((now + self.timeouts.interval, probes + 1));
+                self.keepalive = Some(Keepalive {
+                    next_probe_at: now + self.timeouts.interval,
+                    unanswered: unanswered + 1,
+                });
                 self.probe = true;
             }
         }
@@ -512,11 +563,11 @@ impl Connection {
 
     /// Returns the time at which [`tick`](Self::tick) must next be called.
     pub(crate) fn deadline(&self) -> Option<u64> {
-        let probe_at = self.keepalive.map(|(at, _)| at);
+        let probe_at = self.keepalive.map(|keepalive| keepalive.next_probe_at);
         let times = [
             self.retransmit_at,
             self.acknowledge_at,
-            self.forget_at,
+            self.forget_at(),
             probe_at,
         ];
         times.into_iter().flatten().min()
@@ -533,15 +584,17 @@ impl Connection {
                 return owes_reset.then(|| self.segment(now, SegmentKind::Reset));
             }
         };
-        if !std::mem::take(&mut self.resend) {
+        if !self.resend {
             return None;
         }
+        self.resend = false;
         self.retransmit_at = Some(now + self.timeout());
         Some(self.segment(now, first))
     }
 
     fn next_data(&mut self, now: u64) -> Option<Segment> {
-        if std::mem::take(&mut self.resend) && self.acknowledged < self.sent {
+        let must_resend = std::mem::take(&mut self.resend);
+        if must_resend && self.acknowledged < self.sent {
             return Some(self.data(now, self.acknowledged, self.sent.min(self.written)));
         }
         let until = self.written.min(self.window_end);
@@ -554,7 +607,8 @@ impl Connection {
             // The window is closed, and the update that reopens it may be lost.
             self.retransmit_at = Some(now + self.timeout());
         }
-        if std::mem::take(&mut self.probe) {
+        if self.probe {
+            self.probe = false;
             return Some(self.segment(now, SegmentKind::Probe));
         }
         let must_acknowledge = self.must_acknowledge(now);
@@ -639,7 +693,7 @@ impl Connection {
             && !opens
         {
             self.duplicates += 1;
-            if self.duplicates == 3 && self.acknowledged >= self.recover {
+            if self.duplicates == Self::DUPLICATES_MIN && self.acknowledged >= self.recover {
                 self.resend = true;
                 self.recover = self.sent;
             }
@@ -650,7 +704,7 @@ impl Connection {
     fn receive_data(&mut self, now: u64, segment: &Segment) {
         let end = segment.offset + segment.bytes.len() as u64;
         let is_new = end > self.received;
-        if is_new && self.released && !segment.bytes.is_empty() {
+        if is_new && self.is_released() && !segment.bytes.is_empty() {
             // The socket is closed, so the data can never be read.
             self.reset();
             return;
@@ -703,18 +757,21 @@ impl Connection {
     fn update_round_trip(&mut self, now: u64, echo: u64) {
         let trip = now.saturating_sub(echo);
         self.round_trip = Some(match self.round_trip {
-            None => (trip, trip / 2),
-            Some((mean, deviation)) => (
-                (7 * mean + trip) / 8,
-                (3 * deviation + mean.abs_diff(trip)) / 4,
-            ),
+            None => RoundTrip {
+                mean: trip,
+                deviation: trip / 2,
+            },
+            Some(RoundTrip { mean, deviation }) => RoundTrip {
+                mean: (7 * mean + trip) / 8,
+                deviation: (3 * deviation + mean.abs_diff(trip)) / 4,
+            },
         });
     }
 
     fn timeout(&self) -> u64 {
         let healthy = self
             .round_trip
-            .map_or(Self::RETRANSMIT_FIRST, |(mean, deviation)| {
+            .map_or(Self::RETRANSMIT_FIRST, |RoundTrip { mean, deviation }| {
                 (mean + 4 * deviation).max(Self::RETRANSMIT_MIN)
             });
         let backed_off = healthy << self.attempts.min(10);

@@ -27,7 +27,7 @@ use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::event_queue::slot_of;
 use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
-use crate::trace::annotation::ProgramEvent;
+use crate::trace::annotation::{CrashKind, ProgramEvent};
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
@@ -91,6 +91,47 @@ pub(super) struct Listener {
     pub(super) waiting: Waiters,
 }
 
+/// Identifies a listener on its host. The number distinguishes it from later ones at its address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct ListenerId {
+    bound: Binding,
+    number: u64,
+}
+
+/// An entry in the event queue.
+#[derive(Debug, Clone, Copy)]
+struct Timer {
+    due: u64,
+    sequence: u64,
+}
+
+/// An event of a connection that the trace records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ConnectionEvent {
+    Connected,
+    Accepted,
+    Refused,
+    TimedOut,
+    Reset,
+    Closed { written: u64, received: u64 },
+}
+
+impl ConnectionEvent {
+    /// Returns the text for the trace, on which digests depend.
+    fn text(self) -> String {
+        match self {
+            Self::Connected => "connected".to_owned(),
+            Self::Accepted => "accepted".to_owned(),
+            Self::Refused => "refused".to_owned(),
+            Self::TimedOut => "timed out".to_owned(),
+            Self::Reset => "reset by the other end".to_owned(),
+            Self::Closed { written, received } => {
+                format!("closed after {written} bytes sent and {received} received")
+            }
+        }
+    }
+}
+
 /// One endpoint of a connection, with its addresses and waiters.
 pub(super) struct Endpoint {
     pub(super) number: u64,
@@ -115,11 +156,11 @@ pub(super) struct Endpoint {
     /// Whether the program was killed while it held the socket.
     is_orphan: bool,
     /// The listener that owns the endpoint until it is accepted.
-    listener: Option<(Binding, u64)>,
+    listener: Option<ListenerId>,
     pub(super) readers: Waiters,
     pub(super) writers: Waiters,
     /// The endpoint's pending entry in the event queue.
-    timer: Option<(u64, u64)>,
+    timer: Option<Timer>,
     /// The arrival time of its last segment, which keeps segments in order on a healthy
     /// link.
     arrival: u64,
@@ -292,7 +333,9 @@ impl<'a> Kernel<'a> {
         let model = self.state.model;
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
-        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), true)?;
+        // The standard library and tokio set `SO_REUSEADDR` on their listeners.
+        let reuses = true;
+        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), reuses)?;
         let listener = Listener {
             number,
             backlog: backlog.max(1) as usize,
@@ -328,7 +371,7 @@ impl<'a> Kernel<'a> {
                 end.listener = None;
                 end.task = task;
                 let remote = end.remote;
-                self.note(id, "accepted");
+                self.note(id, ConnectionEvent::Accepted);
                 on_use(self.state, self.now, id);
                 return Some(Ok((id, remote)));
             }
@@ -364,7 +407,7 @@ impl<'a> Kernel<'a> {
         if let Some(mut listener) = listeners.remove(&bound) {
             listener.waiting.wake(self.wakers);
         }
-        let key = Some((bound, number));
+        let key = Some(ListenerId { bound, number });
         self.release_matching(Close::Reset, |end| end.listener == key);
     }
 
@@ -493,11 +536,14 @@ impl<'a> Kernel<'a> {
             return;
         };
         // Keep an earlier entry: a spurious tick is cheaper than one entry per deadline.
-        if end.timer.is_none_or(|(due, _)| deadline < due) {
+        if end.timer.is_none_or(|timer| deadline < timer.due) {
             let due = QueuedEvent::Socket(id.slot);
             let sequence = self.state.event_queue.push(now, deadline, due);
             if let Some(end) = self.state.sockets.end(id) {
-                end.timer = Some((deadline, sequence));
+                end.timer = Some(Timer {
+                    due: deadline,
+                    sequence,
+                });
             }
         }
     }
@@ -520,7 +566,7 @@ impl<'a> Kernel<'a> {
         let Some(end) = self.state.sockets.ends.get_mut(slot as usize) else {
             return;
         };
-        let is_next = end.timer.is_some_and(|(_, next)| next == sequence);
+        let is_next = end.timer.is_some_and(|timer| timer.sequence == sequence);
         if !is_next {
             return;
         }
@@ -584,21 +630,22 @@ impl<'a> Kernel<'a> {
         if breaks && (was_open || listener.is_none()) {
             self.note_abort(id);
         }
-        match listener {
-            Some((bound, number)) if opens || breaks && !was_open => {
-                self.on_handshake_end(id, bound, number, opens);
-            }
-            Some(_) | None => {}
+        if let Some(listener) = listener
+            && (opens || breaks && !was_open)
+        {
+            self.on_handshake_end(id, listener);
         }
         self.flush(id);
     }
 
     /// Updates the listener after a handshake has completed or failed.
-    fn on_handshake_end(&mut self, id: EndpointId, bound: Binding, number: u64, opens: bool) {
+    fn on_handshake_end(&mut self, id: EndpointId, listener: ListenerId) {
+        let ListenerId { bound, number } = listener;
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
         let host = end.host;
+        let opens = end.connection.is_open();
         if !opens {
             end.connection.release(self.now, Close::Reset);
         }
@@ -643,7 +690,10 @@ impl<'a> Kernel<'a> {
             return;
         }
         listener.opening += 1;
-        let listener = Some((bound, listener.number));
+        let listener = Some(ListenerId {
+            bound,
+            number: listener.number,
+        });
         let variation = self.variation((host, local.port()), (from, remote.port()));
         let id = self.insert(Endpoint {
             task: Label::from(""),
@@ -695,7 +745,7 @@ impl<'a> Kernel<'a> {
             self.state.sockets.host(host).vacancy = Vacancy::AfterProgramCrash;
             return;
         } else {
-            self.annotate_crash(host, true);
+            self.annotate_crash(host, CrashKind::PowerFailure);
             self.unbind(host);
         }
         let sockets = std::mem::take(self.state.sockets.host(host));
@@ -709,7 +759,7 @@ impl<'a> Kernel<'a> {
     pub(crate) fn exit(&mut self, host: NodeId, exit: Exit) {
         let is_killed = exit == Exit::Killed;
         if is_killed {
-            self.annotate_crash(host, false);
+            self.annotate_crash(host, CrashKind::Killed);
         }
         self.unbind(host);
         self.state.sockets.host(host).vacancy = Vacancy::AfterExit;
@@ -745,8 +795,8 @@ impl<'a> Kernel<'a> {
     }
 
     /// Annotates the crash that is the last record.
-    fn annotate_crash(&mut self, host: NodeId, is_power_failure: bool) {
-        let event = || ProgramEvent::Crashed { is_power_failure };
+    fn annotate_crash(&mut self, host: NodeId, kind: CrashKind) {
+        let event = || ProgramEvent::Crashed(kind);
         annotate(self.state, self.now, host, event);
     }
 
@@ -796,8 +846,7 @@ impl<'a> Kernel<'a> {
         if !connection.is_broken() {
             let written = connection.written();
             let received = connection.received();
-            let what = format!("closed after {written} bytes sent and {received} received");
-            self.note(id, &what);
+            self.note(id, ConnectionEvent::Closed { written, received });
         }
         if let Some(end) = self.state.sockets.end(id) {
             end.connection.release(self.now, end.on_close);
@@ -808,17 +857,17 @@ impl<'a> Kernel<'a> {
     /// Records in the trace why a connection was aborted.
     fn note_abort(&mut self, id: EndpointId) {
         let end = self.state.sockets.end(id);
-        let what = match end.and_then(|end| end.connection.error()) {
-            Some(Errno::ECONNREFUSED) => "refused",
-            Some(Errno::ETIMEDOUT) => "timed out",
-            Some(_) => "reset by the other end",
+        let event = match end.and_then(|end| end.connection.error()) {
+            Some(Errno::ECONNREFUSED) => ConnectionEvent::Refused,
+            Some(Errno::ETIMEDOUT) => ConnectionEvent::TimedOut,
+            Some(_) => ConnectionEvent::Reset,
             None => return,
         };
-        self.note(id, what);
+        self.note(id, event);
     }
 
     /// Records a connection event in the trace.
-    pub(super) fn note(&mut self, id: EndpointId, what: &str) {
+    pub(super) fn note(&mut self, id: EndpointId, event: ConnectionEvent) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
@@ -829,11 +878,16 @@ impl<'a> Kernel<'a> {
         let task = end.task.clone();
         let host_name = self.state.host_name(host);
         let peer_name = self.state.host_name(peer_host);
+        let what = event.text();
         let text = format!("tcp {host_name}:{local} to {peer_name}:{remote} {what}, task {task}");
         annotate_endpoint(self.state, self.now, id, |end, peer| {
             ProgramEvent::Connection {
                 peer,
-                change: what.replace("connected", "opened"),
+                change: if event == ConnectionEvent::Connected {
+                    "opened".to_owned()
+                } else {
+                    what
+                },
                 is_error: end.connection.is_broken(),
             }
         });

@@ -10,7 +10,7 @@ use steadfast::runtime::Identity;
 use super::binding::Binding;
 use super::connection::{Close, PeerTimeouts, ReadMode};
 use super::inspect::{on_read, on_use, on_write};
-use super::kernel::{Endpoint, crashed, with_kernel};
+use super::kernel::{ConnectionEvent, Endpoint, crashed, with_kernel};
 use super::packet::EndpointId;
 use super::readiness::Readiness;
 use crate::plan::SimulationModel;
@@ -194,7 +194,7 @@ impl TcpStream {
                 return Some(Err(crashed()));
             };
             if end.connection.is_open() {
-                kernel.note(self.end, "connected");
+                kernel.note(self.end, ConnectionEvent::Connected);
                 on_use(kernel.state, kernel.now, self.end);
                 return Some(Ok(()));
             }
