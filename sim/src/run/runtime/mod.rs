@@ -64,7 +64,7 @@ pub(crate) use real_node::{
     DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
 };
 #[cfg(not(steadfast_minimal))]
-pub(crate) use releases::{FailedCall, Handler, ReleaseLog, Results};
+pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};
 pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_libraries};

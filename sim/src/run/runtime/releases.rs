@@ -1,7 +1,6 @@
 //! The release of each node in a rolling upgrade, and the evidence of their incompatibilities.
-//!
-//! A release is a `bool`, which is `true` for the new one.
 
+use std::fmt;
 use std::time::Duration;
 
 use steadfast::__private::audit::{ActorFact, UpgradeEvidence};
@@ -13,6 +12,38 @@ use steadfast::runtime::NodeId;
 
 /// The number of failed requests that are kept for each actor type and release.
 const FAILED_MAX: usize = 1_000;
+
+/// One of the two releases of a rolling upgrade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Release {
+    Old,
+    New,
+}
+
+impl Release {
+    pub(crate) const fn other(self) -> Self {
+        match self {
+            Self::Old => Self::New,
+            Self::New => Self::Old,
+        }
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Old => "old",
+            Self::New => "new",
+        })
+    }
+}
+
+/// The requests of one type that the change of release has failed.
+pub(crate) struct Failures {
+    pub(crate) count: u64,
+    /// The time and the cause of the first.
+    pub(crate) first: String,
+}
 
 /// A call whose handler has returned an error or panicked.
 pub(crate) struct FailedCall {
@@ -46,16 +77,16 @@ pub(crate) struct Handler {
 #[derive(Default)]
 pub(crate) struct ReleaseLog {
     /// The release of each node's last start.
-    nodes: SortedMap<NodeId, bool>,
+    nodes: SortedMap<NodeId, Release>,
     has_upgraded: bool,
     /// The last release that could not read each actor's state, unless it has started since.
-    unreadable: SortedMap<RegistryKey, bool>,
+    unreadable: SortedMap<RegistryKey, Release>,
     /// The release of each actor's last successful start.
-    pub(crate) started: SortedMap<RegistryKey, bool>,
+    pub(crate) started: SortedMap<RegistryKey, Release>,
     /// The last release under which each actor has handled a message.
-    handled: SortedMap<RegistryKey, bool>,
+    handled: SortedMap<RegistryKey, Release>,
     /// By the `NAME` of the type, and the release.
-    pub(crate) results: SortedMap<(Label, bool), Results>,
+    pub(crate) results: SortedMap<(Label, Release), Results>,
     pub(crate) handlers: SortedMap<RegistryKey, Handler>,
     /// The actors whose states `Cluster::check_states` has found.
     pub(crate) stored: SortedSet<RegistryKey>,
@@ -63,24 +94,19 @@ pub(crate) struct ReleaseLog {
     pub(crate) rust_types: SortedSet<(Label, &'static str)>,
     /// The actor types for which an upgraded node has found no host.
     pub(crate) unhosted: SortedSet<Label>,
-    /// The number of requests that the change of release has failed, and a description of the
-    /// first, by the `NAME` of their type.
-    pub(crate) failures: SortedMap<Label, (u64, String)>,
+    /// By the `NAME` of their type.
+    pub(crate) failures: SortedMap<Label, Failures>,
 }
 
 impl ReleaseLog {
-    /// Returns the word for a release.
-    pub(crate) const fn name(is_upgraded: bool) -> &'static str {
-        if is_upgraded { "new" } else { "old" }
+    pub(crate) fn start_node(&mut self, node: NodeId, release: Release) {
+        self.nodes.insert(node, release);
+        self.has_upgraded |= release == Release::New;
     }
 
-    pub(crate) fn start_node(&mut self, node: NodeId, is_upgraded: bool) {
-        self.nodes.insert(node, is_upgraded);
-        self.has_upgraded |= is_upgraded;
-    }
-
-    pub(crate) fn is_upgraded(&self, node: NodeId) -> bool {
-        self.nodes.get(&node) == Some(&true)
+    /// Returns the release of a node's last start.
+    pub(crate) fn release(&self, node: NodeId) -> Release {
+        self.nodes.get(&node).copied().unwrap_or(Release::Old)
     }
 
     pub(super) fn audit(&mut self, time: u64, evidence: &UpgradeEvidence) {
@@ -93,9 +119,9 @@ impl ReleaseLog {
             name,
             error,
         } = evidence
-            && self.is_upgraded(*from) != self.is_upgraded(*to)
+            && self.release(*from) != self.release(*to)
         {
-            let release = Self::name(self.is_upgraded(*to));
+            let release = self.release(*to);
             let cause =
                 format!("{to}, with the {release} release, rejects data from {from}: {error}");
             self.fail(time, name, &cause);
@@ -109,65 +135,91 @@ impl ReleaseLog {
         {
             let actor = RegistryKey::new(*actor_type, key);
             self.rust_types.insert((actor.scope.clone(), *rust_type));
-            self.observe(time, self.is_upgraded(*node), &actor, fact);
+            self.observe(time, self.release(*node), &actor, fact);
         }
     }
 
-    fn observe(&mut self, time: u64, release: bool, actor: &RegistryKey, fact: &ActorFact) {
-        if *fact == ActorFact::Stored {
-            self.stored.insert(actor.clone());
-        } else if *fact == ActorFact::Started {
-            self.unreadable.remove(actor);
-            self.started.insert(actor.clone(), release);
-        } else if let ActorFact::Handles(process) = *fact {
-            let since = time;
-            self.handlers
-                .insert(actor.clone(), Handler { process, since });
-            self.results_of(actor, release).messages += 1;
-        } else if *fact == ActorFact::Handled {
-            let is_inherited = self.handled.insert(actor.clone(), release) == Some(!release);
-            let since = self.handlers.remove(actor).map_or(time, |it| it.since);
-            let results = self.results_of(actor, release);
-            results.has_served |= is_inherited;
-            results.longest = results.longest.max(Duration::from_nanos(time - since));
-        } else if let ActorFact::Failed(reason) = fact
-            // The caller's node may have another release than the actor's.
-            && let Some(release) = self.started.get(actor).copied()
-        {
-            let is_inherited = self.handled.get(actor) == Some(&!release);
-            let failed = &mut self.results_of(actor, release).failed;
-            if failed.len() < FAILED_MAX {
-                failed.push(FailedCall {
-                    time,
-                    key: actor.name.clone(),
-                    reason: reason.clone(),
-                    is_inherited,
-                });
+    fn observe(&mut self, time: u64, release: Release, actor: &RegistryKey, fact: &ActorFact) {
+        match fact {
+            ActorFact::Stored => {
+                self.stored.insert(actor.clone());
             }
-        } else if *fact == ActorFact::Unreadable {
-            self.unreadable.insert(actor.clone(), release);
-        } else if *fact == ActorFact::NoHost && release {
-            self.unhosted.insert(actor.scope.clone());
-        } else if let ActorFact::CannotStart(cause) = fact
-            && self.has_upgraded
-            && self.unreadable.get(actor) == Some(&release)
-            // A node of the other release would run the actor, unless a fault prevents that.
-            && self.nodes.values().all(|other| *other == release)
-        {
-            let (release, key) = (Self::name(release), &actor.name);
-            let cause = format!("the {release} release cannot load the state of {key:?}: {cause}");
-            self.fail(time, &actor.scope, &cause);
+            ActorFact::Started => {
+                self.unreadable.remove(actor);
+                self.started.insert(actor.clone(), release);
+            }
+            ActorFact::Handles(process) => {
+                let handler = Handler {
+                    process: *process,
+                    since: time,
+                };
+                self.handlers.insert(actor.clone(), handler);
+                self.results_of(actor, release).messages += 1;
+            }
+            ActorFact::Handled => {
+                let previous = self.handled.insert(actor.clone(), release);
+                let since = self.handlers.remove(actor).map_or(time, |it| it.since);
+                let results = self.results_of(actor, release);
+                results.has_served |= previous == Some(release.other());
+                results.longest = results.longest.max(Duration::from_nanos(time - since));
+            }
+            ActorFact::Failed(reason) => self.on_failed_call(time, actor, reason),
+            ActorFact::Unreadable => {
+                self.unreadable.insert(actor.clone(), release);
+            }
+            ActorFact::NoHost if release == Release::New => {
+                self.unhosted.insert(actor.scope.clone());
+            }
+            ActorFact::CannotStart(cause) if self.is_stranded(actor, release) => {
+                let key = &actor.name;
+                let cause =
+                    format!("the {release} release cannot load the state of {key:?}: {cause}");
+                self.fail(time, &actor.scope, &cause);
+            }
+            ActorFact::NoHost | ActorFact::CannotStart(_) | ActorFact::RequestFailed => {}
+            _ => {}
         }
     }
 
-    fn results_of(&mut self, actor: &RegistryKey, release: bool) -> &mut Results {
+    fn on_failed_call(&mut self, time: u64, actor: &RegistryKey, reason: &Label) {
+        // The caller's node may have another release than the actor's.
+        let Some(release) = self.started.get(actor).copied() else {
+            return;
+        };
+        let is_inherited = self.handled.get(actor) == Some(&release.other());
+        let failed = &mut self.results_of(actor, release).failed;
+        if failed.len() < FAILED_MAX {
+            failed.push(FailedCall {
+                time,
+                key: actor.name.clone(),
+                reason: reason.clone(),
+                is_inherited,
+            });
+        }
+    }
+
+    /// Returns whether all nodes have changed to a release that cannot read an actor's state. A node
+    /// of the other release would run the actor, unless a fault prevents that.
+    fn is_stranded(&self, actor: &RegistryKey, release: Release) -> bool {
+        self.has_upgraded
+            && self.unreadable.get(actor) == Some(&release)
+            && self.nodes.values().all(|other| *other == release)
+    }
+
+    fn results_of(&mut self, actor: &RegistryKey, release: Release) -> &mut Results {
         self.results
             .entry((actor.scope.clone(), release))
             .or_default()
     }
 
     fn fail(&mut self, time: u64, name: &Label, cause: &str) {
-        let first = || (0, format!("at {:.3?}, {cause}", Duration::from_nanos(time)));
-        self.failures.entry(name.clone()).or_insert_with(first).0 += 1;
+        let first = || Failures {
+            count: 0,
+            first: format!("at {:.3?}, {cause}", Duration::from_nanos(time)),
+        };
+        self.failures
+            .entry(name.clone())
+            .or_insert_with(first)
+            .count += 1;
     }
 }

@@ -13,6 +13,7 @@ use steadfast::runtime::{BoxFuture, NodeId};
 use steadfast::{Label, System};
 
 use super::{RETRY_DELAY, with_log};
+use crate::run::runtime::Release;
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
 
@@ -34,7 +35,7 @@ pub(in crate::testing) struct Probe {
 pub(super) struct ActorCheck<'a> {
     pub(super) world: &'a World,
     pub(super) nodes: &'a [NodeId],
-    pub(super) is_upgraded: bool,
+    pub(super) release: Release,
     pub(super) probe: Option<Probe>,
     pub(super) call_limit: Duration,
     /// The actors that have yet to pass, each with its most specific error.
@@ -78,7 +79,7 @@ impl ActorCheck<'_> {
     async fn start(&self, actor: &RegistryKey) {
         for node in self.nodes.iter().cycle() {
             let release = with_log(self.world, |log| log.started.get(actor).copied());
-            if release == Some(self.is_upgraded) {
+            if release == Some(self.release) {
                 return;
             }
             let system = self.world.system(*node).await;
@@ -104,7 +105,7 @@ impl ActorCheck<'_> {
             let is_rejected = typed.is_some_and(is_incompatible);
             rejections = if is_rejected { rejections + 1 } else { 0 };
             // The old release need not accept the messages of the new one.
-            if !self.is_upgraded && rejections > self.nodes.len() {
+            if self.release == Release::Old && rejections > self.nodes.len() {
                 return;
             }
             if let Some(first @ None) = self.pending.lock().get_mut(actor) {

@@ -14,10 +14,10 @@ use steadfast::{Label, System};
 
 use super::actors::ActorCheck;
 use super::handlers::{find_failing_type, find_hung_handler};
-use super::{RETRY_DELAY, Releases, has_new_release, is_allowed, with_log};
+use super::{RETRY_DELAY, Releases, deployed_release, is_allowed, with_log};
 use crate::fault::{ExtendedFault, Fault, Start};
 use crate::plan::Plan;
-use crate::run::runtime::SimRuntime;
+use crate::run::runtime::{Failures, Release, SimRuntime};
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
 
@@ -28,7 +28,7 @@ const STATES_END: &str = "steadfast-actors0";
 /// Fails if the final release cannot serve an actor or child, or if the change has failed a request.
 pub(super) async fn run(world: World) -> Result<(), TestError> {
     let nodes = world.core();
-    let is_upgraded = world.is_upgraded(nodes[0]);
+    let release = world.release(nodes[0]);
     let healed = if may_lose_the_store(world.plan()) {
         nodes.clone()
     } else {
@@ -36,16 +36,16 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
     };
     // Shrinking removes deployments, and a slow stop can outlast the test.
     let is_deployed = |node: &NodeId| {
-        world.is_upgraded(*node) == is_upgraded
-            && has_new_release(world.plan(), *node, Duration::MAX) == is_upgraded
+        world.release(*node) == release
+            && deployed_release(world.plan(), *node, Duration::MAX) == release
     };
     let is_complete = healed.iter().all(is_deployed);
     if let Some(runtime) = SimRuntime::current() {
         runtime.sometimes("the deployments complete within the test", is_complete);
     }
-    if is_complete && let Some(problem) = check_release(&world, &nodes, is_upgraded).await {
+    if is_complete && let Some(problem) = check_release(&world, &nodes, release).await {
         let remedy = "if a rollback is not supported, add `.without_rollback()`";
-        return Err(if is_upgraded {
+        return Err(if release == Release::New {
             format!("after the upgrade, {problem}").into()
         } else {
             format!("after the rollback, {problem}\n{remedy}").into()
@@ -62,7 +62,7 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
     let failures = with_log(&world, |log| std::mem::take(&mut log.failures));
     match failures.iter().find(|(name, _)| !is_allowed(&world, name)) {
         None => Ok(()),
-        Some((name, (count, first))) => Err(format!(
+        Some((name, Failures { count, first })) => Err(format!(
             "requests of the type {name:?} failed because of the change of release ({count} in all)\n\
              {first}\n\
              make the releases compatible, or if the callers tolerate this, add `.allow_site({name:?})`"
@@ -72,12 +72,12 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
 }
 
 /// Describes an actor or child that the release of all `nodes` cannot serve.
-async fn check_release(world: &World, nodes: &[NodeId], is_upgraded: bool) -> Option<String> {
+async fn check_release(world: &World, nodes: &[NodeId], release: Release) -> Option<String> {
     let limit = world.plan().limits.liveness / 2;
     let deadline = world.time() + limit;
     let mut survey = Survey {
         world,
-        is_upgraded,
+        release,
         limit: limit / 3,
         last_error: "no node responds".to_owned(),
         given_up: SortedMap::new(),
@@ -94,13 +94,13 @@ async fn check_release(world: &World, nodes: &[NodeId], is_upgraded: bool) -> Op
         Some(None) => {
             let probe = world.shared_state::<Mutex<Releases>>().lock().probe.clone();
             // A key without a state shows a release that fails every call.
-            let new = probe.as_ref().filter(|_| is_upgraded);
+            let new = probe.as_ref().filter(|_| release == Release::New);
             let new = new.map(|probe| RegistryKey::new(probe.actor_type, "probe"));
             let actors = survey.actors.into_iter().chain(new);
             let check = ActorCheck {
                 world,
                 nodes,
-                is_upgraded,
+                release,
                 probe,
                 call_limit: survey.limit,
                 pending: Mutex::new(actors.map(|actor| (actor, None)).collect()),
@@ -122,7 +122,7 @@ async fn check_release(world: &World, nodes: &[NodeId], is_upgraded: bool) -> Op
 /// The attempts to read the stored states and to restart the children that are given up.
 struct Survey<'a> {
     world: &'a World,
-    is_upgraded: bool,
+    release: Release,
     /// The timeout of one step.
     limit: Duration,
     last_error: String,
@@ -170,7 +170,7 @@ impl Survey<'_> {
                 .lock()
                 .old_has_actors;
             let problem = "the nodes have no store, so the states of the old actors are stranded";
-            return Ok((self.is_upgraded && had_actors).then(|| problem.to_owned()));
+            return Ok((self.release == Release::New && had_actors).then(|| problem.to_owned()));
         };
         let cluster = system.cluster().ok();
         let known = cluster.map(actor_types).unwrap_or_default();
@@ -192,7 +192,7 @@ impl Survey<'_> {
         self.actors
             .extend(with_log(world, |log| std::mem::take(&mut log.stored)));
         // An earlier release cannot be expected to have the types of a later one.
-        if self.is_upgraded
+        if self.release == Release::New
             && let Some(problem) = find_missing_type(world, store, &known).await?
         {
             return Ok(Some(problem));
@@ -260,6 +260,7 @@ async fn find_missing_type(
         && let Some((name, _)) = entry.split_once('/')
     {
         needed.push((Label::from(name), "has states"));
+        // `0` follows `/` in ASCII, so this skips the other states of the type.
         start = format!("{STATES}{name}0");
     }
     with_log(world, |log| {

@@ -8,7 +8,7 @@ use steadfast::__private::collections::SortedMap;
 use super::{RETRY_DELAY, is_allowed, with_log};
 use crate::run::World;
 use crate::run::runtime::ownership::{Problem, Site, report, source};
-use crate::run::runtime::{FailedCall, Handler, ReleaseLog, Results};
+use crate::run::runtime::{FailedCall, Handler, Release, Results};
 use crate::trace::render::without_numbers;
 
 /// The number of failed calls from which a release is suspect. A test may send a bad message.
@@ -33,14 +33,14 @@ enum Regression<'a> {
 fn compare<'a>(
     own: &'a Results,
     other: &Results,
-    is_upgraded: bool,
+    release: Release,
     is_explained: impl Fn(u64) -> bool,
 ) -> Option<Regression<'a>> {
     let failed = Vec::from_iter(own.failed.iter().filter(|call| !is_explained(call.time)));
     let inherited = Vec::from_iter(failed.iter().copied().filter(|call| call.is_inherited));
     if !own.has_served && inherited.len() >= FAILED_MIN {
         return Some(Regression::Unserved(inherited));
-    } else if !is_upgraded {
+    } else if release == Release::Old {
         return None;
     }
     // Reasons often contain amounts, times or keys.
@@ -53,6 +53,7 @@ fn compare<'a>(
         by_reason.remove(&pattern(call));
     }
     let calls = by_reason.into_values().max_by_key(Vec::len)?;
+    // If both releases failed alike, this is the probability that all these calls fell to one of them.
     let share = own.messages as f64 / (own.messages + other.messages) as f64;
     let chance: f64 = calls.iter().map(|_| share).product();
     // If the old release fails calls too, the new one may only have reworded its error.
@@ -71,12 +72,11 @@ fn compare<'a>(
 pub(super) fn find_failing_type(world: &World) -> Option<String> {
     let shared = world.shared();
     let results = with_log(world, |log| std::mem::take(&mut log.results));
-    let problem = results.iter().find_map(|((name, is_upgraded), own)| {
-        let other = results.get(&(name.clone(), !is_upgraded))?;
-        let regression = compare(own, other, *is_upgraded, |time| {
+    let problem = results.iter().find_map(|((name, release), own)| {
+        let other = results.get(&(name.clone(), release.other()))?;
+        let regression = compare(own, other, *release, |time| {
             shared.lock().injector.had_accident_at(time)
         });
-        let release = ReleaseLog::name(*is_upgraded);
         let (heading, calls) = match regression.filter(|_| !is_allowed(world, name))? {
             Regression::Unserved(calls) => {
                 let text = format!(
@@ -123,9 +123,9 @@ pub(super) async fn find_hung_handler(world: &World) -> Option<String> {
     let handlers = with_log(world, |log| log.handlers.clone());
     for (actor, handler) in handlers {
         let name = &actor.scope;
-        let is_upgraded = world.is_upgraded(handler.process.node);
+        let release = world.release(handler.process.node);
         let usual = with_log(world, |log| {
-            let other = log.results.get(&(name.clone(), !is_upgraded));
+            let other = log.results.get(&(name.clone(), release.other()));
             other.map_or(Duration::ZERO, |other| other.longest)
         });
         // The type has long jobs under both releases.
@@ -141,11 +141,10 @@ pub(super) async fn find_hung_handler(world: &World) -> Option<String> {
         }
         if is_running() {
             return Some(format!(
-                "a handler of {name}/{} under the {} release began at {:.3?}, and has not returned \
+                "a handler of {name}/{} under the {release} release began at {:.3?}, and has not returned \
                  {limit:?} (half of plan.limits.liveness) after the faults and the workload\n\
                  if this is intended, add `.allow_site({name:?})`",
                 actor.name,
-                ReleaseLog::name(is_upgraded),
                 Duration::from_nanos(handler.since),
             ));
         }
@@ -186,10 +185,10 @@ mod tests {
     #[test]
     fn failures_count_if_neither_a_fault_the_other_release_nor_chance_explains_them() {
         let failing = |count| results(50, (0..count).map(|it| format!("{it} is too large")));
-        let verdict = |own: &Results, other: &Results, is_upgraded, has_fault| match compare(
+        let verdict = |own: &Results, other: &Results, release, has_fault| match compare(
             own,
             other,
-            is_upgraded,
+            release,
             |_| has_fault,
         ) {
             None => "none",
@@ -198,12 +197,24 @@ mod tests {
         };
         let healthy = results(50, []);
         let reworded = results(50, ["too much".to_owned()]);
-        assert_eq!(verdict(&failing(20), &healthy, true, false), "failure");
-        assert_eq!(verdict(&failing(19), &healthy, true, false), "warning");
-        assert_eq!(verdict(&failing(20), &reworded, true, false), "warning");
-        assert_eq!(verdict(&failing(2), &healthy, true, false), "none");
-        assert_eq!(verdict(&failing(20), &failing(1), true, false), "none");
-        assert_eq!(verdict(&failing(20), &healthy, true, true), "none");
-        assert_eq!(verdict(&failing(20), &healthy, false, false), "none");
+        assert_eq!(
+            verdict(&failing(20), &healthy, Release::New, false),
+            "failure"
+        );
+        assert_eq!(
+            verdict(&failing(19), &healthy, Release::New, false),
+            "warning"
+        );
+        assert_eq!(
+            verdict(&failing(20), &reworded, Release::New, false),
+            "warning"
+        );
+        assert_eq!(verdict(&failing(2), &healthy, Release::New, false), "none");
+        assert_eq!(
+            verdict(&failing(20), &failing(1), Release::New, false),
+            "none"
+        );
+        assert_eq!(verdict(&failing(20), &healthy, Release::New, true), "none");
+        assert_eq!(verdict(&failing(20), &healthy, Release::Old, false), "none");
     }
 }

@@ -24,7 +24,7 @@ use super::actors::{DURATION, add_faults};
 use crate::fault::{Episode, ExtendedFault, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::ownership::Site;
-use crate::run::runtime::{ReleaseLog, SimRuntime};
+use crate::run::runtime::{Release, ReleaseLog, SimRuntime};
 use crate::run::{ScenarioBuilder, World};
 use crate::sync::Mutex;
 
@@ -152,28 +152,33 @@ impl Upgrade {
     }
 }
 
-/// Returns whether the last deployment to a node up to the time `at` is an upgrade.
-fn has_new_release(plan: &Plan, node: NodeId, at: Duration) -> bool {
+/// Returns the release of the last deployment to a node up to the time `at`.
+fn deployed_release(plan: &Plan, node: NodeId, at: Duration) -> Release {
     let last = plan.operations.iter().rfind(|operation| {
         let is_deployment = [UPGRADE, ROLL_BACK].contains(&&*operation.action);
         is_deployment && operation.node == node && operation.at <= at
     });
-    last.is_some_and(|operation| operation.action == UPGRADE)
+    match last {
+        Some(operation) if operation.action == UPGRADE => Release::New,
+        Some(_) | None => Release::Old,
+    }
 }
 
-/// Returns whether a node that is starting runs the new release, and records that.
-fn starts_upgraded(node: NodeId) -> bool {
+/// Records the start of a node, and returns the release that it runs.
+fn record_start(node: NodeId) -> Release {
     let Some(runtime) = SimRuntime::current() else {
-        return false;
+        return Release::Old;
     };
     let shared = &runtime.0.shared;
     let now = Duration::from_nanos(shared.now());
-    let is_upgraded = has_new_release(&shared.plan, node, now);
-    runtime.sometimes("a node starts with the new release", is_upgraded);
-    let release = ReleaseLog::name(is_upgraded);
+    let release = deployed_release(&shared.plan, node, now);
+    runtime.sometimes(
+        "a node starts with the new release",
+        release == Release::New,
+    );
     runtime.note(format!("{node} starts with the {release} release"));
-    shared.lock().journal.releases.start_node(node, is_upgraded);
-    is_upgraded
+    shared.lock().journal.releases.start_node(node, release);
+    release
 }
 
 impl Test {
@@ -237,7 +242,8 @@ impl Test {
             // Even a single node needs a store that survives its restart.
             let nodes = SimRuntime::current().map(|runtime| runtime.0.shared.plan.topology.nodes);
             let builder = builder.nodes(1..=nodes.unwrap_or(1));
-            if starts_upgraded(node) {
+            let release = record_start(node);
+            if release == Release::New {
                 return new(builder);
             }
             let builder = old(builder);
@@ -264,6 +270,10 @@ impl World {
     /// [rolling upgrade](Test::rolling_upgrade).
     #[must_use]
     pub fn is_upgraded(&self, node: NodeId) -> bool {
-        with_log(self, |log| log.is_upgraded(node))
+        self.release(node) == Release::New
+    }
+
+    fn release(&self, node: NodeId) -> Release {
+        with_log(self, |log| log.release(node))
     }
 }
