@@ -67,7 +67,8 @@ enum Class {
 }
 
 impl Class {
-    /// Returns the score of the entry with this rank in the class.
+    /// Returns the score of the entry with this rank in the class. It falls hyperbolically from that
+    /// of the first entry, so that a large class cannot displace the first entries of the others.
     const fn score(self, rank: usize) -> usize {
         let (first, halved_at) = match self {
             Self::Subject => (1_000, 8),
@@ -192,11 +193,8 @@ pub(crate) fn relevant_lines(
                     String::new()
                 };
                 let text = format!("{repeats}{annotation}{}", timeline.remark(position));
-                let gap = if omitted.remove(&kind(annotation)) {
-                    "…"
-                } else {
-                    ""
-                };
+                let follows_omitted = omitted.remove(&kind(annotation));
+                let gap = if follows_omitted { "…" } else { "" };
                 lines.push(format!("{gap:>6} {}", line(annotation, &text)));
             }
         }
@@ -529,33 +527,45 @@ fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<
     writes
 }
 
+/// A member of a class, with its distance from the nearest anchor.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Member {
+    /// Counted in half steps between the members of the class, because an anchor lies between two.
+    distance: usize,
+    position: usize,
+}
+
 /// Orders the members of a class, most relevant first.
+///
+/// The cost of an entry is its distance. A rare event or a series of warnings can explain a failure
+/// from far away, and costs only the square root of that.
 fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> Vec<Candidate> {
     let splits: Vec<usize> = anchors
         .iter()
         .map(|anchor| members.partition_point(|(position, _)| position < anchor))
         .collect();
-    let mut kinds = SortedMap::<_, Vec<(usize, usize)>>::new();
+    let mut kinds = SortedMap::<_, Vec<Member>>::new();
     for (number, (position, annotation)) in members.iter().enumerate() {
         let distances = splits
             .iter()
             .map(|split| (2 * number + 1).abs_diff(2 * split));
         let distance = distances.min().unwrap_or(0);
-        kinds
-            .entry(kind(annotation))
-            .or_default()
-            .push((distance, *position));
+        kinds.entry(kind(annotation)).or_default().push(Member {
+            distance,
+            position: *position,
+        });
     }
     // The messages of a start are all rare.
     let first_anchor = anchors.iter().min().copied().unwrap_or(0);
     let mut ordered = Vec::new();
     for mut similar in kinds.into_values() {
         let count = similar.len();
-        let (_, first) = similar[0];
-        let (_, last) = similar[count - 1];
+        let first = similar[0].position;
+        let last = similar[count - 1].position;
         similar.compact_sort();
-        let (nearest, _) = similar[0];
+        let nearest = similar[0].distance;
         if matches!(class, Class::Warning | Class::DiskFailure) && count > RARE_MAX {
+            // The first stands for the series. The last is shown only if there is room.
             ordered.push((
                 nearest.isqrt(),
                 Candidate {
@@ -566,7 +576,7 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
             ordered.push((usize::MAX, Candidate::single(last)));
             continue;
         }
-        for (repeats, (distance, position)) in similar.into_iter().enumerate() {
+        for (repeats, Member { distance, position }) in similar.into_iter().enumerate() {
             let cost = if count <= RARE_MAX && (position > first_anchor || class == Class::Warning)
             {
                 distance.isqrt()
@@ -583,15 +593,33 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
         .collect()
 }
 
-/// Returns a key that is equal for repetitions of an event: its call site, or else its text without
-/// numbers.
-fn kind(annotation: &Annotation) -> (&Label, String, Option<u32>) {
+/// A key that is equal for the repetitions of an event.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Kind<'a> {
+    program: &'a Label,
+    /// The target of a log, or else the text without numbers.
+    text: String,
+    /// The line of a log's macro call.
+    line: Option<u32>,
+}
+
+fn kind(annotation: &Annotation) -> Kind<'_> {
+    let program = &annotation.source.name;
     if let ProgramEvent::Log(log) = &annotation.event {
-        return (&annotation.source.name, log.target.clone(), log.line);
+        return Kind {
+            program,
+            text: log.target.clone(),
+            line: log.line,
+        };
     }
     let mut text = annotation.to_string();
+    // The line number in the text of a timeout identifies it.
     if !matches!(annotation.event, ProgramEvent::TimedOut { .. }) {
         text.retain(|character| character.is_alphabetic() && !character.is_ascii_hexdigit());
     }
-    (&annotation.source.name, text, None)
+    Kind {
+        program,
+        text,
+        line: None,
+    }
 }

@@ -49,10 +49,53 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
     out.write_all(b"\n]}\n")
 }
 
+/// The type of an event, which the format calls its phase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+enum Phase {
+    #[serde(rename = "M")]
+    Metadata,
+    #[serde(rename = "X")]
+    Slice,
+    #[serde(rename = "i")]
+    Instant,
+    #[serde(rename = "s")]
+    FlowStart,
+    #[serde(rename = "f")]
+    FlowEnd,
+}
+
+/// The extent to which an instant event is drawn.
+#[derive(Debug, Clone, Copy, Serialize)]
+enum Scope {
+    #[serde(rename = "t")]
+    Track,
+    #[serde(rename = "g")]
+    Global,
+}
+
+/// The slice to which the end of a flow is attached.
+#[derive(Debug, Clone, Copy, Serialize)]
+enum BindingPoint {
+    #[serde(rename = "e")]
+    Enclosing,
+}
+
+/// A track, which the format identifies by a process and a thread.
+#[derive(Debug, Clone, Copy)]
+struct TrackId {
+    pid: u32,
+    tid: u32,
+}
+
+/// The threads of a group: one for its own metadata, one for instant events, and the first for slices.
+const GROUP_THREAD: u32 = 0;
+const INSTANTS_THREAD: u32 = 1;
+const FIRST_SLICE_THREAD: u32 = 1_000;
+
 /// An event in the trace event format. Times are in microseconds.
 #[derive(Debug, Serialize)]
 struct Event<'a> {
-    ph: char,
+    ph: Phase,
     name: &'a str,
     pid: u32,
     tid: u32,
@@ -64,12 +107,10 @@ struct Event<'a> {
     /// The ID of a flow (an arrow).
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<usize>,
-    /// The binding point of a flow's end: the enclosing slice.
     #[serde(skip_serializing_if = "Option::is_none")]
-    bp: Option<char>,
-    /// The scope of an instant event: its track, or global.
+    bp: Option<BindingPoint>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    s: Option<char>,
+    s: Option<Scope>,
     #[serde(skip_serializing_if = "Option::is_none")]
     args: Option<Arguments<'a>>,
 }
@@ -87,12 +128,12 @@ struct Arguments<'a> {
 }
 
 impl<'a> Event<'a> {
-    const fn new(ph: char, name: &'a str, (pid, tid): (u32, u32), time: u64) -> Self {
+    const fn new(ph: Phase, name: &'a str, track: TrackId, time: u64) -> Self {
         Self {
             ph,
             name,
-            pid,
-            tid,
+            pid: track.pid,
+            tid: track.tid,
             ts: microseconds(time),
             dur: None,
             cat: None,
@@ -137,6 +178,13 @@ impl TrackGroup {
         }
     }
 
+    const fn track(self, tid: u32) -> TrackId {
+        TrackId {
+            pid: self.number(),
+            tid,
+        }
+    }
+
     fn name(self) -> String {
         match self {
             Self::Rows(group) => group.title().to_owned(),
@@ -152,8 +200,14 @@ struct Slice {
     name: String,
     end: String,
     record: u64,
-    /// The ID and phase of a flow that starts or ends here.
-    arrow: Option<(usize, char)>,
+    arrow: Option<Arrow>,
+}
+
+/// The start or the end of a flow.
+#[derive(Debug, Clone, Copy)]
+struct Arrow {
+    id: usize,
+    phase: Phase,
 }
 
 /// The slices of each track, sorted in track order.
@@ -208,14 +262,22 @@ impl Tracks {
                     name: message.id.to_string(),
                     end: end.to_owned(),
                     record: record.index,
-                    arrow: arrives.then_some((number, phase)),
+                    arrow: arrives.then_some(Arrow { id: number, phase }),
                 };
                 let track = (TrackGroup::Node(node), "messages".to_owned());
                 self.0.entry(track).or_default().push(slice);
             };
-            add(message.id.from, &diagram.records[message.sent], 's');
+            add(
+                message.id.from,
+                &diagram.records[message.sent],
+                Phase::FlowStart,
+            );
             if arrives {
-                add(message.id.to, &diagram.records[message.ended], 'f');
+                add(
+                    message.id.to,
+                    &diagram.records[message.ended],
+                    Phase::FlowEnd,
+                );
             }
         }
     }
@@ -224,15 +286,16 @@ impl Tracks {
     /// into several.
     fn write(self, writer: &mut EventWriter<'_>) -> io::Result<()> {
         let mut last = None;
-        let mut track = 1_000;
+        let mut track = FIRST_SLICE_THREAD;
         for ((track_group, name), mut slices) in self.0 {
-            let group = track_group.number();
+            let group = track_group.track(GROUP_THREAD);
             if last != Some(track_group) {
                 last = Some(track_group);
-                write_name(writer, "process_name", (group, 0), &track_group.name())?;
-                write_order(writer, "process_sort_index", (group, 0), group)?;
+                write_name(writer, "process_name", group, &track_group.name())?;
+                write_order(writer, "process_sort_index", group, group.pid)?;
             }
             slices.compact_sort_by_key(|slice| slice.from);
+            // The end of the last slice on each of the threads into which the track is split.
             let mut ends: Vec<u64> = Vec::new();
             for slice in &slices {
                 let level = ends
@@ -240,12 +303,13 @@ impl Tracks {
                     .position(|end| *end <= slice.from)
                     .unwrap_or(ends.len());
                 let thread = track + level as u32;
-                let at = (group, thread);
+                let at = track_group.track(thread);
                 if level == ends.len() {
                     ends.push(0);
                     write_name(writer, "thread_name", at, &name)?;
                     write_order(writer, "thread_sort_index", at, thread)?;
                 }
+                // An empty slice also occupies its thread.
                 ends[level] = slice.to.max(slice.from + 1);
                 write_slice(writer, slice, at)?;
             }
@@ -255,13 +319,8 @@ impl Tracks {
     }
 }
 
-fn write_name(
-    writer: &mut EventWriter<'_>,
-    kind: &str,
-    at: (u32, u32),
-    name: &str,
-) -> io::Result<()> {
-    let mut event = Event::new('M', kind, at, 0);
+fn write_name(writer: &mut EventWriter<'_>, kind: &str, at: TrackId, name: &str) -> io::Result<()> {
+    let mut event = Event::new(Phase::Metadata, kind, at, 0);
     event.args = Some(Arguments {
         name: Some(name),
         ..Arguments::default()
@@ -272,10 +331,10 @@ fn write_name(
 fn write_order(
     writer: &mut EventWriter<'_>,
     kind: &str,
-    at: (u32, u32),
+    at: TrackId,
     index: u32,
 ) -> io::Result<()> {
-    let mut event = Event::new('M', kind, at, 0);
+    let mut event = Event::new(Phase::Metadata, kind, at, 0);
     event.args = Some(Arguments {
         sort_index: Some(index),
         ..Arguments::default()
@@ -283,8 +342,8 @@ fn write_order(
     writer.write(&event)
 }
 
-fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: (u32, u32)) -> io::Result<()> {
-    let mut event = Event::new('X', &slice.name, at, slice.from);
+fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: TrackId) -> io::Result<()> {
+    let mut event = Event::new(Phase::Slice, &slice.name, at, slice.from);
     event.dur = Some(microseconds(slice.to - slice.from));
     event.args = Some(Arguments {
         record: Some(slice.record),
@@ -292,13 +351,13 @@ fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: (u32, u32)) -> i
         ..Arguments::default()
     });
     writer.write(&event)?;
-    let Some((number, phase)) = slice.arrow else {
+    let Some(Arrow { id, phase }) = slice.arrow else {
         return Ok(());
     };
     let mut arrow = Event::new(phase, "message", at, slice.from);
     arrow.cat = Some("message");
-    arrow.id = Some(number);
-    arrow.bp = (phase == 'f').then_some('e');
+    arrow.id = Some(id);
+    arrow.bp = (phase == Phase::FlowEnd).then_some(BindingPoint::Enclosing);
     writer.write(&arrow)
 }
 
@@ -309,24 +368,25 @@ fn write_instants(
     diagram: &Diagram<'_>,
     chart: &Chart,
 ) -> io::Result<()> {
-    let number = |node: Option<NodeId>| match node {
-        Some(node) => TrackGroup::Node(node).number(),
-        None => TrackGroup::Rows(Group::Phases).number(),
+    let track = |node: Option<NodeId>| match node {
+        Some(node) => TrackGroup::Node(node).track(INSTANTS_THREAD),
+        None => TrackGroup::Rows(Group::Phases).track(INSTANTS_THREAD),
     };
     for node in chart.nodes.iter().copied().map(Some).chain([None]) {
-        write_name(writer, "thread_name", (number(node), 1), "events")?;
+        write_name(writer, "thread_name", track(node), "events")?;
     }
     let mut describer = Describer::new(Options::FULL);
     let mut positions = diagram.positions().into_iter().peekable();
     for (position, record) in diagram.records.iter().enumerate() {
         let is_drawn = matches!(domain(&record.event), Domain::Net | Domain::Task);
-        if positions.next_if_eq(&position).is_none() || is_drawn {
+        let is_shown = positions.next_if_eq(&position).is_some();
+        if !is_shown || is_drawn {
             describer.learn(record);
             continue;
         }
         let label = describer.plain(record);
-        let mut event = Event::new('i', &label, (number(record.node), 1), record.time);
-        event.s = Some('t');
+        let mut event = Event::new(Phase::Instant, &label, track(record.node), record.time);
+        event.s = Some(Scope::Track);
         event.cat = Some(domain(&record.event).word());
         event.args = Some(Arguments {
             record: Some(record.index),
@@ -337,8 +397,8 @@ fn write_instants(
     let Some(failure) = &chart.failure else {
         return Ok(());
     };
-    let mut event = Event::new('i', &failure.title, (number(None), 1), failure.at.time);
-    event.s = Some('g');
+    let mut event = Event::new(Phase::Instant, &failure.title, track(None), failure.at.time);
+    event.s = Some(Scope::Global);
     event.args = Some(Arguments {
         record: Some(failure.at.record),
         end: Some(&failure.detail),

@@ -93,7 +93,7 @@ impl Holders<'_> {
         let node = self.node;
         let should_end = |(holder, _): &(NodeId, Holding)| *holder == node;
         self.open
-            .end_all(self.rows, self.at, (end, style), should_end);
+            .end_all(self.rows, self.at, end, style, should_end);
     }
 
     /// Tracks leadership of a log, which lasts until the leader sees a later term.

@@ -32,8 +32,7 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
                 open.end(rows, process, at, &reason.to_string(), style);
             }
             TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }) => {
-                let ending = ("its node crashed", Style::Bad);
-                open.end_all(rows, at, ending, |process| {
+                open.end_all(rows, at, "its node crashed", Style::Bad, |process| {
                     Some(process.node) == record.node && process.incarnation == *incarnation
                 });
             }

@@ -220,7 +220,8 @@ impl<K: Ord> OpenBars<K> {
         &mut self,
         rows: &mut Rows,
         at: Point,
-        (end, style): (&str, Style),
+        end: &str,
+        style: Style,
         should_end: impl Fn(&K) -> bool,
     ) where
         K: Clone,

@@ -42,18 +42,38 @@ pub(super) struct Events {
     /// The numbers extracted from all events, concatenated.
     numbers: Vec<u64>,
     /// Hosts, clients, and nodes with their incarnations, each with its lane.
-    places: Vec<(String, u32)>,
+    places: Vec<Place>,
     /// Text templates and their domains. Names are delimited by marks, and numbers are
     /// replaced by placeholders.
     #[serde(rename = "sentences")]
-    templates: Vec<(&'static str, String)>,
+    templates: Vec<Template>,
 }
 
-/// Lookup tables for deduplicating places and templates.
+/// Returns the index of `value` in `values`, to which it is added if it is new.
+fn intern<T: Ord + Clone>(
+    indexes: &mut SortedMap<T, usize>,
+    values: &mut Vec<T>,
+    value: T,
+) -> usize {
+    *indexes.entry(value).or_insert_with_key(|value| {
+        values.push(value.clone());
+        values.len() - 1
+    })
+}
+
+/// A name and its lane. The scripts read it as an array.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Place(String, u32);
+
+/// A domain and a text. The scripts read it as an array.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Template(&'static str, String);
+
+/// The indexes of the places and templates so far.
 #[derive(Default)]
 struct Interned {
-    places: SortedMap<(String, u32), usize>,
-    templates: SortedMap<(&'static str, String), usize>,
+    places: SortedMap<Place, usize>,
+    templates: SortedMap<Template, usize>,
 }
 
 impl Events {
@@ -65,7 +85,8 @@ impl Events {
         let mut positions = positions.iter().peekable();
         let mut last = 0;
         for (position, entry) in timeline.entries.iter().enumerate() {
-            if positions.next_if_eq(&&position).is_none() {
+            let is_shown = positions.next_if_eq(&&position).is_some();
+            if !is_shown {
                 if let Entry::Record(record) = entry {
                     describer.learn(record);
                 }
@@ -82,13 +103,13 @@ impl Events {
                 Entry::Record(record) => {
                     let text = describer.styled(record, STYLE) + timeline.remark(position);
                     let text = without_hash(&text, &record.event);
-                    let place = (describer.place(record), lane);
+                    let place = Place(describer.place(record), lane);
                     events.add(place, domain(&record.event).word(), text, &mut interned);
                 }
                 Entry::Annotation(annotation) => {
                     let remark = timeline.remark(position);
                     let text = format!("{:#}{remark}", annotation.styled(STYLE));
-                    let place = (annotation.source.name.to_string(), lane);
+                    let place = Place(annotation.source.name.to_string(), lane);
                     events.add(
                         place,
                         program_domain(&annotation.event),
@@ -101,28 +122,11 @@ impl Events {
         events
     }
 
-    fn add(
-        &mut self,
-        place: (String, u32),
-        domain: &'static str,
-        text: &str,
-        interned: &mut Interned,
-    ) {
-        let template = self.extract_numbers(text);
-        let next = self.templates.len();
-        let index = *interned
-            .templates
-            .entry((domain, template))
-            .or_insert_with_key(|(_, template)| {
-                self.templates.push((domain, template.clone()));
-                next
-            });
+    fn add(&mut self, place: Place, domain: &'static str, text: &str, interned: &mut Interned) {
+        let template = Template(domain, self.extract_numbers(text));
+        let index = intern(&mut interned.templates, &mut self.templates, template);
         self.template.push(index);
-        let next = self.places.len();
-        let at = *interned.places.entry(place).or_insert_with_key(|place| {
-            self.places.push(place.clone());
-            next
-        });
+        let at = intern(&mut interned.places, &mut self.places, place);
         self.at.push(at);
     }
 
@@ -137,6 +141,7 @@ impl Events {
                 .unwrap_or(digits.len());
             let (digits, after) = digits.split_at(length);
             template.push_str(&rest[..start]);
+            // The scripts print a number without its leading zeros.
             let is_plain = length <= DIGITS_MAX && (length == 1 || !digits.starts_with('0'));
             match digits.parse() {
                 Ok(number) if is_plain => {
