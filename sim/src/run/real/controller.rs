@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 
 use super::figures::Figures;
 use super::merge::{Event, Merge};
-use super::nodes::{ExitCause, Nodes};
+use super::nodes::{ExitCause, NodeState, Nodes, Reaped, Stage};
 use super::process::NodeMessage;
 use super::protocol::NodeCommand;
 use super::proxy::Proxy;
@@ -170,13 +170,13 @@ impl Controller<'_> {
             self.start(node);
         }
         self.wait(BOOT_MAX, |controller| {
-            controller.nodes.all(|node| node.is_booted)
+            controller.nodes.all(NodeState::is_booted)
         })?;
         self.safety()?;
         self.begin(Phase::Liveness);
         self.heal();
         self.nodes
-            .command(&NodeCommand::Settle, |node| node.is_booted);
+            .command(&NodeCommand::Settle, NodeState::is_booted);
         let limit = self.plan.limits.liveness * TIMEOUT_FACTOR;
         let settled = |controller: &Self| {
             controller
@@ -212,18 +212,17 @@ impl Controller<'_> {
         let end = self.plan.limits.safety;
         let left = end.saturating_sub(Duration::from_nanos(self.now()));
         let ends_with_drive = self.scenario.ends_with_drive();
-        self.wait(left, |controller| {
-            ends_with_drive && controller.nodes.all(|node| node.is_driven)
-        })?;
-        let must_end = self.scenario.drive_must_end();
-        if !must_end
-            || self.wait(LAST_STEPS_MAX, |controller| {
-                controller.nodes.all(|node| node.is_driven)
-            })?
-        {
+        let is_driven = |controller: &Self| controller.nodes.all(|node| node.is_driven);
+        self.wait(left, |controller| ends_with_drive && is_driven(controller))?;
+        if !self.scenario.drive_must_end() {
             return Ok(());
         }
-        Err(self.stall(StallBound::Safety))
+        let has_ended = self.wait(LAST_STEPS_MAX, is_driven)?;
+        if has_ended {
+            Ok(())
+        } else {
+            Err(self.stall(StallBound::Safety))
+        }
     }
 
     fn begin(&mut self, phase: Phase) {
@@ -313,7 +312,7 @@ impl Controller<'_> {
     fn stall(&mut self, bound: StallBound) -> Aborted {
         let nodes = self.nodes.states.iter();
         let live = nodes.map(|(node, state)| {
-            let booted = state.is_booted;
+            let booted = state.is_booted();
             let settled = state.is_settled;
             let up = state.is_up();
             let incarnation = state.incarnation;
@@ -365,7 +364,9 @@ impl Controller<'_> {
                 fact,
             } => {
                 let begins = matches!(*event, TraceEvent::Node(NodeEvent::Started { .. }));
-                state.has_started |= begins;
+                if begins {
+                    state.stage = state.stage.max(Stage::Started);
+                }
                 self.tasks += u64::from(matches!(
                     *event,
                     TraceEvent::Task(TaskEvent::Spawned { .. })
@@ -386,7 +387,7 @@ impl Controller<'_> {
             }
             Report::Heartbeat { time } => self.merge.advance(Some(node), time),
             Report::Booted => {
-                state.is_booted = true;
+                state.stage = Stage::Booted;
                 if self.phase == Phase::Liveness
                     && let Some(process) = &mut state.process
                 {
@@ -430,9 +431,9 @@ impl Controller<'_> {
             (_, Err(error)) => self.os_error = Some(error),
             (_, Ok(None)) | (Some(ExitCause::Stopping), Ok(_)) => {}
             (Some(ExitCause::Killed { wiped }), Ok(Some(_))) => self.crashed(node, wiped),
-            (None, Ok(Some((status, words)))) => self.end(Outcome::Panicked {
+            (None, Ok(Some(Reaped { status, log_tail }))) => self.end(Outcome::Panicked {
                 text: format!(
-                    "the process of {node}.{incarnation} exited unexpectedly: {status}\n{words}"
+                    "the process of {node}.{incarnation} exited unexpectedly: {status}\n{log_tail}"
                 ),
                 place: None,
             }),

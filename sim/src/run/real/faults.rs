@@ -168,7 +168,7 @@ impl Controller<'_> {
         for node in nodes.filter(|node| episode.target.covers_node(*node)) {
             let state = self.nodes.get(node);
             let was_up = state.is_up();
-            if let (Some(process), true) = (&state.process, was_up) {
+            if was_up && let Some(process) = &state.process {
                 process.signal(Signal::SIGKILL);
                 state.exit_cause = Some(ExitCause::Killed { wiped: wipe_disk });
             } else if wipe_disk {
@@ -191,7 +191,7 @@ impl Controller<'_> {
         let state = self.nodes.get(node);
         let incarnation = Incarnation(state.incarnation);
         let must_restart = std::mem::take(&mut state.must_restart);
-        if state.has_started {
+        if state.has_started() {
             let crashed = NodeEvent::Crashed { incarnation, wiped };
             self.record(Some(node), TraceEvent::Node(crashed));
         }
@@ -240,19 +240,21 @@ impl Controller<'_> {
             }
             let starts = !last.crash.is_empty() && next.crash.is_empty();
             if state.process.is_some() && !is_up {
+                // The killed process must exit before the next one can take its address and files.
                 state.must_restart |= starts;
                 continue;
             }
-            match (last.pause.is_empty(), next.pause.is_empty()) {
-                (true, false) if is_up => {
-                    self.pause(node);
-                    for episode in &next.pause {
-                        self.mark_effective(*episode);
-                    }
+            let was_paused = !last.pause.is_empty();
+            let is_paused = !next.pause.is_empty();
+            if is_up && is_paused && !was_paused {
+                self.pause(node);
+                for episode in &next.pause {
+                    self.mark_effective(*episode);
                 }
-                (false, true) if is_up => self.resume(node),
-                _ if starts && !is_up => self.start(node),
-                _ => {}
+            } else if is_up && was_paused && !is_paused {
+                self.resume(node);
+            } else if !is_up && starts {
+                self.start(node);
             }
         }
         self.update_paths();
@@ -265,7 +267,7 @@ impl Controller<'_> {
         let set = self.proxy.set(|from, to| {
             // A node listens before it reports that it has started.
             let end = nodes.states.get(&to);
-            let is_listening = end.is_some_and(|end| end.is_up() && end.has_started);
+            let is_listening = end.is_some_and(|end| end.is_up() && end.has_started());
             PathCondition::new(is_listening, &injector.link_faults(from, to))
         });
         self.os_error = self.os_error.take().or(set.err());

@@ -26,6 +26,22 @@ pub(super) enum ExitCause {
     Stopping,
 }
 
+/// The progress that an incarnation has reported, in order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    #[default]
+    Spawned,
+    /// It is listening.
+    Started,
+    Booted,
+}
+
+/// The end of a node's process.
+pub(super) struct Reaped {
+    pub(super) status: ExitStatus,
+    pub(super) log_tail: String,
+}
+
 /// The state of one node.
 #[derive(Default)]
 pub(super) struct NodeState {
@@ -35,16 +51,24 @@ pub(super) struct NodeState {
     pub(super) exit_cause: Option<ExitCause>,
     /// Whether to restart the node once its process has exited.
     pub(super) must_restart: bool,
-    /// Whether the incarnation has reported its start.
-    pub(super) has_started: bool,
-    pub(super) is_booted: bool,
+    pub(super) stage: Stage,
+    /// Whether its workload has ended.
     pub(super) is_driven: bool,
+    /// Whether its check for convergence has ended. That need not follow the end of the workload.
     pub(super) is_settled: bool,
     /// The active faults.
     pub(super) faults: NodeFaults,
 }
 
 impl NodeState {
+    pub(super) fn has_started(&self) -> bool {
+        self.stage >= Stage::Started
+    }
+
+    pub(super) fn is_booted(&self) -> bool {
+        self.stage == Stage::Booted
+    }
+
     /// Returns whether the process is running and not about to exit.
     pub(super) const fn is_up(&self) -> bool {
         self.process.is_some() && self.exit_cause.is_none()
@@ -134,14 +158,14 @@ impl Nodes {
         Ok(())
     }
 
-    /// Reaps a node process that has closed its output. Returns its exit status and the end
-    /// of its log.
-    pub(super) fn reap(&mut self, node: NodeId) -> io::Result<Option<(ExitStatus, String)>> {
+    /// Reaps a node process that has closed its output.
+    pub(super) fn reap(&mut self, node: NodeId) -> io::Result<Option<Reaped>> {
         let Some(mut process) = self.get(node).process.take() else {
             return Ok(None);
         };
         let status = process.wait()?;
-        Ok(Some((status, process.log_tail())))
+        let log_tail = process.log_tail();
+        Ok(Some(Reaped { status, log_tail }))
     }
 
     /// Sends a command to all running nodes that satisfy `holds`.

@@ -123,8 +123,7 @@ impl PacketFilter {
                 all if all >= PARTS => String::new(),
                 parts => format!("numgen random mod {PARTS} < {parts} "),
             };
-            let (NodeId(first), NodeId(second)) = ends;
-            let action = format!("{sampling}counter drop comment \"{first} {second}\"\n");
+            let action = format!("{sampling}counter drop {}\n", comment(*ends));
             let to = proxy_address.ip();
             let from = back.ip();
             let port = proxy_address.port();
@@ -139,6 +138,13 @@ const TABLE: &str = "steadfast";
 
 /// The resolution of the loss probability.
 const PARTS: f64 = 10_000.0;
+
+/// Returns the comment that names a rule's sender and receiver. `nft` lists its counters only as text,
+/// so [`ends_of`] finds their links by this comment.
+fn comment(ends: (NodeId, NodeId)) -> String {
+    let (NodeId(from), NodeId(to)) = ends;
+    format!("comment \"{from} {to}\"")
+}
 
 /// Parses the sender and receiver from a line of the rule listing.
 fn ends_of(line: &str) -> Option<(NodeId, NodeId)> {

@@ -73,13 +73,16 @@ pub(super) struct Path {
     chunks: AtomicU64,
     condition: Mutex<PathCondition>,
     changed: Notify,
+    /// Whether a fault has affected traffic since [`take_hit`](Self::take_hit).
     hit: AtomicBool,
 }
 
 impl Path {
     pub(super) fn new(
-        (from, proxy_address): (NodeId, SocketAddr),
-        (to, end): (NodeId, SocketAddr),
+        from: NodeId,
+        to: NodeId,
+        proxy_address: SocketAddr,
+        end: SocketAddr,
         healthy: Delay,
         seed: u64,
     ) -> Self {
@@ -106,12 +109,13 @@ impl Path {
         self.hit.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn is_blocked(&self) -> bool {
+    /// Attempts to use the path. Returns `false`, and records a hit, if a fault blocks it.
+    pub(super) fn try_pass(&self) -> bool {
         let blocked = self.condition.lock().is_blocked();
         if blocked {
             self.hit.store(true, Ordering::Relaxed);
         }
-        blocked
+        !blocked
     }
 
     /// Samples the delay of the next chunk.
@@ -127,17 +131,21 @@ impl Path {
         Duration::from_nanos(delays.fold(0, u64::saturating_add))
     }
 
-    /// Waits until the destination's listening state equals `wanted`.
-    pub(super) async fn until_listening(&self, wanted: bool) {
-        self.until(|condition| condition.is_listening == wanted)
-            .await;
+    /// Waits until the destination is listening.
+    pub(super) async fn until_listening(&self) {
+        self.until(|condition| condition.is_listening).await;
+    }
+
+    /// Waits until the destination is not listening.
+    pub(super) async fn until_down(&self) {
+        self.until(|condition| !condition.is_listening).await;
     }
 
     /// Waits until the path is not blocked. Returns `false` if it was cut in the meantime,
     /// which discards the waiting data.
     pub(super) async fn until_open(&self) -> bool {
         let mut was_cut = false;
-        if self.is_blocked() {
+        if !self.try_pass() {
             self.until(|condition| {
                 was_cut |= condition.cut;
                 !condition.is_blocked()

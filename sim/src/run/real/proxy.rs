@@ -67,7 +67,7 @@ impl Proxy {
         let mut paths = Paths::new();
         for from in nodes.keys() {
             for (to, end) in nodes.iter().filter(|(to, _)| *to != from) {
-                let path = Path::new((*from, next()?), (*to, *end), healthy, plan.seed);
+                let path = Path::new(*from, *to, next()?, *end, healthy, plan.seed);
                 paths.insert((*from, *to), Arc::new(path));
             }
         }
@@ -186,7 +186,7 @@ fn own_addresses() -> io::Result<impl Iterator<Item = SocketAddr>> {
 /// Forwards all connections from one node to another, including their replies.
 async fn forward_path(path: Arc<Path>, back: Arc<Path>) {
     loop {
-        path.until_listening(true).await;
+        path.until_listening().await;
         let Ok(listener) = TcpListener::bind(path.proxy_address).await else {
             sleep_until(Instant::now() + RETRY_DELAY).await;
             continue;
@@ -204,13 +204,13 @@ async fn forward_path(path: Arc<Path>, back: Arc<Path>) {
             }
         };
         // While the destination is down, refuse connections and close the existing ones.
-        first_of(path.until_listening(false), accepting).await;
+        first_of(path.until_down(), accepting).await;
     }
 }
 
 /// Forwards one connection until either node closes it.
 async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
-    if path.is_blocked() || back.is_blocked() {
+    if !path.try_pass() || !back.try_pass() {
         path.until_open().await;
         back.until_open().await;
         return;
@@ -230,16 +230,12 @@ async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
 /// Forwards each chunk after its delay, until the connection is closed or lost.
 async fn forward_stream(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
-    let mut reading = pin!(read(from, sender, path));
-    let mut writing = pin!(write(to, chunks, path));
-    let mut reads = true;
-    std::future::poll_fn(|context| {
-        if reads && reading.as_mut().poll(context).is_ready() {
-            reads = false;
-        }
-        writing.as_mut().poll(context)
-    })
-    .await;
+    let reading = async {
+        read(from, sender, path).await;
+        // The chunks in flight must still be written.
+        std::future::pending::<()>().await;
+    };
+    first_of(reading, write(to, chunks, path)).await;
 }
 
 /// Bytes in flight, and the time at which they are forwarded.
