@@ -37,15 +37,16 @@ pub(super) fn confirm_suspects<'a>(
     watchdog: Watchdog,
 ) -> Result<Option<String>, String> {
     let queue = replay_order(observations(policy)?);
-    let seeds: SortedSet<u64> = queue.iter().map(|(seed, _)| *seed).collect();
+    let seeds: SortedSet<u64> = queue.iter().map(|replay| replay.seed).collect();
     let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
     policy.is_confirming.store(true, Ordering::Relaxed);
     let mut replayed = SortedSet::new();
     let mut confirmed = leaking_sites(&first_findings(policy, |_| true)?);
-    for (seed, site) in queue {
-        if replayed.len() == budget || confirmed.contains(&site) || !replayed.insert(seed) {
+    for Replay { seed, site, .. } in queue {
+        if replayed.len() == budget || confirmed.contains(&site) || replayed.contains(&seed) {
             continue;
         }
+        replayed.insert(seed);
         let replay = run_isolated(scenario, source(seed), Keep::Report, watchdog.silent());
         let outcome = replay
             .map_err(|error| error.to_string())?
@@ -72,9 +73,20 @@ fn leaking_sites(findings: &[(u64, Finding)]) -> Vec<Site> {
     leaks.map(|(_, finding)| finding.site.clone()).collect()
 }
 
+/// A seed with suspects. The order of the fields is the order of the replays.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Replay {
+    /// The number of earlier seeds with the same kind and count of suspects.
+    repeats: usize,
+    /// The number of higher counts of that kind.
+    rank: usize,
+    seed: u64,
+    site: Site,
+}
+
 /// Orders the seeds with suspects. The kinds of suspects take turns, and each starts with its highest
 /// counts. Seeds that look like an earlier one come last.
-fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<(u64, Site)> {
+fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
     let mut kinds = SortedMap::<_, SortedMap<Reverse<u64>, Vec<u64>>>::new();
     for (seed, observation) in observations {
         if let Observation::Suspects {
@@ -95,14 +107,16 @@ fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<(u64, Site)> {
     for ((site, _), counts) in kinds {
         for (rank, seeds) in counts.into_values().enumerate() {
             let seeds = seeds.into_iter().enumerate();
-            queue.extend(seeds.map(|(repeats, seed)| (repeats, rank, seed, site.clone())));
+            queue.extend(seeds.map(|(repeats, seed)| Replay {
+                repeats,
+                rank,
+                seed,
+                site: site.clone(),
+            }));
         }
     }
     queue.compact_sort();
     queue
-        .into_iter()
-        .map(|(.., seed, site)| (seed, site))
-        .collect()
 }
 
 /// Returns the finding of the lowest seed for each problem and site, among the selected seeds.

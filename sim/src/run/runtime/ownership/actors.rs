@@ -32,8 +32,8 @@ pub(crate) struct Actors {
     failures: SortedMap<(NodeId, Site), u64>,
     /// The actors that processes have spawned, by node and number.
     helpers: SortedMap<(NodeId, u64), Helper>,
-    /// Those processes, each with whether it has left its helpers behind.
-    spawners: SortedMap<ProcessId, bool>,
+    /// Those processes.
+    spawners: SortedMap<ProcessId, Spawner>,
     /// The processes that have started after the workload of a census run. A repetition of the test's
     /// body may have started them, so their helpers are not counted.
     repeated: SortedSet<ProcessId>,
@@ -51,6 +51,17 @@ struct EncodedMessage {
     value: EncodedValue,
 }
 
+/// The state of a process that has spawned actors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Spawner {
+    Running,
+    /// A worker has returned. It may only have had the job of spawning actors.
+    Finished,
+    /// It has exited, and has left its helpers behind.
+    Gone,
+}
+
+/// An actor that a process has spawned.
 struct Helper {
     actor: &'static str,
     spawner: ProcessId,
@@ -80,6 +91,7 @@ impl Actors {
     }
 }
 
+/// Returns the site of an actor type. All instances of a generic type share it.
 fn site(actor: &'static str) -> Site {
     Site::named(actor.split('<').next().unwrap_or(actor))
 }
@@ -114,7 +126,7 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
             report(state, Problem::FailedOperation, &site(actor), source, error);
         }
         ActorEvidence::Spawned { actor, number, by } => {
-            on_helper(state, now, (node, *number), actor, *by);
+            on_helper(state, now, node, *number, actor, *by);
         }
         ActorEvidence::Unreferenced(number) => {
             if let Some(helper) = actors.helpers.get_mut(&(node, *number)) {
@@ -152,7 +164,14 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
     }
 }
 
-fn on_helper(state: &mut State, now: u64, id: (NodeId, u64), actor: &'static str, by: ProcessId) {
+fn on_helper(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    number: u64,
+    actor: &'static str,
+    by: ProcessId,
+) {
     let actors = &mut state.actors;
     let is_counted = !actors.repeated.contains(&by);
     let helper = Helper {
@@ -161,10 +180,10 @@ fn on_helper(state: &mut State, now: u64, id: (NodeId, u64), actor: &'static str
         spawner: by,
         is_referenced: true,
     };
-    actors.helpers.insert(id, helper);
-    actors.spawners.insert(by, false);
+    actors.helpers.insert((node, number), helper);
+    actors.spawners.insert(by, Spawner::Running);
     let group = Group::Actors(site(actor));
-    recount(state, now, id.0, group, |it| it + usize::from(is_counted));
+    recount(state, now, node, group, |it| it + usize::from(is_counted));
 }
 
 /// Reports the messages and replies that another node could not have received.
@@ -219,9 +238,12 @@ pub(crate) fn on_exit(state: &mut State, now: u64, process: ProcessId, reason: &
     let path = state.actors.paths.remove(&process);
     let actor = state.actors.instances.remove(&process);
     state.actors.repeated.remove(&process);
-    if let Some(has_left) = state.actors.spawners.get_mut(&process) {
-        // A worker that returns may only have had the job of spawning actors.
-        *has_left = reason.is_abnormal() || actor.is_some();
+    if let Some(spawner) = state.actors.spawners.get_mut(&process) {
+        *spawner = if reason.is_abnormal() || actor.is_some() {
+            Spawner::Gone
+        } else {
+            Spawner::Finished
+        };
     }
     if let Some(actor) = actor
         && let ExitReason::Panic(text) = reason
@@ -269,7 +291,7 @@ pub(super) fn suspects(state: &State) -> Vec<(NodeId, Site)> {
     } = &state.actors;
     helpers
         .iter()
-        .filter(|(_, helper)| !helper.is_referenced && spawners[&helper.spawner])
+        .filter(|(_, helper)| !helper.is_referenced && spawners[&helper.spawner] == Spawner::Gone)
         .map(|((node, _), helper)| (*node, site(helper.actor)))
         .filter(|(_, site)| !policy.allows(site))
         .collect()

@@ -29,6 +29,25 @@ const STALLED_MAX: usize = 100;
 /// The maximum number of tasks of a host that are checked for being threads.
 const THREADS_CHECKED_MAX: usize = 3;
 
+/// The reason why a task or an actor is a suspect.
+#[derive(Debug, Clone, Copy)]
+enum Suspicion {
+    UnreadError,
+    Orphan(Cause),
+    Actor,
+}
+
+impl Suspicion {
+    /// Returns the key by which the test groups its suspects.
+    fn key(self) -> &'static str {
+        match self {
+            Self::UnreadError => "unread",
+            Self::Orphan(cause) => cause.describe(),
+            Self::Actor => "",
+        }
+    }
+}
+
 /// The tasks and actors that may be orphans, and the errors that may never be read. Tasks that are
 /// spawned later are ignored.
 pub(crate) struct Suspects {
@@ -52,14 +71,14 @@ impl Suspects {
     fn tasks<'a>(
         &self,
         state: &'a State,
-    ) -> impl Iterator<Item = (u64, &'a Site, &'static str)> + use<'a> {
+    ) -> impl Iterator<Item = (u64, &'a Site, Suspicion)> + use<'a> {
         let tasks = state.tracked.all.range(..=self.last_number);
         tasks.filter_map(|(number, task)| {
             let site = task.site.as_ref()?;
             let reason = match task.error {
                 Some(_) if state.tracked.awaits_join(task) => return None,
-                Some(_) => "unread",
-                None => facts(state, task)?.causes().next()?.describe(),
+                Some(_) => Suspicion::UnreadError,
+                None => Suspicion::Orphan(facts(state, task)?.causes().next()?),
             };
             let is_allowed = state.findings.policy.as_ref()?.allows(site);
             (!is_allowed).then_some((*number, site, reason))
@@ -74,10 +93,10 @@ impl Suspects {
     pub(crate) fn defer(&self, state: &mut State) {
         let tasks = self
             .tasks(state)
-            .map(|(_, site, reason)| (site.clone(), reason));
+            .map(|(_, site, reason)| (site.clone(), reason.key()));
         let actors = super::actors::suspects(state)
             .into_iter()
-            .map(|(_, site)| (site, ""));
+            .map(|(_, site)| (site, Suspicion::Actor.key()));
         let mut counts = SortedMap::<_, u64>::new();
         for key in tasks.chain(actors) {
             *counts.entry(key).or_default() += 1;

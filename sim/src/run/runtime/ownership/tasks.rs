@@ -150,6 +150,7 @@ impl Tasks {
         if previous.is_some_and(|previous| previous.end == link.end) {
             return;
         }
+        // A task was spawned for an accepted connection if that is older, and is the first that it uses.
         let is_inherited = link.opened_at <= task.spawned_at;
         if task.origin == Some(link) || link.is_accepted && is_inherited && previous.is_none() {
             task.origin = Some(link);
@@ -322,12 +323,14 @@ pub(super) fn spawned(
             task: number,
         });
     }
-    if let Some(link) = origin.filter(|link| !link.is_accepted)
-        && let Some(previous) = history.latest.insert(link.remote, number)
-        && let Some(previous) = tasks.all.get_mut(&previous)
-        && let Some(old) = previous.origin.filter(|old| *old != link)
-    {
-        previous.is_replaced = !state.sockets.status(old.end).is_connected;
+    if let Some(link) = origin.filter(|link| !link.is_accepted) {
+        // A task for a new connection to an address replaces the task for a connection that has ended.
+        let previous = history.latest.insert(link.remote, number);
+        if let Some(previous) = previous.and_then(|previous| tasks.all.get_mut(&previous))
+            && let Some(old) = previous.origin.filter(|old| *old != link)
+        {
+            previous.is_replaced = !state.sockets.status(old.end).is_connected;
+        }
     }
     annotate_task(state, now, number, ProgramEvent::Task(TaskChange::Spawned));
     recount(state, now, host, Group::Tasks(site), |count| count + 1);
@@ -345,9 +348,13 @@ fn inherited_link(state: &State, host: NodeId, parent: Option<u64>) -> Option<Li
             .copied()
             .filter(is_open);
     };
-    let links = [parent.link.filter(is_open), parent.origin];
-    let accepted = links.into_iter().flatten().find(|link| link.is_accepted);
-    accepted.or(links[0]).or(links[1])
+    let last_used = parent.link.filter(is_open);
+    // A request that the parent serves takes precedence over the connections that it has opened.
+    let mut links = [last_used, parent.origin].into_iter().flatten();
+    links
+        .find(|link| link.is_accepted)
+        .or(last_used)
+        .or(parent.origin)
 }
 
 pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) {
@@ -430,7 +437,10 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
         }
         Handle::Joined | Handle::Detached | Handle::Abandoned => {
             tasks.error_read_at = Some(now);
-            if let Some((source, task)) = remove(state, number).filter(|_| state.is_stopping) {
+            let removed = remove(state, number);
+            if state.is_stopping
+                && let Some((source, task)) = removed
+            {
                 let joined = state.tracked.joined_at_exit.entry(task.host);
                 joined.or_insert((source, task));
             }

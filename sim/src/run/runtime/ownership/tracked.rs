@@ -150,12 +150,19 @@ impl Running {
         let shared = &self.instance.shared;
         let now = shared.now();
         let polled_at = self.polled_at.replace(now);
+        // The world needs the waker from the first poll. Later polls skip the lock if they can.
         let needs_lock = polled_at.is_none() || shared.inspects_tasks.load(Ordering::Relaxed);
-        if !(needs_lock && shared.lock().tracked.before_poll(self.number, waker)) {
+        let is_inspected = if needs_lock {
+            shared.lock().tracked.before_poll(self.number, waker)
+        } else {
+            false
+        };
+        if !is_inspected {
             self.activity.set(now);
             let Some(timer_at) = &mut self.timer_at else {
                 return poll(waker);
             };
+            // A census run distinguishes the work that reaches a task from its own periodic work.
             HAS_TIMER_ELAPSED.set(false);
             poll(waker);
             if HAS_TIMER_ELAPSED.get() {
@@ -291,7 +298,10 @@ pub(crate) fn track_program<F>(runtime: &SimRuntime, name: Option<Label>, future
 
 /// The source location of a timeout, and the simulated time at which it was created.
 #[derive(Debug, Clone, Copy)]
-pub struct TimeoutStart(&'static Location<'static>, u64);
+pub struct TimeoutStart {
+    location: &'static Location<'static>,
+    since: u64,
+}
 
 impl TimeoutStart {
     /// Returns the start of a timeout that the caller creates.
@@ -299,12 +309,16 @@ impl TimeoutStart {
     #[must_use]
     pub fn here() -> Self {
         let now = SimRuntime::current().map_or(0, |runtime| runtime.0.shared.now());
-        Self(Location::caller(), now)
+        Self {
+            location: Location::caller(),
+            since: now,
+        }
     }
 }
 
 /// Records that a timeout has elapsed while it waited for a future of the type `future`.
-pub fn timed_out(TimeoutStart(location, since): TimeoutStart, future: &str, waker: &Waker) {
+pub fn timed_out(start: TimeoutStart, future: &str, waker: &Waker) {
+    let TimeoutStart { location, since } = start;
     let Some(runtime) = SimRuntime::current() else {
         return;
     };
