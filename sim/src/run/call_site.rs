@@ -1,4 +1,7 @@
 //! Reduces a backtrace to the frames that locate a call.
+//!
+//! Stable Rust exposes the frames of a [`Backtrace`](std::backtrace::Backtrace) only as text, which
+//! [`frames`] parses.
 
 use crate::run::panic::portable_path;
 

@@ -49,6 +49,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
     if failure.shrink != Some(Duration::ZERO) {
         remarks.extend(shrink_run(failure, &mut planned));
     }
+    // The report must have only the files and hints of the replay, not those of the earlier runs.
     failure.monitor.forget_installed_files();
     failure.monitor.hints.take();
     let replay = AnnotatedRun::replay(failure.scenario, &planned, failure.watchdog);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::clients::{CountsByName, OperationCounts};
+use crate::fault::{ExtendedFault, Fault};
 use crate::record::RunReport;
 use crate::run::isolation::{Separation, has_case_generator, is_echo};
 use crate::run::os::{self, MomentCounts, RunCounts};
@@ -178,7 +179,11 @@ pub(super) fn warn_if_not_isolated(name: &str, separation: Separation) {
     thread_local! {
         static WAS_CHECKED: Cell<bool> = const { Cell::new(false) };
     }
-    if separation == Separation::Thread && !WAS_CHECKED.replace(true) && !has_case_generator() {
+    if separation != Separation::Thread || WAS_CHECKED.get() {
+        return;
+    }
+    WAS_CHECKED.set(true);
+    if !has_case_generator() {
         warn(&format!(
             "{name} runs on threads instead of processes, because a second execution of the test \
              does not make the same call: statics are not reset, orphans need `.check_tasks()`, and \
@@ -223,8 +228,15 @@ impl fmt::Display for Summary {
         if let Some(line) = self.describe_printed() {
             write!(f, "\n{line}")?;
         }
-        let is_ending = |fault: &String| fault == "crash" || fault == "kill";
-        if !self.moments.is_empty() && self.effective.keys().any(is_ending) {
+        // Only these faults hit moments. A `RunReport` has just the names of its faults.
+        let hitting = [
+            Fault::Crash { wipe_disk: false },
+            ExtendedFault::Kill.into(),
+        ];
+        let has_hit = hitting
+            .iter()
+            .any(|fault| self.effective.contains_key(fault.word()));
+        if !self.moments.is_empty() && has_hit {
             write!(f, "\n{}", self.moments.describe(false))?;
         }
         Ok(())

@@ -1,4 +1,7 @@
 //! The events that start and end episodes.
+//!
+//! [`Trigger`] is exhaustive and stored in capsules, so the triggers for named events are encoded in
+//! the text of a [`Trigger::Note`]. Only this file prints and parses that text.
 
 use serde::{Deserialize, Serialize};
 use steadfast::Label;

@@ -25,14 +25,21 @@ pub(super) fn is_event(line: &str) -> bool {
     is_process && kind.starts_with(':')
 }
 
-/// Returns the logger and the message of a log line in one of these layouts:
+/// A line from a logger.
+enum Logged<'a> {
+    /// A message of [`LOGGER`].
+    Operations(&'a str),
+    Other,
+}
+
+/// Parses a log line in one of these layouts:
 ///
 /// ```text
 /// INFO  jepsen.util - 0  :invoke  :read  nil
 /// INFO [2017-03-30 15:28:17,423] jepsen worker 0 - jepsen.util 0  :invoke  :read  nil
 /// 2021-02-26 23:39:01,300{GMT}  INFO  [jepsen worker 0] jepsen.util: 0  :invoke  :read  nil
 /// ```
-fn logged(line: &str) -> Option<(&str, &str)> {
+fn logged(line: &str) -> Option<Logged<'_>> {
     let mut words = line.split_whitespace();
     let first = words.next()?;
     let is_level = |word: &str| LEVELS.contains(&word);
@@ -45,10 +52,12 @@ fn logged(line: &str) -> Option<(&str, &str)> {
         rest.starts_with(|next: char| next == ':' || next.is_whitespace())
     });
     let Some((_, message)) = of_operations else {
-        return Some(("", line));
+        return Some(Logged::Other);
     };
     let message = message.trim_start_matches(':').trim_start();
-    Some((LOGGER, message.strip_prefix("- ").unwrap_or(message)))
+    Some(Logged::Operations(
+        message.strip_prefix("- ").unwrap_or(message),
+    ))
 }
 
 /// Returns whether a word is a date, such as `2021-02-26`.
@@ -66,7 +75,7 @@ fn is_number(word: &str) -> bool {
 pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, SyntaxError> {
     let event = match logged(line) {
         // This logger also writes messages that are not events.
-        Some((LOGGER, message)) if is_event(message) => message,
+        Some(Logged::Operations(message)) if is_event(message) => message,
         Some(_) => return Ok(Line::Skipped),
         None if in_log && !is_event(line) => return Ok(Line::Skipped),
         None => line,

@@ -339,7 +339,8 @@ fn execute_inner(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
         return Ok(None);
     };
     let is_reusable = ENVIRONMENT.get().is_empty();
-    let mut inner = match is_reusable.then(|| INNER.take()).flatten() {
+    let waiting = if is_reusable { INNER.take() } else { None };
+    let mut inner = match waiting {
         Some(inner) => inner,
         None => Inner::spawn(&test)?,
     };
@@ -362,6 +363,12 @@ fn execute_inner(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
     Ok(response)
 }
 
+/// A call that an inner process has executed.
+struct Executed {
+    query: Vec<u8>,
+    result: Vec<u8>,
+}
+
 /// An inner process. Dropping it kills the process.
 struct Inner {
     process: Child,
@@ -370,8 +377,8 @@ struct Inner {
     output: Output,
     /// The positions of the outer process's calls that it has reached.
     reached: SortedSet<usize>,
-    /// The queries and results of the calls that it has executed before the outer process made them.
-    ahead: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The calls that it has executed before the outer process made them.
+    ahead: Vec<Executed>,
     /// Whether it has sent a result, and is waiting for the signal to continue.
     is_paused: bool,
 }
@@ -404,10 +411,9 @@ impl Inner {
     fn execute_last(&mut self, calls: &[Call]) -> Result<Option<Vec<u8>>, RelayError> {
         let last = calls.len() - 1;
         let wanted = query(calls[last].input_digest);
-        if let Some(index) = self.ahead.iter().position(|(query, _)| *query == wanted) {
+        if let Some(index) = self.ahead.iter().position(|call| call.query == wanted) {
             self.reached.insert(last);
-            let (_, result) = self.ahead.remove(index);
-            return Ok(Some(result));
+            return Ok(Some(self.ahead.remove(index).result));
         }
         while let Some(received) = self.receive()? {
             let position = (0..calls.len()).find(|position| {
@@ -427,13 +433,16 @@ impl Inner {
                 self.output.drain(&mut self.printed, Duration::ZERO)?;
                 return Ok(Some(result));
             }
-            self.ahead.push((received, result));
+            self.ahead.push(Executed {
+                query: received,
+                result,
+            });
         }
         let status = self.process.wait()?;
         // A case that failed there is run here later, unless an equal call has taken its place.
-        let is_left = |(failed, _): &(Vec<u8>, Vec<u8>)| {
+        let is_left = |failed: &Executed| {
             let mut earlier = calls[..last].iter();
-            earlier.all(|call| query(call.input_digest) != *failed)
+            earlier.all(|call| query(call.input_digest) != failed.query)
         };
         if status.success() || self.ahead.last().is_some_and(is_left) {
             VARIES.set(Some(true));
@@ -451,7 +460,8 @@ impl Inner {
     /// Waits for the next message, while reading the output so that its pipe does not fill up. Returns
     /// `None` if the process exits.
     fn receive(&mut self) -> Result<Option<Vec<u8>>, RelayError> {
-        if std::mem::take(&mut self.is_paused) {
+        if self.is_paused {
+            self.is_paused = false;
             write_frame(&mut self.socket, &[])?;
         }
         let mut reader = FrameReader::default();

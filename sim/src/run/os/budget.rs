@@ -132,9 +132,10 @@ impl Budget {
         if sample.simulated >= self.progress.sample.simulated + PROGRESS_MIN {
             self.progress = self.last;
         }
-        let total = match self.is_extensible {
-            true => self.limit.saturating_mul(EXTENSION_FACTOR),
-            false => self.limit,
+        let total = if self.is_extensible {
+            self.limit.saturating_mul(EXTENSION_FACTOR)
+        } else {
+            self.limit
         };
         if charged >= total {
             Some(Expiry::Total(total))
@@ -150,9 +151,10 @@ impl Budget {
     pub(crate) fn standstill(&self) -> Option<Standstill> {
         let time = self.last.charged - self.arrival.charged;
         let cpu = (self.last.sample.own_cpu).saturating_sub(self.arrival.sample.own_cpu);
-        let activity = match cpu * BLOCKED_FACTOR < time {
-            true => Standstill::Blocked,
-            false => Standstill::Busy,
+        let activity = if cpu * BLOCKED_FACTOR < time {
+            Standstill::Blocked
+        } else {
+            Standstill::Busy
         };
         (time >= STUCK_AFTER.min(self.limit / 4)).then_some(activity)
     }

@@ -67,6 +67,7 @@ fn read(file: &File) -> SortedMap<String, bool> {
 
 /// Adds the result of an assertion to the current collection, if there is one.
 pub(crate) fn record_assertion(name: &'static str, holds: bool) {
+    // A result is new if it is the first, or the first that holds: `None < Some(false) < Some(true)`.
     let is_new = KNOWN.with_borrow_mut(|known| {
         let is_new = known.get(name).copied() < Some(holds);
         *known.entry(name).or_default() |= holds;

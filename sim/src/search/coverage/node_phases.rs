@@ -14,19 +14,29 @@ use steadfast::runtime::{NodeId, StorageOperation};
 use super::protocol_phase::ProtocolPhase;
 use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Down,
+    /// No child has started yet.
+    Booting,
+    Running,
+}
+
 /// The protocol state of one node. Memory is bounded by its operations in progress.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NodePhases {
-    is_up: bool,
-    /// Whether no child has started yet.
-    has_no_children: bool,
+    stage: Stage,
     /// Whether the node is reading files, which happens only at startup.
     is_reading: bool,
     is_electing: bool,
+    /// The indexes of the last log entries that it has stored and applied.
     stored: u64,
     applied: u64,
+    /// The files with unsynced appends and replacements.
     appended: SortedSet<Label>,
     replaced: SortedSet<Label>,
+    /// The numbers of locks and leaderships that it holds, and whose entries it has yet to remove.
     held: u32,
     releasing: u32,
     restarting: SortedSet<(ProcessId, Label)>,
@@ -39,7 +49,7 @@ impl NodePhases {
     pub(super) fn now(&self) -> impl Iterator<Item = ProtocolPhase> {
         use ProtocolPhase as P;
         let busy = [
-            (P::Booting, self.has_no_children || self.is_reading),
+            (P::Booting, self.stage == Stage::Booting || self.is_reading),
             (P::Electing, self.is_electing),
             (P::Writing, !self.appended.is_empty()),
             (P::Replicating, self.stored > self.applied),
@@ -52,7 +62,7 @@ impl NodePhases {
         ];
         let idle = (P::Idle, busy.iter().all(|(_, is)| !is));
         let all = busy.into_iter().chain([idle]);
-        let is_up = self.is_up;
+        let is_up = self.stage != Stage::Down;
         all.filter(move |(_, is)| *is && is_up)
             .map(|(phase, _)| phase)
     }
@@ -89,8 +99,7 @@ impl NodePhases {
         match event {
             NodeEvent::Started { .. } => {
                 *self = Self {
-                    is_up: true,
-                    has_no_children: true,
+                    stage: Stage::Booting,
                     ..Self::default()
                 };
             }
@@ -130,7 +139,9 @@ impl NodePhases {
             }
             | S::ChildRemoved { supervisor, child }
             | S::RestartCancelled { supervisor, child } => {
-                self.has_no_children = false;
+                if self.stage == Stage::Booting {
+                    self.stage = Stage::Running;
+                }
                 self.restarting.remove(&(*supervisor, child.clone()));
             }
             S::SupervisorStopping { supervisor, .. } => {

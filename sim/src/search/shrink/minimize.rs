@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use steadfast::__private::collections::SortedSet;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::search::Search;
+use super::search::{Candidate, Search};
 use crate::plan::Plan;
 use crate::sweep::PlannedRun;
 
@@ -36,6 +36,14 @@ pub(super) trait Oracle {
     fn fails(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, Self::Error>;
 }
 
+/// A candidate whose run has yet to end.
+struct InFlight {
+    candidate: Candidate,
+    digest: u128,
+    /// The state of the search when it returned the candidate.
+    checkpoint: Search,
+}
+
 /// Returns the smallest plan that fails like `failed`, and whether the search completed.
 pub(super) fn minimize<A: Oracle>(
     failed: PlannedRun,
@@ -53,7 +61,7 @@ pub(super) fn minimize<A: Oracle>(
         let mut ahead = search.clone();
         let mut known = seen.clone();
         let mut is_end = false;
-        let in_flight = RefCell::new(VecDeque::new());
+        let in_flight = RefCell::new(VecDeque::<InFlight>::new());
         let mut plans = std::iter::from_fn(|| {
             loop {
                 let Some(candidate) = ahead.candidate(&smallest) else {
@@ -63,25 +71,28 @@ pub(super) fn minimize<A: Oracle>(
                 let checkpoint = ahead.clone();
                 ahead.rejected(&smallest.plan);
                 let digest = digest(&candidate.plan);
-                if known.insert(digest) && can_be_run(&candidate.plan) {
+                let is_new = known.insert(digest);
+                if is_new && can_be_run(&candidate.plan) {
                     let plan = candidate.plan.clone();
-                    in_flight
-                        .borrow_mut()
-                        .push_back((checkpoint, digest, candidate));
+                    in_flight.borrow_mut().push_back(InFlight {
+                        candidate,
+                        digest,
+                        checkpoint,
+                    });
                     return Some(plan);
                 }
             }
         });
         let mut failing = None;
         oracle.run_each(&mut plans, &mut |run| {
-            let Some((checkpoint, digest, candidate)) = in_flight.borrow_mut().pop_front() else {
+            let Some(ended) = in_flight.borrow_mut().pop_front() else {
                 return ControlFlow::Break(());
             };
-            seen.insert(digest);
-            search = checkpoint;
+            seen.insert(ended.digest);
+            search = ended.checkpoint;
             match run {
                 Some(run) => {
-                    failing = Some((run, candidate));
+                    failing = Some((run, ended.candidate));
                     ControlFlow::Break(())
                 }
                 None => {

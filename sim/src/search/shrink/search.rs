@@ -287,14 +287,15 @@ impl Candidate {
     /// operations.
     fn controlled(self) -> Self {
         let mut control = self.plan.clone();
-        let needed = if control.episodes.is_empty() {
-            !std::mem::take(&mut control.operations).is_empty()
-        } else {
+        if !control.episodes.is_empty() {
             control.episodes.clear();
-            true
-        };
+        } else if !control.operations.is_empty() {
+            control.operations.clear();
+        } else {
+            return self;
+        }
         Self {
-            control: needed.then_some(control),
+            control: Some(control),
             ..self
         }
     }

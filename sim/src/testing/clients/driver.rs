@@ -235,7 +235,8 @@ fn failed(call: RecordedCall, error: String) -> String {
     error
 }
 
-/// Splits an operation's action into its name and key.
+/// Splits an operation's action into its name and key. An [`Operation`] is stored in capsules, and has
+/// no field for a key.
 fn parse_action(operation: &Operation) -> (&str, Option<&str>) {
     match operation.action.split_once(' ') {
         Some((op, key)) => (op, Some(key)),

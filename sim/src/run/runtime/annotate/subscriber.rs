@@ -37,8 +37,20 @@ pub(super) struct LogSubscriber {
 struct Spans {
     open: SortedMap<u64, Span>,
     created: u64,
-    /// The entered spans, each with the program that entered it.
-    entered: Vec<(Option<(NodeId, Label)>, u64)>,
+    entered: Vec<Entered>,
+}
+
+/// A span that a program has entered. All programs share a thread, but not their current span.
+struct Entered {
+    program: Option<Program>,
+    span: u64,
+}
+
+/// A host or a client. All clients share one node.
+#[derive(PartialEq, Eq)]
+struct Program {
+    node: NodeId,
+    name: Label,
 }
 
 struct Span {
@@ -52,8 +64,8 @@ struct Span {
 impl Spans {
     fn current(&self) -> Option<u64> {
         let program = current_program();
-        let entry = self.entered.iter().rfind(|(other, _)| *other == program);
-        entry.map(|(_, id)| *id)
+        let entry = self.entered.iter().rfind(|it| it.program == program);
+        entry.map(|it| it.span)
     }
 
     fn parent(&self, explicit: Option<&Id>, is_contextual: bool) -> Option<u64> {
@@ -158,18 +170,15 @@ impl Subscriber for LogSubscriber {
     }
 
     fn enter(&self, id: &Id) {
-        self.spans
-            .lock()
-            .entered
-            .push((current_program(), id.into_u64()));
+        self.spans.lock().entered.push(Entered {
+            program: current_program(),
+            span: id.into_u64(),
+        });
     }
 
     fn exit(&self, id: &Id) {
         let entered = &mut self.spans.lock().entered;
-        if let Some(position) = entered
-            .iter()
-            .rposition(|(_, other)| *other == id.into_u64())
-        {
+        if let Some(position) = entered.iter().rposition(|it| it.span == id.into_u64()) {
             entered.remove(position);
         }
     }
@@ -222,12 +231,13 @@ impl Visit for Fields {
     }
 }
 
-/// Returns the node and the name of the running host or client. All clients share one node.
-fn current_program() -> Option<(NodeId, Label)> {
+/// Returns the running program, unless the simulator holds the lock.
+fn current_program() -> Option<Program> {
     let runtime = SimRuntime::current()?;
     let node = runtime.0.node;
     let state = runtime.0.shared.try_lock()?;
-    Some((node, source(&state, node, current_task()).name))
+    let name = source(&state, node, current_task()).name;
+    Some(Program { node, name })
 }
 
 fn level(metadata: &Metadata<'_>) -> Level {

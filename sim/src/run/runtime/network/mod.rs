@@ -116,6 +116,7 @@ impl State {
         let is_cut = effect
             .as_ref()
             .is_some_and(|effect| effect.lost == Some(DropCause::Cut));
+        // A sender behind a cut cannot observe that the receiver is down.
         if is_down && !is_cut {
             self.record_refused(now, id);
             return Err(SendError::Unreachable { peer: to });
@@ -200,6 +201,7 @@ impl State {
 
     /// Scales a send delay by the node's slowdown factor.
     fn slowed(&mut self, now: u64, from: NodeId, delay: u64) -> u64 {
+        // The factor is in thousandths.
         let slow = self.node(from).clock.slow();
         if slow <= 1_000 {
             return delay;

@@ -108,9 +108,12 @@ impl FileTree {
     /// Accounts for a change of `len` bytes to a file. If the earlier ones have reached
     /// [`DIRTY_MAX`], it first makes the whole disk durable.
     pub(in crate::run::runtime::disk) fn add_dirty(&mut self, file: &Entry, len: usize) {
-        let (true, Entry::File(number, content)) = (self.has_journal(), file) else {
+        let Entry::File(number, content) = file else {
             return;
         };
+        if !self.has_journal() {
+            return;
+        }
         if self.writeback.dirty_len >= DIRTY_MAX {
             self.write_back_all();
         }
