@@ -30,6 +30,7 @@ pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, h
         .with(u64::from(node.0));
     let model = state.model;
     let disk = &mut state.node_mut(node).disk;
+    // Writeback that is due decides which data counts as synced.
     disk.tree.at(now, model);
     if let Some(text) = corrupt_file(disk, key, how) {
         state.mark_effective(now, episode);

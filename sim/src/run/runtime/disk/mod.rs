@@ -14,7 +14,7 @@ mod storage;
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::FileName;
 
-use self::file_content::{FileContent, Survivors};
+use self::file_content::{Crashed, FileContent, Survivors};
 use self::file_tree::FileTree;
 use crate::plan::{Key, SimulationModel};
 use crate::trace::annotation::{OnExt4, Remainder};
@@ -150,17 +150,18 @@ impl Disk {
                 }
                 Some(key) => Survivors::Prefix(key),
             };
-            if let Some((len, torn)) = file.content.crash(survivors) {
+            let crashed = file.content.crash(survivors);
+            if let Some(Crashed { lost, is_torn }) = crashed {
                 let details = (report == LossReport::Detailed).then(|| LossDetails {
                     path: name.to_string(),
-                    changed_len: len,
-                    remainder: Remainder::of_tail(torn),
+                    changed_len: lost,
+                    remainder: Remainder::of_tail(is_torn),
                     on_ext4: None,
                 });
                 losses.push(Loss {
                     file: name.clone(),
-                    len,
-                    torn,
+                    len: lost,
+                    torn: is_torn,
                     details,
                 });
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BinaryHeap;
 
-use super::{Change, Durability, FileContent, PAGE, SyncPoint, copy, resize, write};
+use super::{Change, Durability, FileContent, PAGE, Pending, SyncPoint, copy, resize, write};
 use crate::plan::Key;
 use crate::trace::annotation::OnExt4;
 
@@ -38,7 +38,7 @@ impl FileContent {
         self.journaled.committed = self.journaled.committed.max(point.0);
         for index in first..self.covered(point) {
             let durable = self.durable.get_or_insert_default();
-            let (change, _) = &mut self.changes[index];
+            let change = &mut self.changes[index].change;
             if let Change::Resize(len) = *change {
                 resize(durable, len);
                 *change = Change::NOTHING;
@@ -59,11 +59,12 @@ impl FileContent {
         let retired = self.retired;
         let first = self.covered(SyncPoint(self.journaled.indexed));
         let Progress { indexed, ends, .. } = &mut self.journaled;
+        // Retired writes are removed only when they dominate, which keeps the amortized cost constant.
         if ends.len() > 2 * self.changes.len() {
             ends.retain(|(_, position)| *position >= retired);
         }
         for index in first..count {
-            if let Some((at, data)) = self.changes[index].0.as_write() {
+            if let Some((at, data)) = self.changes[index].change.as_write() {
                 ends.push((*at + data.len(), retired + index as u64));
             }
         }
@@ -75,7 +76,7 @@ impl FileContent {
             let Some(index) = position.checked_sub(retired) else {
                 continue;
             };
-            let (change, _) = &mut self.changes[index as usize];
+            let change = &mut self.changes[index as usize].change;
             match change.as_write() {
                 Some((at, data)) if *at < len => {
                     data.truncate(len - *at);
@@ -99,7 +100,9 @@ impl FileContent {
         }
         let is_fine = key.with_text("unit").chance(0.5);
         let unit = if is_fine { SECTOR } else { PAGE };
-        self.write_units(key, unit, self.covered(end), 0);
+        // The length is left to the journal.
+        let length_point = 0;
+        self.write_units(key, unit, self.covered(end), length_point);
         self.durable != before
     }
 
@@ -110,7 +113,9 @@ impl FileContent {
         let whole = key.below(count + 1);
         self.finish_sync(SyncPoint(self.retired + whole));
         if whole < count
-            && let Some((Change::Write { at, data }, Durability::Unsynced)) = self.changes.first()
+            && let Some(first) = self.changes.first()
+            && first.durability == Durability::Unsynced
+            && let Change::Write { at, data } = &first.change
         {
             let boundaries = (at + data.len()) / PAGE - at / PAGE;
             let cut = (at / PAGE + key.with(0).below(boundaries as u64 + 1) as usize) * PAGE;
@@ -127,7 +132,7 @@ impl FileContent {
 
     /// Returns whether ext4 could lose the data that a crash of this disk would lose.
     pub(crate) fn loss_on_ext4(&self) -> OnExt4 {
-        let has_failed = |(_, durability): &(Change, Durability)| *durability == Durability::Lost;
+        let has_failed = |pending: &Pending| pending.durability == Durability::Lost;
         match self.covered(SyncPoint(self.durable_on_ext4)) {
             0 => OnExt4::Possible,
             kept if kept < self.changes.len() || self.changes.iter().any(has_failed) => {

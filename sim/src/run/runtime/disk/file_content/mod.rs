@@ -77,6 +77,22 @@ enum Durability {
     Lost,
 }
 
+/// A change in the queue of a file.
+#[derive(Debug)]
+struct Pending {
+    change: Change,
+    durability: Durability,
+}
+
+/// The effect of a crash on a file with unsynced changes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Crashed {
+    /// The result of [`lost_bytes`].
+    pub(super) lost: u64,
+    /// Whether part of the changes has survived.
+    pub(super) is_torn: bool,
+}
+
 /// The position in a file's changes up to which a sync applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SyncPoint(u64);
@@ -89,7 +105,7 @@ pub(super) struct FileContent {
     /// The contents that survive a crash.
     durable: Option<Vec<u8>>,
     /// The changes since `durable`, in order.
-    changes: Vec<(Change, Durability)>,
+    changes: Vec<Pending>,
     /// The number of changes that are no longer pending.
     retired: u64,
     /// On a POSIX disk, the number of changes that ext4 would have made durable.
@@ -130,7 +146,10 @@ impl FileContent {
 
     /// Returns the number of bytes written since the last sync.
     pub(super) fn unsynced_len(&self) -> u64 {
-        let written = self.changes.iter().filter_map(|change| change.0.written(0));
+        let written = self
+            .changes
+            .iter()
+            .filter_map(|pending| pending.change.written(0));
         written.map(|range| range.len() as u64).sum()
     }
 
@@ -140,7 +159,7 @@ impl FileContent {
 
     /// Returns whether there are unsynced changes and all of them are appends.
     pub(super) fn has_only_appends(&self) -> bool {
-        let is_append = |(change, _): &(Change, Durability)| matches!(change, Change::Append(_));
+        let is_append = |pending: &Pending| matches!(pending.change, Change::Append(_));
         !self.changes.is_empty() && self.changes.iter().all(is_append)
     }
 
@@ -151,7 +170,7 @@ impl FileContent {
         let result = damage(&mut self.durable);
         self.journaled = ext4::Progress::default();
         self.content.clone_from(&self.durable);
-        for (change, _) in &self.changes {
+        for Pending { change, .. } in &self.changes {
             make_durable(&mut self.content, change.clone(), Durability::Unsynced);
         }
         self.fill_mirror();
@@ -259,7 +278,7 @@ impl FileContent {
         self.retired += count as u64;
         let mut len = 0;
         let mut synced: Option<Range<usize>> = None;
-        for (change, durability) in self.changes.drain(..count) {
+        for Pending { change, durability } in self.changes.drain(..count) {
             if let Some(next) = change.written(self.durable.as_ref().map_or(0, Vec::len)) {
                 let all = synced.get_or_insert(next.clone());
                 *all = all.start.min(next.start)..all.end.max(next.end);
@@ -289,10 +308,11 @@ impl FileContent {
         let mut len = 0;
         for index in 0..count {
             // If the earlier changes survive a crash, they must not undo this one.
-            let (earlier, [(change, Durability::Unsynced), ..]) = self.changes.split_at_mut(index)
-            else {
+            let (earlier, later) = self.changes.split_at_mut(index);
+            let Pending { change, durability } = &mut later[0];
+            if *durability == Durability::Lost {
                 continue;
-            };
+            }
             if let Change::Resize(new) = *change {
                 resize(durable, new);
                 clip(earlier, new);
@@ -319,7 +339,7 @@ impl FileContent {
     }
 
     fn retire_empty_changes(&mut self) {
-        let is_done = |(change, _): &&(Change, Durability)| *change == Change::NOTHING;
+        let is_done = |pending: &&Pending| pending.change == Change::NOTHING;
         let done = self.changes.iter().take_while(is_done).count();
         self.changes.drain(..done);
         self.retired += done as u64;
@@ -333,7 +353,7 @@ impl FileContent {
     /// Does so from the change at `first`, before which the file has `len` bytes. Returns its final
     /// length.
     fn fix_offsets_from(&mut self, first: usize, mut len: usize) -> usize {
-        for (change, _) in &mut self.changes[first..] {
+        for Pending { change, .. } in &mut self.changes[first..] {
             if let Change::Append(data) = change {
                 let data = std::mem::take(data);
                 *change = Change::Write { at: len, data };
@@ -351,14 +371,14 @@ impl FileContent {
     pub(super) fn fail_sync(&mut self, point: SyncPoint) {
         self.failed_syncs += 1;
         let count = self.covered(point);
-        for (_, durability) in self.changes.iter_mut().take(count) {
+        for Pending { durability, .. } in self.changes.iter_mut().take(count) {
             *durability = Durability::Lost;
         }
     }
 
-    /// Discards unsynced changes, as in a crash, except for `survivors`. Returns the number
-    /// of bytes lost and whether a part survived, or `None` if everything was durable.
-    pub(super) fn crash(&mut self, survivors: Survivors) -> Option<(u64, bool)> {
+    /// Discards unsynced changes, as in a crash, except for `survivors`. Returns `None` if
+    /// everything was durable.
+    pub(super) fn crash(&mut self, survivors: Survivors) -> Option<Crashed> {
         self.mirror = None;
         if self.is_durable() {
             return None;
@@ -375,7 +395,8 @@ impl FileContent {
         self.content = self.durable.as_deref().map(copy);
         let after = self.content.as_deref().unwrap_or_default();
         self.allocated = self.allocated.min(after.len());
-        Some((lost_bytes(&before, after), is_torn))
+        let lost = lost_bytes(&before, after);
+        Some(Crashed { lost, is_torn })
     }
 
     /// Deletes the file, synced or not. Returns whether it existed.
@@ -388,7 +409,10 @@ impl FileContent {
     }
 
     fn change(&mut self, change: Change) {
-        self.changes.push((change, Durability::Unsynced));
+        self.changes.push(Pending {
+            change,
+            durability: Durability::Unsynced,
+        });
     }
 
     fn covered(&self, point: SyncPoint) -> usize {
@@ -404,15 +428,15 @@ impl FileContent {
         let mut changes = self
             .changes
             .iter()
-            .filter(|(_, durability)| *durability == Durability::Unsynced);
-        for (change, durability) in changes.by_ref().take(whole) {
+            .filter(|pending| pending.durability == Durability::Unsynced);
+        for Pending { change, durability } in changes.by_ref().take(whole) {
             make_durable(&mut self.durable, change.clone(), *durability);
             survivors += 1;
         }
         // Only appends and writes can be torn; other changes are atomic.
-        let (torn, at) = match changes.next() {
-            Some((Change::Append(data), _)) => (data, None),
-            Some((Change::Write { at, data }, _)) => (data, Some(*at)),
+        let (torn, at) = match changes.next().map(|pending| &pending.change) {
+            Some(Change::Append(data)) => (data, None),
+            Some(Change::Write { at, data }) => (data, Some(*at)),
             _ => return survivors,
         };
         let kept = key.with(1).below(torn.len() as u64 + 1) as usize;
@@ -443,7 +467,7 @@ impl FileContent {
     fn write_units(&mut self, key: Key, unit: usize, count: usize, length_point: u64) {
         let durable = self.durable.get_or_insert_default();
         let mut len = durable.len();
-        for (index, (change, durability)) in (0..).zip(&self.changes[..count]) {
+        for (index, Pending { change, durability }) in (0..).zip(&self.changes[..count]) {
             let (at, data) = match change {
                 Change::Append(data) => (len, data),
                 Change::Write { at, data } => (*at, data),
@@ -485,16 +509,14 @@ const fn choose_point(key: Key, count: usize) -> u64 {
 }
 
 /// Returns the offset and the data of each write at an offset.
-fn writes(
-    changes: &mut [(Change, Durability)],
-) -> impl Iterator<Item = (&mut usize, &mut Vec<u8>)> {
+fn writes(changes: &mut [Pending]) -> impl Iterator<Item = (&mut usize, &mut Vec<u8>)> {
     changes
         .iter_mut()
-        .filter_map(|(change, _)| change.as_write())
+        .filter_map(|pending| pending.change.as_write())
 }
 
 /// Removes the data beyond `len` from writes, so that they cannot undo a durable truncation.
-fn clip(changes: &mut [(Change, Durability)], len: usize) {
+fn clip(changes: &mut [Pending], len: usize) {
     for (at, data) in writes(changes) {
         data.truncate(len.saturating_sub(*at));
         *at = len.min(*at);

@@ -49,8 +49,11 @@ impl FileTree {
                 }
                 None => self.unordered_survivors(unordered, &name),
             };
-            let lost = entry.content().map(|mut content| content.crash(survivors));
-            if matches!(lost, Ok(Some((_, true)))) || committed_early.contains(&inode) {
+            let crashed = entry
+                .content()
+                .ok()
+                .and_then(|mut content| content.crash(survivors));
+            if crashed.is_some_and(|crashed| crashed.is_torn) || committed_early.contains(&inode) {
                 crash.torn_paths.insert(path.clone());
             }
         }

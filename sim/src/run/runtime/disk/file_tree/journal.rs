@@ -45,6 +45,13 @@ struct Record {
     step: Step,
 }
 
+/// A file that was truncated to length 0, and the handle that did it.
+#[derive(Debug)]
+struct Truncation {
+    entry: Entry,
+    handle: Weak<()>,
+}
+
 /// The records that have not been committed. A position counts all records of a run.
 #[derive(Debug)]
 pub(super) struct Journal {
@@ -53,8 +60,8 @@ pub(super) struct Journal {
     start: u64,
     /// The position in the directory changes up to which they are committed.
     pub(super) names_end: u64,
-    /// The files that were truncated to length 0, with the handle that did it.
-    truncated: Vec<(Entry, Weak<()>)>,
+    /// The truncations whose handles were open at the last access.
+    truncated: Vec<Truncation>,
     /// The time of the last access to the disk.
     now: u64,
 }
@@ -192,18 +199,19 @@ impl FileTree {
         handle: &Arc<()>,
     ) {
         let handle = Arc::downgrade(handle);
-        let is_known = |(_, known): &(Entry, Weak<()>)| known.ptr_eq(&handle);
+        let is_known = |known: &Truncation| known.handle.ptr_eq(&handle);
         if self.has_journal() && !self.journal.truncated.iter().any(is_known) {
-            self.journal.truncated.push((entry.clone(), handle));
+            let entry = entry.clone();
+            self.journal.truncated.push(Truncation { entry, handle });
         }
     }
 
     /// Catches up with the closes and the periodic commit since the last access. A destructor
     /// cannot lock the disk, so a close counts as part of the access before it.
     pub(super) fn advance_journal(&mut self, now: u64) {
-        let is_closed = |(_, handle): &mut (Entry, Weak<()>)| handle.strong_count() == 0;
+        let is_closed = |it: &mut Truncation| it.handle.strong_count() == 0;
         let closed: Vec<_> = self.journal.truncated.extract_if(.., is_closed).collect();
-        for (entry, _) in closed {
+        for Truncation { entry, .. } in closed {
             self.order_data(&entry);
         }
         let oldest = self.journal.running.front();
