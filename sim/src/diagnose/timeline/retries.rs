@@ -15,6 +15,15 @@ pub(super) struct Retry {
     pub(super) response: Option<usize>,
 }
 
+/// The sender, the receiver and the data of a request, which are equal in its retry.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Request<'a> {
+    sender: &'a str,
+    peer: &'a str,
+    len: u64,
+    start: &'a [u8],
+}
+
 /// Returns the retries before the position `end`, in order.
 pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
     let events = || {
@@ -24,6 +33,7 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
             Entry::Record(_) => None,
         })
     };
+    // By endpoint: the position of its last read, the endpoint that reads from it, and its writes.
     let mut last_reads = SortedMap::new();
     let mut readers = SortedMap::new();
     let mut writes = SortedMap::<u64, Vec<usize>>::new();
@@ -38,6 +48,7 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
             writes.entry(endpoint).or_default().push(position);
         }
     }
+    // A response is the receiver's first write after it has read the request.
     let response = |endpoint, request| {
         let read = timeline.reads.get(&request)?;
         let writes = writes.get(readers.get(&endpoint)?)?;
@@ -60,8 +71,14 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
         if !timeline.reads.contains_key(&position) {
             continue;
         }
-        let request = (&annotation.source.name, peer, len, start);
-        if let Some((first, earlier)) = unanswered.remove(&request)
+        let request = Request {
+            sender: &annotation.source.name,
+            peer,
+            len: *len,
+            start,
+        };
+        let previous = unanswered.remove(&request);
+        if let Some((first, earlier)) = previous
             && earlier != *endpoint
         {
             retries.push(Retry {
@@ -70,6 +87,7 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
                 response: response(earlier, first),
             });
         }
+        // The sender has read nothing on this connection since the request.
         if last_reads.get(endpoint) < Some(&position) {
             unanswered.insert(request, (position, *endpoint));
         }

@@ -61,7 +61,7 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
         arrows: arrows(&chart),
     };
     let lines = sequence.lines(&positions);
-    let shown: BTreeSet<NodeId> = lines.iter().flat_map(|(nodes, _)| nodes.clone()).collect();
+    let shown: BTreeSet<NodeId> = lines.iter().flat_map(Line::nodes).collect();
     writeln!(out, "sequenceDiagram")?;
     let all: Vec<NodeId> = if shown.is_empty() {
         chart.nodes
@@ -78,13 +78,17 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
     if omitted > 0 {
         writeln!(out, "    Note over {span}: {omitted} events omitted")?;
     }
-    for (nodes, line) in &lines {
-        let line = if nodes.is_empty() {
-            format!("Note over {span}: {line}")
-        } else {
-            line.clone()
-        };
-        writeln!(out, "    {line}")?;
+    for line in &lines {
+        match line {
+            Line::Global(label) => writeln!(out, "    Note over {span}: {label}")?,
+            Line::Note { node, label } => writeln!(out, "    Note over {node}: {label}")?,
+            Line::Arrow {
+                from,
+                to,
+                head,
+                label,
+            } => writeln!(out, "    {from}{head}{to}: {label}")?,
+        }
     }
     let Some(failure) = &chart.failure else {
         return Ok(());
@@ -142,15 +146,40 @@ fn leading_messages(records: &[Record], chart: &Chart, focus: Point) -> Vec<usiz
     positions
 }
 
+/// A line of the diagram.
+enum Line {
+    /// A note that spans all participants.
+    Global(String),
+    Note {
+        node: NodeId,
+        label: String,
+    },
+    Arrow {
+        from: NodeId,
+        to: NodeId,
+        head: &'static str,
+        label: String,
+    },
+}
+
+impl Line {
+    fn nodes(&self) -> Vec<NodeId> {
+        match self {
+            Self::Global(_) => Vec::new(),
+            Self::Note { node, .. } => vec![*node],
+            Self::Arrow { from, to, .. } => vec![*from, *to],
+        }
+    }
+}
+
 struct SequenceDiagram<'a> {
     records: &'a [Record],
     arrows: SortedMap<usize, Message>,
 }
 
 impl SequenceDiagram<'_> {
-    /// Returns a line for each record, with the nodes that it involves. A line without
-    /// nodes is a note that spans all of them.
-    fn lines(&self, positions: &[usize]) -> Vec<(Vec<NodeId>, String)> {
+    /// Returns the lines for the records at `positions`.
+    fn lines(&self, positions: &[usize]) -> Vec<Line> {
         let mut describer = Describer::new(Options::STORY);
         let mut positions = positions.iter().peekable();
         let mut lines = Vec::new();
@@ -166,8 +195,8 @@ impl SequenceDiagram<'_> {
             let label = describer.plain(record);
             let label = escape(&format!("{} {label}", seconds(record.time)));
             lines.push(match record.node {
-                Some(node) => (vec![node], format!("Note over {node}: {label}")),
-                None => (Vec::new(), label),
+                Some(node) => Line::Note { node, label },
+                None => Line::Global(label),
             });
         }
         lines
@@ -175,13 +204,13 @@ impl SequenceDiagram<'_> {
 
     /// Returns the arrow for a message's end record. Send records have no line of their
     /// own.
-    fn arrow(&self, position: usize, event: &NetEvent) -> Option<(Vec<NodeId>, String)> {
+    fn arrow(&self, position: usize, event: &NetEvent) -> Option<Line> {
         let message = self.arrows.get(&position)?;
         if matches!(event, NetEvent::Sent { .. }) {
             return None;
         }
         let id = message.id;
-        let (line, delivery) = match message.delivery {
+        let (head, delivery) = match message.delivery {
             Delivery::Delivered => ("->>", ""),
             Delivery::Late => ("->>", ", late"),
             Delivery::Duplicate => ("-->>", ", duplicate"),
@@ -194,10 +223,12 @@ impl SequenceDiagram<'_> {
             seconds(record.time),
             id.ordinal
         ));
-        Some((
-            vec![id.from, id.to],
-            format!("{}{line}{}: {label}", id.from, id.to),
-        ))
+        Some(Line::Arrow {
+            from: id.from,
+            to: id.to,
+            head,
+            label,
+        })
     }
 }
 

@@ -1,4 +1,7 @@
 //! History events as notes in a trace.
+//!
+//! The events of a trace are a stored format that cannot gain a variant, so a stored history event is
+//! the text of a note. Only this module prints and parses that text.
 
 use std::fmt;
 
@@ -51,6 +54,6 @@ pub(crate) fn event_of_note(note: &str, name: &str) -> Option<Result<Entry, Stri
     match json::parse(line, false) {
         Ok(Line::Event(entry)) => Some(Ok(entry)),
         Ok(Line::Skipped) => None,
-        Err(fault) => Some(Err(fault.reason)),
+        Err(error) => Some(Err(error.reason)),
     }
 }

@@ -75,6 +75,15 @@ fn peak(episodes: &[Episode], is_selected: &dyn Fn(&Episode) -> bool) -> usize {
     counts.max().unwrap_or(0)
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EpisodeChange {
+    Retarget,
+    Stretch,
+    Move,
+    /// Adds a copy with another start.
+    Repeat,
+}
+
 /// Repeats, retargets, moves or stretches an episode, within the bounds of the `original` ones.
 fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     let Some(index) = any(episodes, key) else {
@@ -85,18 +94,24 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     let is_alike = |other: &Episode| is_same_kind(other.fault, fault);
     let alike = Vec::from_iter(original.iter().filter(|other| is_alike(other)));
     let mut changed = episodes.clone();
-    let change = key.with_text("change").below(6);
+    let change = match key.with_text("change").below(6) {
+        0 => EpisodeChange::Retarget,
+        1 => EpisodeChange::Stretch,
+        2 | 3 => EpisodeChange::Move,
+        _ => EpisodeChange::Repeat,
+    };
     match change {
-        0 => retarget(&mut episode, &alike, key),
-        1 => stretch(&mut episode, &alike, key),
-        _ => move_episode(&mut episode, &alike, key),
+        EpisodeChange::Retarget => retarget(&mut episode, &alike, key),
+        EpisodeChange::Stretch => stretch(&mut episode, &alike, key),
+        EpisodeChange::Move | EpisodeChange::Repeat => move_episode(&mut episode, &alike, key),
     }
     let target = episode.target.clone();
-    if change >= 4 && changed.len() < EPISODES_MAX {
+    if change == EpisodeChange::Repeat && changed.len() < EPISODES_MAX {
         changed.push(episode);
     } else {
         changed[index] = episode;
     }
+    // No more episodes may overlap than in the original: in total, of this kind, or on this target.
     let is_stacked = |other: &Episode| is_alike(other) && other.target == target;
     let selections: [&dyn Fn(&Episode) -> bool; 3] = [&|_| true, &is_alike, &is_stacked];
     let is_within = |selection| peak(&changed, selection) <= peak(original, selection);
@@ -137,6 +152,7 @@ fn move_episode(episode: &mut Episode, alike: &[&Episode], key: Key) {
         }
         (Start::At(_), None) => {}
         (Start::On { count, .. }, _) => {
+            // The factor is log-uniform between 1/4 and 4.
             let factor = 4.0_f64.powf(2.0 * key.with_text("count").unit() - 1.0);
             *count = ((f64::from(*count) * factor).round() as u32).max(1);
         }
@@ -151,6 +167,7 @@ fn stretch(episode: &mut Episode, alike: &[&Episode], key: Key) {
         longest = longest.min(span(alike).end.saturating_sub(at));
     }
     if let Some(duration) = &mut episode.duration {
+        // The factor is log-uniform between 1/8 and 8.
         let factor = 8.0_f64.powf(2.0 * key.with_text("length").unit() - 1.0);
         *duration = duration.mul_f64(factor).min(longest);
     }

@@ -141,10 +141,13 @@ where
         let mut next = 0;
         let window = (self.workers.len() * WAITING_MAX) as u64;
         while !self.stop.load(Ordering::Relaxed) {
+            // Each worker gets its first job before any gets a second. The window bounds `waiting`.
             for depth in 1..=OUTSTANDING_MAX {
                 for worker in &mut self.workers {
-                    let free = worker.outstanding.len() < depth;
-                    if free && let Some((number, job)) = jobs.next_if(|(n, _)| n - next < window) {
+                    if worker.outstanding.len() >= depth {
+                        continue;
+                    }
+                    if let Some((number, job)) = jobs.next_if(|(n, _)| n - next < window) {
                         worker.send_job(number, &job)?;
                     }
                 }

@@ -9,6 +9,9 @@ use super::generator::{Generator, extra_indexes, log_uniform, one_of};
 use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 
+/// The maximum number of nodes in a [`Pattern::Across`].
+const NODES_MAX: usize = 4;
+
 /// The relationship between the episodes of a sequence.
 #[derive(Clone, Copy)]
 enum Pattern {
@@ -40,9 +43,10 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let longest = generator.swarm.longest.max(generator.swarm.shortest);
     let step = log_uniform(key.with_text("step"), generator.swarm.shortest, longest / 2);
     let begin = generator.time(key.with_text("start"));
-    let of = |index: u64, kind: FaultKind, target: Target, start: Duration, end: Duration| {
+    let episode = |index: u64, kind: FaultKind, target: Target, start: Duration, end: Duration| {
         // Faults of the same kind have the same strength throughout a sequence.
         let strength = key.with_text("strength").with(kind as u64);
+        // No episode is empty, even if the step is zero.
         let end = end.max(start + Duration::from_nanos(1 + index));
         Episode::during(generator.fault(strength, kind), target, start..end)
     };
@@ -51,14 +55,15 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
         Pattern::Across => {
             let mut nodes = generator.nodes.clone();
             nodes.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
-            nodes.truncate(4);
+            nodes.truncate(NODES_MAX);
             let count = nodes.len() as u32;
             let mut order: Vec<u32> = (1..=count).collect();
             order.compact_sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
+            // All episodes have started before the first one ends.
             let episodes = (0..).zip(nodes).zip(order).map(|((index, node), rank)| {
                 let end = begin + step * (count + rank);
                 let start = begin + step * index;
-                of(u64::from(index), first, Target::Node(node), start, end)
+                episode(u64::from(index), first, Target::Node(node), start, end)
             });
             episodes.collect()
         }
@@ -71,7 +76,7 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
                     _ => first,
                 };
                 let start = begin + step * index;
-                of(u64::from(index), kind, target(first), start, start + step)
+                episode(u64::from(index), kind, target(first), start, start + step)
             });
             episodes.collect()
         }
@@ -81,7 +86,7 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
             let episodes = (0..count).map(|index| {
                 let start = begin + step * index;
                 let end = start + step.mul_f64(share);
-                of(u64::from(index), first, target(first), start, end)
+                episode(u64::from(index), first, target(first), start, end)
             });
             episodes.collect()
         }

@@ -70,17 +70,23 @@ struct Helper {
     counted_since: Option<u64>,
 }
 
+pub(super) struct SpawnTimes {
+    pub(super) all: Vec<u64>,
+    /// Those of the actors that have neither an address nor a name.
+    pub(super) unreachable: Vec<u64>,
+}
+
 impl Actors {
-    /// Returns the spawn times of the counted actors of a site, and of those that are unreachable.
-    pub(super) fn spawn_times(&self, host: NodeId, of: &Site) -> (Vec<u64>, Vec<u64>) {
+    /// Returns the spawn times of the counted actors of a site.
+    pub(super) fn spawn_times(&self, host: NodeId, of: &Site) -> SpawnTimes {
         let helpers = self.helpers.range((host, 0)..=(host, u64::MAX));
         let helpers = Vec::from_iter(helpers.map(|(_, it)| it).filter(|it| site(it.actor) == *of));
         let is_unreachable = |it: &&&Helper| !it.is_referenced && !self.named.contains(it.actor);
         let unreachable = helpers.iter().filter(is_unreachable);
-        (
-            helpers.iter().filter_map(|it| it.counted_since).collect(),
-            unreachable.filter_map(|it| it.counted_since).collect(),
-        )
+        SpawnTimes {
+            all: helpers.iter().filter_map(|it| it.counted_since).collect(),
+            unreachable: unreachable.filter_map(|it| it.counted_since).collect(),
+        }
     }
 
     pub(crate) fn remove_host(&mut self, host: NodeId) {

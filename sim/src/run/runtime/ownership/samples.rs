@@ -87,7 +87,9 @@ fn population(state: &State, run: &CensusRun, sample: &Sample<'_>) -> Population
             }
         }
         Group::Actors(site) => {
-            (population.spawns, population.unowned) = state.actors.spawn_times(*host, site);
+            let times = state.actors.spawn_times(*host, site);
+            population.spawns = times.all;
+            population.unowned = times.unreachable;
         }
         Group::Libraries => {
             // Each open connection may have a task.
