@@ -1,12 +1,9 @@
 //! Possible causes of a failure. They depend on the real machine, so they are not in the trace.
 
-use std::fs::File;
-use std::io::Write as _;
-use std::os::unix::fs::FileExt as _;
-
+use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 
-use super::shared_file;
+use crate::run::os::SharedList;
 
 /// The number of bytes after which no more hints are kept.
 const BYTES_MAX: u64 = 256 * 1024;
@@ -14,39 +11,46 @@ const BYTES_MAX: u64 = 256 * 1024;
 /// The number of items that a sentence lists. The latest are the closest to the failure.
 const LISTED_MAX: usize = 8;
 
-/// Records of the form `sentence\nitem\0`, shared by the processes of a test's runs.
-pub(crate) struct Hints(Option<File>);
+/// One item of the list that replaces `{}` in a sentence.
+#[derive(Serialize, Deserialize)]
+struct Hint {
+    sentence: String,
+    item: String,
+}
+
+/// The hints that the processes of a test's runs share, unless no file could be created.
+pub(crate) struct Hints(Option<SharedList<Hint>>);
 
 impl Hints {
     pub(super) fn new() -> Self {
-        Self(shared_file())
+        Self(SharedList::new().ok())
     }
 
     pub(super) fn add(&self, sentence: &str, items: &[String]) {
-        if let Some(mut file) = self.0.as_ref()
-            && file.metadata().is_ok_and(|status| status.len() < BYTES_MAX)
+        if let Some(list) = &self.0
+            && list.size().is_ok_and(|size| size < BYTES_MAX)
         {
-            let records = items.iter().map(|item| format!("{sentence}\n{item}\0"));
-            // A failed write only loses the hint.
-            drop(file.write_all(records.collect::<String>().as_bytes()));
+            for item in items {
+                let hint = Hint {
+                    sentence: sentence.to_owned(),
+                    item: item.clone(),
+                };
+                // A failed write only loses the hint.
+                drop(list.push(&hint));
+            }
         }
     }
 
     /// Removes the hints of the runs so far, and returns them as lines of a report.
     pub(crate) fn take(&self) -> Vec<String> {
-        let Some(file) = &self.0 else {
+        let Some(list) = &self.0 else {
             return Vec::new();
         };
-        let mut bytes = vec![0; BYTES_MAX as usize];
-        let len = file.read_at(&mut bytes, 0).unwrap_or(0);
+        let hints = list.read().unwrap_or_default();
         // After a failure, a report also has the hints of other runs.
-        drop(file.set_len(0));
-        let text = String::from_utf8_lossy(&bytes[..len]);
-        let mut lists = SortedMap::<&str, Vec<&str>>::new();
-        for (sentence, item) in text
-            .split('\0')
-            .filter_map(|record| record.split_once('\n'))
-        {
+        drop(list.truncate(0));
+        let mut lists = SortedMap::<String, Vec<String>>::new();
+        for Hint { sentence, item } in hints {
             let items = lists.entry(sentence).or_default();
             items.retain(|known| *known != item);
             items.push(item);

@@ -37,7 +37,6 @@ pub(crate) use relay::{
 };
 
 pub use super::os::Stopwatch;
-pub(crate) use super::os::shared_file;
 
 /// Returns the frames of a backtrace that locate a call, one per line.
 #[must_use]

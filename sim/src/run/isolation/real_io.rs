@@ -11,17 +11,17 @@
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Write as _;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::CompactSort;
 
+use super::call_site;
 use super::hints::Hints;
-use super::{call_site, shared_file};
 use crate::run::invariants;
+use crate::run::os::SharedList;
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
@@ -37,8 +37,8 @@ const SYSTEM_FILES: [&str; 6] = [
     "/usr/share/zoneinfo",
 ];
 
-/// The maximum number of bytes of warnings that are read back.
-const WARNINGS_MAX: usize = 64 * 1024;
+/// The number of bytes after which no more warnings are kept.
+const WARNINGS_MAX: u64 = 64 * 1024;
 
 const REMEDY: &str = "use `steadfast-tokio` for it, run the program on a process host \
                       (`steadfast-host`), or accept it with `.allow_real_io()`";
@@ -66,13 +66,19 @@ pub(super) enum Access<'a> {
     Network,
 }
 
+#[derive(Serialize, Deserialize)]
+struct Warning {
+    topic: String,
+    text: String,
+}
+
 /// The policy and the warnings of one test, shared by the processes of its runs.
 pub(crate) struct Monitor {
     policy: RealIo,
-    /// Records of the form `topic\ntext\0`.
-    warnings: Option<File>,
-    /// The paths of the installed files that process hosts have read, each followed by `\0`.
-    installed: Option<File>,
+    /// Like `installed`, it is `None` if no file could be created.
+    warnings: Option<SharedList<Warning>>,
+    /// The paths of the installed files that process hosts have read.
+    installed: Option<SharedList<String>>,
     pub(crate) hints: Hints,
 }
 
@@ -80,33 +86,25 @@ impl Monitor {
     pub(crate) fn new(policy: RealIo) -> Arc<Self> {
         Arc::new(Self {
             policy,
-            warnings: shared_file(),
-            installed: shared_file(),
+            warnings: SharedList::new().ok(),
+            installed: SharedList::new().ok(),
             hints: Hints::new(),
         })
     }
 
     /// Returns the installed files that process hosts have read.
     pub(crate) fn installed_files(&self) -> BTreeSet<PathBuf> {
-        let read = |file: &File| {
-            let mut bytes = vec![0; file.metadata()?.len() as usize];
-            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
-        };
-        let bytes = self
-            .installed
-            .iter()
-            .flat_map(read)
-            .next()
-            .unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
-        text.split_terminator('\0').map(PathBuf::from).collect()
+        read(self.installed.as_ref())
+            .into_iter()
+            .map(PathBuf::from)
+            .collect()
     }
 
     /// Forgets the installed files of the runs so far.
     pub(crate) fn forget_installed_files(&self) {
-        if let Some(file) = &self.installed {
+        if let Some(list) = &self.installed {
             // After a failure, a capsule lists more files than its run has read.
-            drop(file.set_len(0));
+            drop(list.truncate(0));
         }
     }
 
@@ -117,44 +115,35 @@ impl Monitor {
 
     /// Returns the first warning on each topic.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.records().into_iter().map(|(_, text)| text).collect()
+        let mut warnings = read(self.warnings.as_ref());
+        // Parallel runs may warn at the same time.
+        warnings.compact_sort_by(|one, other| one.topic.cmp(&other.topic));
+        warnings.dedup_by(|one, other| one.topic == other.topic);
+        warnings.into_iter().map(|warning| warning.text).collect()
     }
 
     /// Removes the warnings and hints of the runs so far, and returns them as lines of a report.
     pub(crate) fn take_remarks(&self) -> Vec<String> {
         let warnings = self.warnings();
-        if let Some(file) = &self.warnings {
+        if let Some(list) = &self.warnings {
             // If this fails, a report also has the warnings of other runs.
-            drop(file.set_len(0));
+            drop(list.truncate(0));
         }
         let warnings = warnings.iter().map(|text| format!("warning: {text}"));
         warnings.chain(self.hints.take()).collect()
     }
 
-    fn records(&self) -> Vec<(String, String)> {
-        let Some(file) = &self.warnings else {
-            return Vec::new();
-        };
-        let mut bytes = vec![0; WARNINGS_MAX];
-        let len = file.read_at(&mut bytes, 0).unwrap_or(0);
-        let text = String::from_utf8_lossy(&bytes[..len]);
-        let mut records: Vec<_> = text
-            .split('\0')
-            .filter_map(|record| record.split_once('\n'))
-            .map(|(a, b)| (a.to_owned(), b.to_owned()))
-            .collect();
-        // Parallel runs may warn at the same time.
-        records.compact_sort_by(|one, other| one.0.cmp(&other.0));
-        records.dedup_by(|one, other| one.0 == other.0);
-        records
-    }
-
     fn warn_once(&self, topic: &str, text: impl FnOnce() -> String) {
-        if let Some(mut file) = self.warnings.as_ref()
-            && self.records().iter().all(|(known, _)| known != topic)
+        if let Some(list) = &self.warnings
+            && list.size().is_ok_and(|size| size < WARNINGS_MAX)
+            && read(Some(list)).iter().all(|known| known.topic != topic)
         {
+            let warning = Warning {
+                topic: topic.to_owned(),
+                text: text(),
+            };
             // A failed write only loses the warning.
-            drop(file.write_all(format!("{topic}\n{}\0", text()).as_bytes()));
+            drop(list.push(&warning));
         }
     }
 
@@ -205,6 +194,11 @@ impl Monitor {
     }
 }
 
+/// Returns the entries of a list, or none if it is missing or cannot be read.
+fn read<T: Serialize + DeserializeOwned>(list: Option<&SharedList<T>>) -> Vec<T> {
+    list.and_then(|list| list.read().ok()).unwrap_or_default()
+}
+
 /// Returns whether a path is read for a backtrace or a time zone. The debug information of an
 /// executable may be next to it, under a longer name.
 fn is_system_file(path: &Path) -> bool {
@@ -253,12 +247,12 @@ pub(crate) fn unmonitored<T>(work: impl FnOnce() -> T) -> T {
 /// Records that the running test depends on these files of the real machine.
 pub(crate) fn depend_on(paths: &BTreeSet<PathBuf>) {
     with_monitor(|monitor| {
-        let known = monitor.installed_files();
-        let new = paths.difference(&known);
-        let text: String = new.map(|path| format!("{}\0", path.display())).collect();
-        if let Some(mut file) = monitor.installed.as_ref() {
+        let Some(list) = &monitor.installed else {
+            return;
+        };
+        for path in paths.difference(&monitor.installed_files()) {
             // A failed write only loses a warning during a replay.
-            drop(file.write_all(text.as_bytes()));
+            drop(list.push(&path.display().to_string()));
         }
     });
 }

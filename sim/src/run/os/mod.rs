@@ -22,7 +22,7 @@ pub use operations::{OperationCounts, OperationLog, RunCounts, set_operation_cou
 pub(crate) use panic_message::{PanicMessage, record_panic_message};
 pub use reachability::Reachability;
 pub(crate) use reachability::record_assertion;
-pub(crate) use shared_file::{SharedList, shared_file};
+pub(crate) use shared_file::SharedList;
 pub(crate) use stat::Stat;
 pub use stopwatch::Stopwatch;
 pub(crate) use usage::Usage;

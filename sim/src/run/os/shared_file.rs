@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 /// Creates an unlinked file that is open for reading and appending, or returns `None` if
 /// that fails.
-pub(crate) fn shared_file() -> Option<File> {
+pub(super) fn shared_file() -> Option<File> {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
     let path = temp_dir().join(format!("steadfast-shared-{}-{number}", process::id()));
@@ -47,7 +47,12 @@ impl<T: Serialize + DeserializeOwned> SharedList<T> {
         Ok(bytes.len())
     }
 
-    /// Discards everything after the first `len` bytes. No other process may append meanwhile.
+    /// Returns the size of the list in bytes.
+    pub(crate) fn size(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    /// Discards everything after the first `len` bytes, which must be whole entries.
     pub(crate) fn truncate(&self, len: usize) -> io::Result<()> {
         self.0.set_len(len as u64)
     }
@@ -59,7 +64,7 @@ impl<T: Serialize + DeserializeOwned> SharedList<T> {
 
     /// Like [`read`](Self::read), for the entries from the byte `offset` on. Moves it past them.
     pub(crate) fn read_from(&self, offset: &mut u64) -> io::Result<Vec<T>> {
-        let mut bytes = vec![0; self.0.metadata()?.len().saturating_sub(*offset) as usize];
+        let mut bytes = vec![0; self.size()?.saturating_sub(*offset) as usize];
         self.0.read_exact_at(&mut bytes, *offset)?;
         let mut entries = Vec::new();
         let mut rest = &bytes[..];
