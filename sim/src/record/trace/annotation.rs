@@ -228,6 +228,12 @@ impl ProgramEvent {
         )
     }
 
+    /// Returns `true` for traffic and debug logs, which are the first to be omitted.
+    pub(crate) fn is_detail(&self) -> bool {
+        matches!(self, Self::Wrote { .. } | Self::Read { .. })
+            || matches!(self, Self::Log(log) if log.level < Level::Info)
+    }
+
     /// Returns `true` if the event has a line of its own in reports and traces.
     pub(crate) const fn has_line(&self) -> bool {
         !matches!(self, Self::Crashed(_) | Self::Count { .. })

@@ -68,17 +68,22 @@ impl OperationMix {
         operations
     }
 
-    fn action(&self, key: Key, burst: Key, operation: Key) -> Label {
-        // Vary the operation mix from run to run.
+    /// Chooses the name of an operation. The weights of the names vary from run to run.
+    fn name(&self, key: Key, operation: Key) -> &'static str {
         let weight = |name: &str| 1 + key.with_text("weight").with_text(name).below(4);
         let total = self.operations.iter().map(|name| weight(name)).sum();
         let mut remaining = operation.with_text("name").below(total);
-        let name = self.operations.iter().find(|name| {
-            let found = remaining < weight(name);
-            remaining = remaining.saturating_sub(weight(name));
-            found
-        });
-        let name = name.copied().unwrap_or_default();
+        for name in &self.operations {
+            if remaining < weight(name) {
+                return name;
+            }
+            remaining -= weight(name);
+        }
+        ""
+    }
+
+    fn action(&self, key: Key, burst: Key, operation: Key) -> Label {
+        let name = self.name(key, operation);
         let from = if operation.with_text("elsewhere").chance(0.2) {
             operation
         } else {

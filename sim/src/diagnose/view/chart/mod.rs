@@ -19,7 +19,7 @@ use steadfast::runtime::NodeId;
 pub(super) use failure::Failure;
 pub(super) use messages::{Delivery, Message};
 pub(super) use operations::call;
-pub(super) use rows::{Bar, Completion, Group, Point, Row, Rows, Style};
+pub(super) use rows::{Bar, Group, Point, Row, Rows};
 
 use crate::plan::Plan;
 use crate::record::Outcome;

@@ -15,9 +15,8 @@ use super::lanes::Lanes;
 use crate::diagnose::timeline::{Entry, Timeline, cause_time, relevant_entries};
 use crate::report::describe_run;
 use crate::trace::Record;
-use crate::trace::annotation::{Level, ProgramEvent};
 use crate::trace::render::{Domain, domain};
-use crate::view::chart::{Bar, Chart, Completion, Delivery, Group, Row, Style};
+use crate::view::chart::{Bar, Chart, Delivery, Group, Row};
 use crate::view::diagram::Diagram;
 
 /// The maximum number of events that are marked as related to the failure.
@@ -68,22 +67,32 @@ struct PageRow<'a> {
     bars: Vec<PageBar<'a>>,
 }
 
-/// A bar as a tuple: start time and record, end time and record, label, end label, style,
-/// nodes, whether the failure refers to it, its position in the linearization, and its completion.
-#[derive(Serialize)]
-struct PageBar<'a>(
-    u64,
-    u64,
-    Option<u64>,
-    Option<u64>,
-    &'a str,
-    String,
-    Style,
-    &'a [NodeId],
-    u8,
-    Option<u64>,
-    Option<Completion>,
-);
+struct PageBar<'a> {
+    bar: &'a Bar,
+    /// A remark that follows the bar's end label.
+    remark: &'static str,
+}
+
+/// Writes an array without field names, because there are many bars. The scripts depend on its order.
+impl Serialize for PageBar<'_> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let bar = self.bar;
+        let fields = (
+            bar.from.time,
+            bar.from.record,
+            bar.to.map(|to| to.time),
+            bar.to.map(|to| to.record),
+            &bar.text,
+            format!("{}{}", bar.end, self.remark),
+            bar.style,
+            &bar.nodes,
+            u8::from(bar.marked),
+            bar.rank,
+            bar.completion,
+        );
+        fields.serialize(serializer)
+    }
+}
 
 impl<'a> Page<'a> {
     pub(super) fn new(diagram: &Diagram<'a>, timeline: &Timeline<'_>, chart: &'a Chart) -> Self {
@@ -125,7 +134,11 @@ impl<'a> Page<'a> {
             left_out,
             selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),
-            rows: chart.rows.iter().map(|bars| row(bars, timeline)).collect(),
+            rows: chart
+                .rows
+                .iter()
+                .map(|(row, bars)| page_row(row, bars, timeline))
+                .collect(),
             census: Census::new(diagram.records, diagram.annotations),
         }
     }
@@ -137,23 +150,11 @@ impl<'a> Page<'a> {
     }
 }
 
-fn row<'a>((row, bars): (&'a Row, &'a [Bar]), timeline: &Timeline<'_>) -> PageRow<'a> {
+fn page_row<'a>(row: &'a Row, bars: &'a [Bar], timeline: &Timeline<'_>) -> PageRow<'a> {
     let bar = |bar: &'a Bar| {
         let end = bar.to.filter(|_| row.group == Group::Nodes);
         let remark = end.map_or("", |end| timeline.crash_remark(end.record));
-        PageBar(
-            bar.from.time,
-            bar.from.record,
-            bar.to.map(|to| to.time),
-            bar.to.map(|to| to.record),
-            &bar.text,
-            format!("{}{remark}", bar.end),
-            bar.style,
-            &bar.nodes,
-            bar.marked.into(),
-            bar.rank,
-            bar.completion,
-        )
+        PageBar { bar, remark }
     };
     PageRow {
         group: row.group,
@@ -194,14 +195,10 @@ pub(crate) fn omit_traffic(
 }
 
 fn is_detail(entry: Entry<'_>) -> bool {
-    let event = match entry {
-        Entry::Record(record) => return is_traffic(record),
-        Entry::Annotation(annotation) => &annotation.event,
-    };
-    matches!(
-        event,
-        ProgramEvent::Wrote { .. } | ProgramEvent::Read { .. }
-    ) || matches!(event, ProgramEvent::Log(log) if log.level < Level::Info)
+    match entry {
+        Entry::Record(record) => is_traffic(record),
+        Entry::Annotation(annotation) => annotation.event.is_detail(),
+    }
 }
 
 pub(crate) fn is_traffic(record: &Record) -> bool {

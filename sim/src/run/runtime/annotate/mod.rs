@@ -15,7 +15,7 @@ use self::subscriber::LogSubscriber;
 use super::ownership::census_run::CensusRun;
 use super::{SimRuntime, State};
 use crate::run::os::SharedList;
-use crate::trace::annotation::{Annotation, Level, ProgramEvent, Source};
+use crate::trace::annotation::{Annotation, ProgramEvent, Source};
 
 /// The size of a run's annotations, in bytes, from which details are omitted.
 const DETAILS_BYTES_MAX: usize = 24 << 20;
@@ -43,7 +43,7 @@ pub(crate) enum Verbosity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scope {
     All,
-    /// All but traffic and debug logs, which are the most numerous.
+    /// All but the [details](ProgramEvent::is_detail).
     WithoutDetails,
     Nothing,
 }
@@ -52,19 +52,9 @@ impl Scope {
     fn includes(self, event: &ProgramEvent) -> bool {
         match self {
             Self::All => true,
-            Self::WithoutDetails => !is_detail(event),
+            Self::WithoutDetails => !event.is_detail(),
             Self::Nothing => false,
         }
-    }
-}
-
-fn is_detail(event: &ProgramEvent) -> bool {
-    match event {
-        ProgramEvent::Log(log) => log.level < Level::Info,
-        other => matches!(
-            other,
-            ProgramEvent::Wrote { .. } | ProgramEvent::Read { .. }
-        ),
     }
 }
 

@@ -341,6 +341,7 @@ impl SimFiles {
     /// take those writes for older ones.
     #[doc(hidden)]
     pub fn expect_mapped_writes(&self) {
+        // Any access to the tree catches up with the writeback that is due.
         self.0.with_tree(|_| ());
     }
 
@@ -496,11 +497,15 @@ impl SimFile {
         let key = self.files.key("background write");
         let write = |tree: &mut FileTree| {
             tree.complete_writes(self.handle);
-            let at = match (self.entry.is_folder(), self.flags.append, self.flags.write) {
-                (true, _, _) => return Err(Errno::EISDIR),
-                (false, true, _) => None,
-                (false, false, true) => Some(usize::try_from(at).map_err(|_| Errno::EFBIG)?),
-                (false, false, false) => return Err(Errno::EBADF),
+            if self.entry.is_folder() {
+                return Err(Errno::EISDIR);
+            }
+            let at = if self.flags.append {
+                None
+            } else if self.flags.write {
+                Some(usize::try_from(at).map_err(|_| Errno::EFBIG)?)
+            } else {
+                return Err(Errno::EBADF);
             };
             let start = at.unwrap_or_else(|| self.entry.len() as usize);
             if start.saturating_add(data.len()) > FILE_MAX {

@@ -22,6 +22,22 @@ pub(crate) struct MessageEffect {
     pub(crate) effective: Vec<u32>,
 }
 
+impl MessageEffect {
+    /// Keeps only the loss, because a lost message is not delayed, held or duplicated.
+    fn into_loss(mut self, faults: &[LinkFault]) -> Self {
+        let loses = |episode: &u32| {
+            let of = faults.iter().find(|fault| fault.episode == *episode);
+            of.is_some_and(|of| matches!(of.fault, AnyFault::Cut { .. } | AnyFault::Drop { .. }))
+        };
+        self.effective.retain(loses);
+        Self {
+            lost: self.lost,
+            effective: self.effective,
+            ..Self::default()
+        }
+    }
+}
+
 /// Computes the effect from keyed hashes, so that a fault treats a message the same way
 /// regardless of other faults. `copy_delay_max` bounds the delay of a duplicate.
 pub(crate) fn decide(
@@ -93,13 +109,7 @@ pub(crate) fn decide(
         }
     }
     if effect.lost.is_some() {
-        // A lost message is not delayed, held or duplicated.
-        let loses = |episode: &u32| {
-            let of = faults.iter().find(|fault| fault.episode == *episode);
-            of.is_some_and(|of| matches!(of.fault, AnyFault::Cut { .. } | AnyFault::Drop { .. }))
-        };
-        effect.effective.retain(loses);
-        (effect.held, effect.extra, effect.copy) = (None, 0, None);
+        return effect.into_loss(faults);
     }
     effect
 }
@@ -113,6 +123,7 @@ pub(crate) fn delay_time(key: Key, delay: Delay) -> u64 {
             min.saturating_add(key.below(max.saturating_sub(min).saturating_add(1)))
         }
         Delay::Exponential { mean } => {
+            // The inverse of the distribution function, with its tail cut at ten times the mean.
             let factor = (-(1.0 - key.unit()).ln()).min(10.0);
             (nanoseconds(mean) as f64 * factor) as u64
         }

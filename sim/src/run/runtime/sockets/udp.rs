@@ -17,13 +17,26 @@ use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
 use crate::trace::DropCause;
 
+/// The peer of a connected socket, or the destination of a datagram.
+#[derive(Clone, Copy)]
+struct Peer {
+    host: NodeId,
+    address: SocketAddr,
+}
+
+/// A datagram that has yet to be read.
+struct Received {
+    from: SocketAddr,
+    bytes: Vec<u8>,
+}
+
 /// The kernel state of a bound socket.
 pub(super) struct BoundUdp {
     number: u64,
     local: SocketAddr,
     /// The peer, if the socket is connected.
-    peer: Option<(NodeId, SocketAddr)>,
-    queue: VecDeque<(SocketAddr, Vec<u8>)>,
+    peer: Option<Peer>,
+    queue: VecDeque<Received>,
     /// The memory used by the queue, as Linux accounts for it.
     len: usize,
     error: Option<Errno>,
@@ -102,7 +115,10 @@ impl UdpSocket {
             let peer_host = kernel.udp_host(self, to)?;
             let source = kernel.source(host, peer_host, to);
             let socket = kernel.udp(host, self)?;
-            socket.peer = Some((peer_host, to));
+            socket.peer = Some(Peer {
+                host: peer_host,
+                address: to,
+            });
             if socket.local.ip().is_unspecified() {
                 socket.local.set_ip(source);
             }
@@ -126,7 +142,7 @@ impl UdpSocket {
             let peer = socket.peer;
             let (peer_host, to) = match (to, peer) {
                 (Some(to), _) => (kernel.udp_host(self, to)?, to),
-                (None, Some(peer)) => peer,
+                (None, Some(peer)) => (peer.host, peer.address),
                 (None, None) => return Err(Errno::EDESTADDRREQ.into()),
             };
             if bytes.len() > Self::LEN_MAX {
@@ -167,15 +183,16 @@ impl UdpSocket {
             if let Some(error) = socket.error.take() {
                 return Err(error.into());
             }
-            let Some((from, bytes)) = socket.queue.front() else {
+            let Some(Received { from, bytes }) = socket.queue.front() else {
                 socket.readers.add(context.waker(), kernel.wakers);
                 return Ok(None);
             };
             let from = *from;
             let len = bytes.len().min(max);
             take(&bytes[..len]);
-            if !keep && let Some((_, bytes)) = socket.queue.pop_front() {
+            if !keep {
                 socket.len -= bytes.len() + BoundUdp::OVERHEAD;
+                socket.queue.pop_front();
             }
             Ok(Some((len, from)))
         });
@@ -193,6 +210,7 @@ impl UdpSocket {
             }
             Ok(is_readable)
         });
+        // After a crash, the next read returns the error.
         if is_readable.unwrap_or(true) {
             Poll::Ready(())
         } else {
@@ -211,7 +229,7 @@ impl UdpSocket {
                 readable: !socket.queue.is_empty(),
                 writable: true,
                 has_error: socket.error.is_some(),
-                available: socket.queue.front().map_or(0, |(_, bytes)| bytes.len()),
+                available: socket.queue.front().map_or(0, |next| next.bytes.len()),
                 arrivals: socket.arrivals,
                 ..Readiness::default()
             })
@@ -236,7 +254,7 @@ impl UdpSocket {
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.with(|kernel, host| {
             let peer = kernel.udp(host, self)?.peer;
-            peer.map(|(_, peer)| peer)
+            peer.map(|peer| peer.address)
                 .ok_or_else(|| Errno::ENOTCONN.into())
         })
     }
@@ -340,8 +358,8 @@ impl Kernel<'_> {
         };
         let reported_from = match socket.peer {
             None => reported(model, bound, datagram.from),
-            Some((peer, address)) if (peer, address.port()) == (from, datagram.from.port()) => {
-                address
+            Some(peer) if peer.host == from && peer.address.port() == datagram.from.port() => {
+                peer.address
             }
             Some(_) => return Err(DropCause::PortClosed),
         };
@@ -351,7 +369,10 @@ impl Kernel<'_> {
         }
         socket.len += len;
         socket.arrivals += 1;
-        socket.queue.push_back((reported_from, datagram.bytes));
+        socket.queue.push_back(Received {
+            from: reported_from,
+            bytes: datagram.bytes,
+        });
         socket.readers.wake(self.wakers);
         Ok(())
     }
@@ -363,7 +384,7 @@ impl Kernel<'_> {
         let bound = bound_at(model, &sockets.udp, from);
         let socket = bound.and_then(|bound| sockets.udp.get_mut(&bound));
         if let Some(socket) = socket
-            && socket.peer.is_some_and(|(_, peer)| peer == to)
+            && socket.peer.is_some_and(|peer| peer.address == to)
         {
             socket.error = Some(Errno::ECONNREFUSED);
             socket.arrivals += 1;

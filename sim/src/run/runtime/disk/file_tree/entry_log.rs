@@ -15,16 +15,35 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use super::{DirectoryId, Entry, Names, ROOT};
 
 /// A name in a directory. Unlike a path, it is unaffected by renames of the directory.
-pub(super) type Link = (DirectoryId, OsString);
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Link {
+    pub(super) folder: DirectoryId,
+    pub(super) name: OsString,
+}
+
+impl Link {
+    /// Returns a bound that precedes all names in a directory.
+    fn first_in(folder: DirectoryId) -> Self {
+        let name = OsString::new();
+        Self { folder, name }
+    }
+}
+
+/// A name, and its path at the time of a change.
+#[derive(Debug)]
+pub(super) struct Name {
+    pub(super) link: Link,
+    pub(super) path: PathBuf,
+}
 
 /// A creation, removal or rename.
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) entry: Entry,
-    /// The name that the entry loses, and its path at the time of the change.
-    pub(super) from: Option<(Link, PathBuf)>,
-    /// The name that the entry gains, and its path at the time of the change.
-    pub(super) to: Option<(Link, PathBuf)>,
+    /// The name that the entry loses.
+    pub(super) from: Option<Name>,
+    /// The name that the entry gains.
+    pub(super) to: Option<Name>,
     /// For a move to another directory, the names that lead to that directory.
     pub(super) route: Vec<Link>,
     /// The empty directory that the change removes or replaces.
@@ -33,14 +52,14 @@ pub(super) struct Change {
 
 impl Change {
     fn links(&self) -> impl Iterator<Item = &Link> {
-        self.from.iter().chain(&self.to).map(|(link, _)| link)
+        self.from.iter().chain(&self.to).map(|name| &name.link)
     }
 
     fn apply(self, links: &mut SortedMap<Link, Entry>) {
-        if let Some((link, _)) = self.from {
+        if let Some(Name { link, .. }) = self.from {
             links.remove(&link);
         }
-        if let Some((link, _)) = self.to {
+        if let Some(Name { link, .. }) = self.to {
             links.insert(link, self.entry);
         }
     }
@@ -96,8 +115,8 @@ impl EntryLog {
     pub(super) fn end_of(&self, path: &Path, entry: &Entry) -> u64 {
         let is_relevant = |change: &Change| match entry {
             Entry::Folder(_) => {
-                let mut paths = change.from.iter().chain(&change.to);
-                paths.any(|(_, changed)| changed.parent() == Some(path))
+                let mut names = change.from.iter().chain(&change.to);
+                names.any(|name| name.path.parent() == Some(path))
             }
             Entry::File(..) => change.to.is_some() && entry.is(&change.entry),
         };
@@ -134,8 +153,7 @@ impl EntryLog {
     ) {
         let mut covered = SortedSet::new();
         for (position, change) in self.pending.range(..end).rev() {
-            let is_needed =
-                |link @ (folder, _): &Link| folders.contains(folder) || links.contains(link);
+            let is_needed = |link: &Link| folders.contains(&link.folder) || links.contains(link);
             if change.links().any(is_needed) {
                 links.extend(change.links().chain(&change.route).cloned());
                 folders.extend(change.emptied);
@@ -162,12 +180,12 @@ impl EntryLog {
             let is_blocked = change.links().chain(&change.route).any(is_lost)
                 || change.emptied.is_some_and(|id| folders.contains(&id));
             if is_blocked || !persists(index) {
-                folders.extend(change.links().map(|(folder, _)| *folder));
+                folders.extend(change.links().map(|link| link.folder));
                 links.extend(change.links().cloned());
                 lost.push((position, change));
             } else {
                 end = Some(position + 1);
-                created.extend(change.to.iter().map(|(_, path)| path.clone()));
+                created.extend(change.to.iter().map(|name| name.path.clone()));
                 change.apply(&mut self.durable);
             }
         }
@@ -191,10 +209,9 @@ impl EntryLog {
         let mut names = Names::new();
         let mut folders = vec![(ROOT, PathBuf::from("/"))];
         while let Some((id, folder)) = folders.pop() {
-            let inside = (id, OsString::new())..(id + 1, OsString::new());
+            let inside = Link::first_in(id)..Link::first_in(id + 1);
             for (link, entry) in unvisited.extract_if(inside, |_, _| true) {
-                let (_, name) = &link;
-                let path = folder.join(name);
+                let path = folder.join(&link.name);
                 folders.extend(entry.folder().map(|id| (id, path.clone())));
                 names.insert(path, entry.clone());
                 self.durable.insert(link, entry);

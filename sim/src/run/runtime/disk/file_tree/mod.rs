@@ -18,7 +18,7 @@ use nix::errno::Errno;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use self::background::Background;
-use self::entry_log::{Change, EntryLog, Link};
+use self::entry_log::{Change, EntryLog, Link, Name};
 use self::journal::{Journal, Step};
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
@@ -356,6 +356,7 @@ impl FileTree {
             (Ok(Entry::Folder(_)), true) if below(&self.names, to).next().is_some() => {
                 return Err(Errno::ENOTEMPTY);
             }
+            // ext4 writes the data of a file that replaces another one before the rename.
             (Ok(_), _) => self.order_data(&moved),
             (Err(Errno::ENOENT), _) => self.check_parent(to)?,
             (Err(error), _) => return Err(error),
@@ -426,7 +427,8 @@ impl FileTree {
 
     /// Deletes all files, synced or not. Returns whether there were any.
     pub(super) fn wipe(&mut self) -> bool {
-        let any = self.log.wipe() || !self.names.is_empty();
+        let had_durable = self.log.wipe();
+        let any = had_durable || !self.names.is_empty();
         self.background = Background::new();
         self.journal.abort();
         self.writeback.waiting.clear();
@@ -459,7 +461,12 @@ impl FileTree {
 
     /// Creates, removes or renames an entry. The caller has validated the paths.
     fn change(&mut self, entry: Entry, from: Option<&Path>, to: Option<&Path>) {
-        let link_and_path = |path: &Path| Some((self.link(path)?, path.to_owned()));
+        let name = |path: &Path| {
+            Some(Name {
+                link: self.link(path)?,
+                path: path.to_owned(),
+            })
+        };
         let route = match (from.and_then(Path::parent), to.and_then(Path::parent)) {
             (Some(old), Some(new)) if old != new => {
                 new.ancestors().filter_map(|path| self.link(path)).collect()
@@ -469,8 +476,8 @@ impl FileTree {
         let removed = to.or(from).and_then(|path| self.names.get(path));
         let change = Change {
             entry: entry.clone(),
-            from: from.and_then(link_and_path),
-            to: to.and_then(link_and_path),
+            from: from.and_then(name),
+            to: to.and_then(name),
             route,
             emptied: removed.and_then(Entry::folder),
         };
@@ -483,6 +490,7 @@ impl FileTree {
         self.undone.remove(to);
         self.names.insert(to.to_owned(), entry);
         let Some(from) = from else { return };
+        // The contents of a directory move with it.
         for old in below(&self.names, from).cloned().collect::<Vec<_>>() {
             if let (Some(entry), Ok(rest)) = (self.names.remove(&old), old.strip_prefix(from)) {
                 self.names.insert(to.join(rest), entry);
@@ -493,7 +501,8 @@ impl FileTree {
     /// Returns the directory and the name of a path other than the root.
     fn link(&self, path: &Path) -> Option<Link> {
         let folder = self.find(path.parent()?).ok()?.folder()?;
-        Some((folder, path.file_name()?.to_owned()))
+        let name = path.file_name()?.to_owned();
+        Some(Link { folder, name })
     }
 }
 

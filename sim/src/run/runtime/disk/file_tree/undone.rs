@@ -29,7 +29,7 @@ impl Uncommitted {
                     .from
                     .iter()
                     .chain(&change.to)
-                    .map(|(_, path)| path.clone()),
+                    .map(|name| name.path.clone()),
             );
         }
         Self { inodes, paths }
