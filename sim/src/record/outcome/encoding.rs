@@ -106,7 +106,7 @@ impl<'a> TaskLine<'a> {
 
 /// A part of a run that reports violations without a checker. Its key is in [`Violation::checker`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reporter {
+pub(crate) enum Origin {
     /// The workload has returned an error.
     Workload,
     /// The check for convergence has returned an error.
@@ -119,7 +119,7 @@ pub(crate) enum Reporter {
     Program,
 }
 
-impl Reporter {
+impl Origin {
     const ALL: [Self; 5] = [
         Self::Workload,
         Self::Liveness,
@@ -144,21 +144,16 @@ impl Violation {
     const REMEDY_END: &'static str = ")`";
 
     /// Returns the part of the run whose key the violation has, if any.
-    pub(crate) fn reporter(&self) -> Option<Reporter> {
-        Reporter::ALL
-            .into_iter()
-            .find(|it| it.key() == self.checker)
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        Origin::ALL.into_iter().find(|it| it.key() == self.checker)
     }
 
     /// Returns `true` if the detail is an error of the user's code, or describes that code.
     pub(crate) fn is_from_user(&self) -> bool {
-        matches!(
-            self.reporter(),
-            Some(Reporter::Workload | Reporter::Program)
-        )
+        matches!(self.origin(), Some(Origin::Workload | Origin::Program))
     }
 
-    /// Formats the detail of a [`Reporter::Program`], whose last line names the finding's site.
+    /// Formats the detail of a [`Origin::Program`], whose last line names the finding's site.
     pub(crate) fn format_finding(finding: &str, site: &str) -> String {
         format!(
             "{finding}\n{}{site:?}{}",
@@ -194,13 +189,13 @@ mod tests {
         let line = TaskLine::format_waiting(&line, &["a timer".to_owned()]);
         assert_eq!(TaskLine::parse(&line), TaskLine::Waiting(&line));
         let violation = Violation {
-            checker: Reporter::Program.key().to_owned(),
+            checker: Origin::Program.key().to_owned(),
             invariant: String::new(),
             detail: Violation::format_finding("one\ntwo", "cache.rs:7"),
             index: 0,
             time: 0,
         };
-        assert_eq!(violation.reporter(), Some(Reporter::Program));
+        assert_eq!(violation.origin(), Some(Origin::Program));
         assert_eq!(violation.finding_site(), Some("\"cache.rs:7\""));
     }
 }

@@ -16,7 +16,7 @@ use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::check::CONVERGENCE_CHECK;
 use crate::plan::{Key, SimulationModel};
-use crate::record::{Reporter, StallBound};
+use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
 use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
@@ -281,7 +281,7 @@ impl<'a> Director<'a> {
             self.inspect_stall().await;
             stalled
         } else {
-            self.take_workload_result(Reporter::Workload, invariants::workload::SUCCEEDS)
+            self.take_workload_result(Origin::Workload, invariants::workload::SUCCEEDS)
                 .map(drop)
         };
         workload.abort();
@@ -307,7 +307,7 @@ impl<'a> Director<'a> {
         self.wait_until(deadline, |state| state.workload.is_some())
             .await?;
         workload.abort();
-        if self.take_workload_result(Reporter::Liveness, CONVERGENCE_CHECK)? {
+        if self.take_workload_result(Origin::Liveness, CONVERGENCE_CHECK)? {
             return Ok(());
         }
         self.stall(StallBound::Liveness)
@@ -434,7 +434,7 @@ impl<'a> Director<'a> {
 
     /// Returns whether the workload has completed. If it failed, ends the run with a
     /// violation.
-    fn take_workload_result(&self, reporter: Reporter, invariant: &str) -> Result<bool, Aborted> {
+    fn take_workload_result(&self, origin: Origin, invariant: &str) -> Result<bool, Aborted> {
         let now = self.shared.now();
         let mut state = self.shared.lock();
         match state.workload.take() {
@@ -444,7 +444,7 @@ impl<'a> Director<'a> {
                 if let Some(outage) = outage(&state) {
                     text = format!("{text}\n{outage}");
                 }
-                state.journal.violate(now, reporter.key(), invariant, text);
+                state.journal.violate(now, origin.key(), invariant, text);
                 Err(Aborted)
             }
         }
@@ -678,5 +678,5 @@ fn fail_recovery(state: &mut State, now: u64, outage: &str) {
     let detail = format!("{outage}\n{REMEDY}");
     state
         .journal
-        .violate(now, Reporter::Host.key(), invariant, detail);
+        .violate(now, Origin::Host.key(), invariant, detail);
 }

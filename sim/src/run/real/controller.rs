@@ -16,7 +16,7 @@ use super::protocol::NodeCommand;
 use super::proxy::Proxy;
 use crate::check::{CONVERGENCE_CHECK, REAL_TIME};
 use crate::plan::{Plan, PlanError};
-use crate::record::{Outcome, PlannedRun, Reporter, StallBound};
+use crate::record::{Origin, Outcome, PlannedRun, StallBound};
 use crate::run::injector::{Injector, Transition};
 use crate::run::invariants;
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
@@ -396,11 +396,11 @@ impl Controller<'_> {
             }
             Report::Driven(result) => {
                 state.is_driven = true;
-                self.check_result(result, Reporter::Workload, invariants::workload::SUCCEEDS);
+                self.check_result(result, Origin::Workload, invariants::workload::SUCCEEDS);
             }
             Report::Settled(result) => {
                 state.is_settled = true;
-                self.check_result(result, Reporter::Liveness, CONVERGENCE_CHECK);
+                self.check_result(result, Origin::Liveness, CONVERGENCE_CHECK);
             }
             Report::DiskFaultHit(fault) => self.on_disk_fault_hit(node, fault),
             Report::Ended(outcome) => self.end(outcome),
@@ -412,11 +412,11 @@ impl Controller<'_> {
         self.merge.begin(Some(node), now);
     }
 
-    fn check_result(&mut self, result: Result<(), String>, reporter: Reporter, invariant: &str) {
+    fn check_result(&mut self, result: Result<(), String>, origin: Origin, invariant: &str) {
         if let Err(text) = result {
             let now = self.now();
             self.flush_all();
-            self.journal.violate(now, reporter.key(), invariant, text);
+            self.journal.violate(now, origin.key(), invariant, text);
         }
     }
 

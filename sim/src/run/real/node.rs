@@ -22,7 +22,7 @@ use super::controller::RealError;
 use super::protocol::{NodeCommand, NodeConfig};
 use super::world::RealWorld;
 use crate::plan::Plan;
-use crate::record::{self, Outcome, Violation};
+use crate::record::{Origin, Outcome, Violation};
 use crate::run::invariants;
 use crate::run::os::read_frame;
 use crate::run::panic::{catch, catch_poll};
@@ -207,7 +207,7 @@ impl LiveNode {
             let booted = hosted.run(|| scenario.boot(processes, plan)).await;
             if let Err(text) = booted {
                 let violation = Violation {
-                    checker: record::Reporter::Boot.key().to_owned(),
+                    checker: Origin::Boot.key().to_owned(),
                     invariant: invariants::boot::SUCCEEDS.to_owned(),
                     detail: format!("{id}: {text}"),
                     index: 0,

@@ -1,6 +1,6 @@
 //! Determines whether two runs failed in the same way.
 
-use crate::record::{Outcome, Reporter, StallBound, Violation};
+use crate::record::{Origin, Outcome, StallBound, Violation};
 use crate::sweep::PlannedRun;
 
 /// The failure that a smaller plan must reproduce.
@@ -53,12 +53,12 @@ impl Failure {
 
 impl Cause {
     fn of_violation(violation: &Violation) -> Self {
-        match violation.reporter() {
+        match violation.origin() {
             // All errors of one function of a scenario have the same key, and are plain strings.
-            Some(Reporter::Workload | Reporter::Liveness | Reporter::Boot | Reporter::Host) => {
+            Some(Origin::Workload | Origin::Liveness | Origin::Boot | Origin::Host) => {
                 Self::Message(Wording::new(&violation.detail))
             }
-            Some(Reporter::Program) => Self::Finding(violation.finding_site().map(str::to_owned)),
+            Some(Origin::Program) => Self::Finding(violation.finding_site().map(str::to_owned)),
             None => Self::InKey,
         }
     }

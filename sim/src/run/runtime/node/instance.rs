@@ -13,7 +13,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
 use crate::plan::Key;
-use crate::record::Reporter;
+use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::faults::fault_point;
@@ -301,6 +301,6 @@ pub fn violate(runtime: &SimRuntime, invariant: &str, detail: String) {
     let mut state = shared.lock();
     state
         .journal
-        .violate(now, Reporter::Host.key(), invariant, detail);
+        .violate(now, Origin::Host.key(), invariant, detail);
     state.wake_director();
 }

@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
 use super::service::{ManagedSystem, Service, restart_or_fail};
-use crate::record::Reporter;
+use crate::record::Origin;
 use crate::run::invariants;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::ownership::leaks::on_host_error;
@@ -242,7 +242,7 @@ fn program_ended(
         let invariant = invariants::host::NO_ERROR_WITHOUT_FAULTS;
         state
             .journal
-            .violate(now, Reporter::Host.key(), invariant, detail);
+            .violate(now, Origin::Host.key(), invariant, detail);
     }
 }
 
@@ -283,12 +283,9 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
         record_exit(state, now, node, "the boot", Some(error));
     } else {
         let detail = format!("{node}.{}: {error}", instance.incarnation);
-        state.journal.violate(
-            now,
-            Reporter::Boot.key(),
-            invariants::boot::SUCCEEDS,
-            detail,
-        );
+        state
+            .journal
+            .violate(now, Origin::Boot.key(), invariants::boot::SUCCEEDS, detail);
     }
 }
 

@@ -11,7 +11,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::growth::Growth;
 use super::site::Site;
-use crate::record::{Outcome, Reporter, Violation};
+use crate::record::{Origin, Outcome, Violation};
 use crate::run::invariants;
 use crate::run::os::SharedList;
 use crate::run::runtime::State;
@@ -321,7 +321,7 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
                 }
                 state
                     .journal
-                    .violate(now, Reporter::Program.key(), invariant, detail);
+                    .violate(now, Origin::Program.key(), invariant, detail);
             }
             Some(_) | None => observe(state, Observation::Finding(finding)),
         }
