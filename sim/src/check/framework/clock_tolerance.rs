@@ -121,6 +121,12 @@ impl ClockTolerance {
         }
     }
 
+    /// Returns `true` in a simulated run, in which no record of another task can come between
+    /// two records of one poll.
+    pub(crate) const fn is_simulated(&self) -> bool {
+        self.delay.is_zero()
+    }
+
     /// Returns the earliest world time at which `local` may have elapsed on the node's
     /// clock since world time `from`, given the faults up to `now`.
     pub(crate) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {

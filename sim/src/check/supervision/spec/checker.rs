@@ -35,6 +35,10 @@ invariants! {
     VALID_NOTES = "a_note_can_be_read": "the checker's notes are well-formed";
 }
 
+/// The time that a child has to exit after its peer has exited permanently. The supervisor's
+/// signal to it is not in the trace, so only the child's exit can be checked.
+const PEER_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Checks supervisors against the specs, calls and responses that the workload records as
 /// [`SupervisorNote`]s.
 ///
@@ -75,6 +79,16 @@ struct Call {
     from: usize,
 }
 
+/// The exit of the last child of a supervisor that must stop with it.
+///
+/// No start or stop is in progress then, so a correct supervisor emits `SupervisorStopping` in
+/// the same poll as `ChildExited`. A pause, a slow clock or a stop request can delay that poll,
+/// but cannot split it in simulation.
+struct LastExit {
+    child: Label,
+    time: u64,
+}
+
 struct Supervisor {
     path: Label,
     rules: SupervisorRules,
@@ -89,8 +103,8 @@ struct Supervisor {
     killed: bool,
     /// Whether every child has had its initial start attempt.
     has_started: bool,
-    /// The child whose exit requires the supervisor to stop next.
-    last_exited: Option<Label>,
+    /// The exit that requires the supervisor to stop next.
+    last_exited: Option<LastExit>,
     ended: Option<ExitReason>,
     /// Processes whose peer has exited permanently, with the time of that exit.
     without_peer: SortedMap<ProcessId, u64>,
@@ -131,6 +145,9 @@ impl Supervisors {
             } => {
                 if let Some(supervisor) = self.supervisors.get_mut(&id) {
                     self.calls.insert(call, id);
+                    if asked == SupervisorCall::Stop {
+                        supervisor.check_stop_request(&self.clocks, findings);
+                    }
                     supervisor.called(record, call, asked, limit);
                 }
             }
@@ -153,6 +170,7 @@ impl Supervisors {
         | SupervisionEvent::ChildKilled { process, .. } = event
             && let Some(nested) = self.supervisors.get_mut(process)
         {
+            nested.check_stop_request(&self.clocks, findings);
             nested.may_stop = true;
             nested.killed |= matches!(
                 event,
@@ -197,6 +215,9 @@ impl Supervisors {
                     return;
                 };
                 supervisor.ended = Some(reason.clone());
+                // A killed supervisor emits no `SupervisorStopping`.
+                supervisor.last_exited = None;
+                supervisor.without_peer.clear();
                 if supervisor.calls.is_empty() {
                     self.supervisors.remove(process);
                 }
@@ -222,6 +243,10 @@ impl Checker for Supervisors {
     checker_metadata!(name: "supervisors", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        // Any record advances the time, because a supervisor that fails to react emits no event.
+        for (id, supervisor) in &mut self.supervisors {
+            supervisor.check_deadlines(id.node, record.time, &self.clocks, findings);
+        }
         match &record.event {
             TraceEvent::Core(Event::Supervision(event)) => {
                 self.supervision(record, event, findings);
@@ -240,6 +265,11 @@ impl Checker for Supervisors {
                 match (event, record.node) {
                     (NodeEvent::Stopping { .. }, Some(node)) => {
                         self.stopping.insert(node);
+                        for (id, supervisor) in &mut self.supervisors {
+                            if id.node == node {
+                                supervisor.check_stop_request(&self.clocks, findings);
+                            }
+                        }
                     }
                     (NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }, Some(node)) => {
                         self.stopping.remove(&node);
@@ -436,37 +466,60 @@ impl Supervisor {
         compliance.apply(&context, &self.view, event, findings);
         self.compliance = compliance;
         self.check_stop(event, node_stops, findings);
-        self.peers(record, id, event, clocks, findings);
+        self.track_peers(record.time, event);
         self.view.apply(record.index, record.time, event);
-        self.check_child_count(event, findings);
+        self.check_child_count(record.time, event, findings);
         if !self.calls.is_empty() {
             self.step(Some(event));
         }
     }
 
-    /// Checks that the peers of a permanently exited child exit too.
-    fn peers(
+    /// Reports the reactions to a child's exit that are overdue at `now`.
+    fn check_deadlines(
         &mut self,
-        record: &Record,
-        id: ProcessId,
-        event: &SupervisionEvent,
+        node: NodeId,
+        now: u64,
         clocks: &ClockTolerance,
         findings: &mut Findings,
     ) {
-        const WITHIN: Duration = Duration::from_secs(2);
+        let path = &self.path;
+        let is_overdue = |since, timeout| now > clocks.latest(node, since, now, timeout);
+        let late = self
+            .without_peer
+            .extract_if(.., |_, since| is_overdue(*since, PEER_EXIT_TIMEOUT));
+        for (process, _) in late {
+            let detail = format!("{path}: {process} keeps running without its peer");
+            findings.violated(STOPS_WITH_PEER, detail);
+        }
+        let late = self
+            .last_exited
+            .take_if(|last| is_overdue(last.time, Duration::ZERO));
+        if let Some(LastExit { child, .. }) = late {
+            let detail = format!("{path} keeps running after {child} exited");
+            findings.violated(STOPS_WITH_LAST_CHILD, detail);
+        }
+    }
+
+    /// Checks that the supervisor has not waited for this stop request after its [`LastExit`].
+    fn check_stop_request(&mut self, clocks: &ClockTolerance, findings: &mut Findings) {
+        // In a real run, another thread may record the request during the supervisor's poll.
+        if !clocks.is_simulated() {
+            return;
+        }
+        if let Some(LastExit { child, .. }) = self.last_exited.take() {
+            let path = &self.path;
+            let detail = format!("{path} keeps running after {child} exited, until a stop request");
+            findings.violated(STOPS_WITH_LAST_CHILD, detail);
+        }
+    }
+
+    /// Tracks the processes that must exit because a peer has exited permanently.
+    fn track_peers(&mut self, time: u64, event: &SupervisionEvent) {
         if let SupervisionEvent::ChildExited { process, .. } = event {
             self.without_peer.remove(process);
         }
         if let SupervisionEvent::SupervisorStopping { .. } = event {
             self.without_peer.clear();
-        }
-        let late = self
-            .without_peer
-            .iter()
-            .find(|(_, since)| record.time > clocks.latest(id.node, **since, record.time, WITHIN));
-        if let Some((process, _)) = late {
-            let detail = format!("{}: {process} keeps running without its peer", self.path);
-            findings.violated(STOPS_WITH_PEER, detail);
         }
         let SupervisionEvent::ChildExited {
             child: ended,
@@ -495,7 +548,7 @@ impl Supervisor {
                 && child.id != *ended
                 && (peers(&child.id, ended) || peers(ended, &child.id))
             {
-                self.without_peer.insert(process, record.time);
+                self.without_peer.insert(process, time);
             }
         }
     }
@@ -504,7 +557,11 @@ impl Supervisor {
     fn check_stop(&mut self, event: &SupervisionEvent, node_stops: bool, findings: &mut Findings) {
         use SupervisionEvent as E;
         let path = &self.path;
-        let own = |child: &Label| self.last_exited.as_ref() == Some(child);
+        let own = |child: &Label| {
+            self.last_exited
+                .as_ref()
+                .is_some_and(|last| last.child == *child)
+        };
         match event {
             E::SupervisorStopping { reason, .. } => {
                 let all_exited = self.rules.stops_when_all_ended
@@ -537,15 +594,15 @@ impl Supervisor {
             | E::ChildKilled { .. }
             | E::ChildLimitExceeded { .. }
             | E::SupervisorStopped { .. } => {
-                if let Some(last) = self.last_exited.take() {
-                    let detail = format!("{path} keeps running after {last} exited: {event:?}");
+                if let Some(LastExit { child, .. }) = self.last_exited.take() {
+                    let detail = format!("{path} keeps running after {child} exited: {event:?}");
                     findings.violated(STOPS_WITH_LAST_CHILD, detail);
                 }
             }
         }
     }
 
-    fn check_child_count(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
+    fn check_child_count(&mut self, time: u64, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
         if let (E::ChildAdded { child, .. }, Some(max)) = (event, self.max_children)
             && self.view.children.len() > max
@@ -590,7 +647,8 @@ impl Supervisor {
             && let Some(known) = self.view.child(child)
             && !requires_restart(known.restart, reason)
         {
-            self.last_exited = Some(child.clone());
+            let child = child.clone();
+            self.last_exited = Some(LastExit { child, time });
         }
     }
 }

@@ -3,13 +3,20 @@
 use std::time::Duration;
 
 use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildCount, ChildInfo, ChildKind, ChildStatus, Restart, Strategy};
 
-use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::fixture::{GRACEFUL, NONE, Trace};
+use crate::check::framework::REAL_TIME;
 use crate::check::{
     BackoffRules, ChildRules, LimitRules, SupervisorAnswer, SupervisorCall, SupervisorNote,
     SupervisorRules, Supervisors,
 };
+use crate::fault::{Fault, Target};
+use crate::trace::Phase;
+
+const STOPS_WITH_LAST_CHILD: &str = "it_stops_when_all_have_ended";
+const STOPS_WITH_PEER: &str = "peers_end_together";
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Supervisors::new())
@@ -166,6 +173,119 @@ fn start_timeout_applies_while_supervisor_stops() {
 fn stop_without_cause_is_reported() {
     let stops = tree(Strategy::OneForOne).supervisor_stopping(1);
     assert_eq!(violated(stops), ["a_supervisor_ends_for_a_reason"]);
+}
+
+/// Starts a supervisor with the transient children a and b, processes 2 and 3, and lets a exit
+/// normally.
+fn after_first_exit(trace: Trace, rules: SupervisorRules) -> Trace {
+    let path = "top".into();
+    trace
+        .started()
+        .node_note(&SupervisorNote::Spec { path, rules }.to_string())
+        .spawned(1, 0, "top")
+        .supervisor(1, Strategy::OneForOne, 9, 9_000)
+        .child(1, "a", 0, Restart::Transient, GRACEFUL)
+        .child(1, "b", 1, Restart::Transient, GRACEFUL)
+        .start_child(1, "a", 2)
+        .start_child(1, "b", 3)
+        .exit_child(1, "a", 2, ExitReason::Normal)
+}
+
+/// A supervisor that must stop with its last child, and has only b left.
+fn one_child_left(trace: Trace) -> Trace {
+    let rules = SupervisorRules {
+        stops_when_all_ended: true,
+        ..SupervisorRules::default()
+    };
+    after_first_exit(trace, rules)
+}
+
+/// A supervisor whose child b has lost its peer.
+fn peer_exited() -> Trace {
+    let second = ChildRules {
+        peers: vec!["a".into()],
+        ..ChildRules::default()
+    };
+    let rules = SupervisorRules {
+        children: vec![("b".into(), second)],
+        ..SupervisorRules::default()
+    };
+    after_first_exit(Trace::new(), rules)
+}
+
+fn second_exits(trace: Trace) -> Trace {
+    trace.exit_child(1, "b", 3, ExitReason::Normal)
+}
+
+/// Returns the trace after each kind of stop request: a call, the parent's and the node's.
+fn stop_requests(trace: Trace) -> [Trace; 3] {
+    [
+        calls(trace.clone(), SupervisorCall::Stop),
+        trace.clone().child_stopping(9, "top", 1, GRACEFUL),
+        trace.stopping(),
+    ]
+}
+
+#[test]
+fn supervisor_that_idles_after_its_last_child_is_reported() {
+    let idle = || second_exits(one_child_left(Trace::new()));
+    // No time passes, so only the order of the records shows the violation.
+    for requested in stop_requests(idle()) {
+        let stops = requested.supervisor_stopping(1);
+        assert_eq!(violated(stops), [STOPS_WITH_LAST_CHILD]);
+    }
+    let never_stops = idle().after(100).phase(Phase::Stop);
+    assert_eq!(violated(never_stops), [STOPS_WITH_LAST_CHILD]);
+}
+
+#[test]
+fn supervisor_that_stops_with_its_last_child_passes() {
+    let running = || one_child_left(Trace::new());
+    let stopping = second_exits(running()).supervisor_stopping(1);
+    for requested in stop_requests(stopping.after(5_000)) {
+        assert_eq!(violated(requested), NONE);
+    }
+    for requested in stop_requests(running()) {
+        let stops = second_exits(requested).supervisor_stopping(1);
+        assert_eq!(violated(stops), NONE);
+    }
+    let crashed = second_exits(running()).crashed();
+    assert_eq!(violated(crashed.after(5_000).phase(Phase::Stop)), NONE);
+}
+
+#[test]
+fn stop_request_may_precede_the_stop_in_a_real_run() {
+    let exited = || second_exits(one_child_left(Trace::new().note(REAL_TIME)));
+    for requested in stop_requests(exited()) {
+        assert_eq!(violated(requested.after(100).supervisor_stopping(1)), NONE);
+    }
+    let late = exited().after(6_000).stopping().supervisor_stopping(1);
+    assert_eq!(violated(late), [STOPS_WITH_LAST_CHILD]);
+}
+
+#[test]
+fn child_that_outlives_its_peer_under_an_idle_supervisor_is_reported() {
+    let late = || peer_exited().after(3_000);
+    let stops = late().stopping().supervisor_stopping(1);
+    for trace in [stops, second_exits(late()), late().phase(Phase::Stop)] {
+        assert_eq!(violated(trace), [STOPS_WITH_PEER]);
+    }
+}
+
+#[test]
+fn child_that_has_had_no_time_to_follow_its_peer_passes() {
+    let slow = Fault::Slow { factor: 3.0 };
+    let pending_call = calls(peer_exited(), SupervisorCall::WhichChildren);
+    for trace in [
+        second_exits(peer_exited().after(1_000)),
+        peer_exited().stopping().supervisor_stopping(1),
+        peer_exited().paused(1),
+        peer_exited().fired(0, slow, Target::Node(NodeId(1))),
+        peer_exited().crashed(),
+        pending_call.exited(1, ExitReason::Killed),
+    ] {
+        assert_eq!(violated(trace.after(5_000).phase(Phase::Stop)), NONE);
+    }
 }
 
 fn calls(trace: Trace, asked: SupervisorCall) -> Trace {
