@@ -70,7 +70,7 @@ pub(super) struct Context<'a> {
     pub(super) clocks: &'a ClockTolerance,
     pub(super) rules: &'a SupervisorRules,
     /// Children that callers are starting.
-    pub(super) requested_starts: &'a SortedSet<Label>,
+    pub(super) requested_starts: SortedSet<Label>,
     /// Whether a group restart call is pending.
     pub(super) group_restart_requested: bool,
 }

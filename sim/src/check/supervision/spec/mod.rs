@@ -1,15 +1,17 @@
 //! Checks supervisors against their specs, and their responses against their events.
 //!
-//! The workload records specs and calls (`note`, `errors`). `checker` keeps a model of each
-//! supervisor (`view`), and passes it to `compliance` and `responses`. `significance` checks
-//! auto-shutdown on the same model.
+//! The workload records specs and calls (`note`, `errors`). `checker` passes them and the
+//! events to a `supervisor`, which keeps a model (`view`) for `compliance`, `lifecycle` and
+//! `responses`. `significance` checks auto-shutdown on the same model.
 
 mod checker;
 mod compliance;
 mod errors;
+mod lifecycle;
 mod note;
 mod responses;
 mod significance;
+mod supervisor;
 mod view;
 
 pub use checker::Supervisors;
@@ -25,7 +27,12 @@ pub(in crate::check) const NAMES: &[Names] = &[
     Names::new(
         "supervisors",
         "supervisor specs",
-        &[checker::INVARIANTS, compliance::INVARIANTS],
+        &[
+            supervisor::INVARIANTS,
+            lifecycle::INVARIANTS,
+            checker::INVARIANTS,
+            compliance::INVARIANTS,
+        ],
     ),
     Names::new(
         "significance",
