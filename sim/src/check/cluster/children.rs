@@ -33,15 +33,15 @@ const RECOVERY: Duration = Duration::from_secs(15);
 
 /// Checks the children of the cluster supervisor. Assumes one cluster per run.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `one_instance` | an instance has not exited promptly after the next one started |
-/// | `no_lost_child` | a stored child has no instance, although a node can run it, and there was no fault or restart for 15 s plus twice the session TTL |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | an instance exits promptly once its successor starts | an instance has not exited promptly after the next one started | `one_instance` |
+/// | every stored child eventually has an instance | a stored child has no instance, although a node can run it, and there was no fault or restart for 15 s plus twice the session TTL | `no_lost_child` |
 ///
-/// "Promptly" excludes the time for which the old instance's node is paused or slowed. `one_instance`
-/// is not checked after clocks have drifted by more than 8% in total. Neither invariant is
-/// checked after a disk is wiped, a live session is revoked, or the supervisor's keys are
-/// deleted. `no_lost_child` needs evidence, so it is not checked on real processes.
+/// "Promptly" excludes the time for which the old instance's node is paused or slowed. The first
+/// invariant is not checked after clocks have drifted by more than 8% in total. Neither is checked
+/// after a disk is wiped, a live session is revoked, or the supervisor's keys are deleted. The
+/// second needs evidence, so it is not checked on real processes.
 #[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].

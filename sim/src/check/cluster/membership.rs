@@ -27,15 +27,15 @@ invariants! {
 /// Checks the membership events of each node. A node may wrongly declare a live member
 /// dead; the checker only requires its events to be self-consistent.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `up_and_gone_alternate` | a member that is up comes up again, or one that is not up goes down or leaves |
-/// | `a_member_is_no_older_than_before` | a node reports an incarnation as up after a later one |
-/// | `only_members_are_suspected` | a suspected member is not up or already suspected, or a cleared member was not suspected |
-/// | `no_member_is_invented` | an incarnation that never started is reported as up |
-/// | `nobody_is_suspected_for_nothing` | a member is suspected or declared dead after 3 s without a fault; only if [enabled](Self::punctual) |
-/// | `the_dead_are_noticed` | a node that is down is still a member after 4 s without another fault; only if [enabled](Self::punctual) |
-/// | `the_core_agrees` | after the liveness phase, a node of the healed quorum does not see the latest incarnations of the others as up and unsuspected; only if [enabled](Self::agreeing) |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a member's up and down events alternate | a member that is up comes up again, or one that is not up goes down or leaves | `up_and_gone_alternate` |
+/// | a member's incarnation never decreases | a node reports an incarnation as up after a later one | `a_member_is_no_older_than_before` |
+/// | only live members are suspected, and only suspects cleared | a suspected member is not up or already suspected, or a cleared member was not suspected | `only_members_are_suspected` |
+/// | only an incarnation that has started is reported as up | an incarnation that never started is reported as up | `no_member_is_invented` |
+/// | no member is suspected in the absence of faults | a member is suspected or declared dead after 3 s without a fault; only if [enabled](Self::punctual) | `nobody_is_suspected_for_nothing` |
+/// | a crashed node is detected in time | a node that is down is still a member after 4 s without another fault; only if [enabled](Self::punctual) | `the_dead_are_noticed` |
+/// | healed nodes converge on an accurate membership view | after the liveness phase, a node of the healed quorum does not see the latest incarnations of the others as up and unsuspected; only if [enabled](Self::agreeing) | `the_core_agrees` |
 #[derive(Debug, Default)]
 pub struct Membership {
     agreeing: bool,

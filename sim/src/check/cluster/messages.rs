@@ -28,13 +28,13 @@ const HISTORY_MAX: usize = 8_192;
 /// Checks the messages that mailboxes accept from other nodes. Needs evidence, so it checks
 /// nothing on real processes.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `at_most_once` | a message or task is delivered twice, or is delivered although its sender concluded that it was not |
-/// | `a_confirmed_message_was_delivered` | a `send` or `call` succeeds although no mailbox accepted its message |
-/// | `a_lost_cast_is_reported` | a node stops having reported fewer casts as failed than were lost |
-/// | `in_order` | a process receives the messages of a node out of order |
-/// | `to_the_addressee` | a message reaches a process other than the one that it was addressed to |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | delivery is at most once, and never after a definite failure | a message or task is delivered twice, or is delivered although its sender concluded that it was not | `at_most_once` |
+/// | a successful send or call was delivered | a `send` or `call` succeeds although no mailbox accepted its message | `a_confirmed_message_was_delivered` |
+/// | every lost cast is reported | a node stops having reported fewer casts as failed than were lost | `a_lost_cast_is_reported` |
+/// | the messages of a node are delivered in order | a process receives the messages of a node out of order | `in_order` |
+/// | a message is delivered only to its addressee | a message reaches a process other than the one that it was addressed to | `to_the_addressee` |
 #[derive(Debug, Default)]
 pub struct RemoteMessages {
     /// The recent requests of each sender, and the receiver of each that was delivered.

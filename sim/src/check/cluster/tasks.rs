@@ -37,10 +37,10 @@ struct Running {
 /// Checks the "no orphans" guarantee for tasks on other nodes. Needs evidence, so it checks
 /// nothing on real processes.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `no_remote_orphan` | a task still runs 7 s after its caller stopped waiting or the caller's node went down |
-/// | `a_monitor_reports_only_exits` | a monitor reports the exit of a process that is running |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a remote task stops when its caller is gone | a task still runs 7 s after its caller stopped waiting or the caller's node went down | `no_remote_orphan` |
+/// | a monitor never reports the exit of a running process | a monitor reports the exit of a process that is running | `a_monitor_reports_only_exits` |
 ///
 /// The bound is extended by the pauses and clock faults of both nodes.
 #[derive(Debug)]

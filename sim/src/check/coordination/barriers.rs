@@ -33,11 +33,11 @@ struct Barrier {
 /// Checks barriers that one session holds while others wait. Assumes that no node is paused
 /// and that clock drift is small.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `one_holds_a_barrier` | a session acquires a barrier that another session holds |
-/// | `generations_grow` | a barrier's new generation is not higher than all earlier ones |
-/// | `nobody_passes_a_held_barrier` | a waiter passes a generation that is still held |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a barrier has at most one holder | a session acquires a barrier that another session holds | `one_holds_a_barrier` |
+/// | barrier generations increase monotonically | a barrier's new generation is not higher than all earlier ones | `generations_grow` |
+/// | no waiter passes a held barrier | a waiter passes a generation that is still held | `nobody_passes_a_held_barrier` |
 ///
 /// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]

@@ -53,11 +53,11 @@ enum Call {
 /// `add`, as in [`Counter`](crate::check::linearizability::Counter). A counter is not
 /// checked after any other operation on it.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `what_was_confirmed_is_there` | a read returns less than the sum acknowledged before it started |
-/// | `nothing_is_counted_twice` | a read returns more than the sum of all additions that have not failed |
-/// | `readable` | a history entry is malformed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a read includes every acknowledged addition | a read returns less than the sum acknowledged before it started | `what_was_confirmed_is_there` |
+/// | no addition is applied twice | a read returns more than the sum of all additions that have not failed | `nothing_is_counted_twice` |
+/// | every history event is well-formed | a history entry is malformed | `readable` |
 ///
 /// An indeterminate addition may or may not be included. For negative additions, the bounds
 /// are mirrored. This check is weaker than linearizability, but simpler, and its violations

@@ -18,10 +18,10 @@ invariants! {
 /// Checks counter events against the history that clients
 /// [record](crate::history::HistoryRecorder) at the instant each call returns.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `an_answer_is_announced` | a call's result does not match the node's last event for that counter |
-/// | `one_value_a_revision` | two events give a counter different values at the same revision |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | the result of a call matches its last event | a call's result does not match the node's last event for that counter | `an_answer_is_announced` |
+/// | a counter has one value per revision | two events give a counter different values at the same revision | `one_value_a_revision` |
 ///
 /// Memory is bounded by one call per process and the number of updates in the run.
 #[derive(Debug)]

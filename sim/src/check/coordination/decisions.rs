@@ -66,13 +66,13 @@ struct Instance {
 
 /// Checks consensus on a value. Holds under any clock or node fault.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `one_value_is_decided` | a node learns a value or index that differs from one learned earlier |
-/// | `what_is_decided_was_proposed` | a node learns a value that was never proposed |
-/// | `what_came_to_nothing_is_not_decided` | every proposal of the decided value was aborted or reported as definitely not chosen |
-/// | `instances_differ` | two instances are decided at the same index |
-/// | `answers_are_announced` | a [`ProposalAnswer`] does not match the node's last event |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | all nodes decide the same value | a node learns a value or index that differs from one learned earlier | `one_value_is_decided` |
+/// | the decided value was proposed | a node learns a value that was never proposed | `what_is_decided_was_proposed` |
+/// | an aborted or rejected proposal is never decided | every proposal of the decided value was aborted or reported as definitely not chosen | `what_came_to_nothing_is_not_decided` |
+/// | two instances are never decided at the same index | two instances are decided at the same index | `instances_differ` |
+/// | the result of a proposal matches its last event | a [`ProposalAnswer`] does not match the node's last event | `answers_are_announced` |
 ///
 /// A proposal from a crashed node may still be chosen. Memory is bounded by the number of
 /// instances and proposed values.

@@ -67,13 +67,13 @@ const GENERATIONS_MAX: usize = 1_024;
 /// a session has one call at a time, and that it does not rejoin a barrier after a call was
 /// dropped.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `nobody_passes_before_all_are_there` | a participant passes a generation that cannot have reached the expected count |
-/// | `whoever_passes_was_counted` | a participant passes a generation in which it was not counted |
-/// | `no_more_than_expected_pass` | more participants than expected pass in one generation |
-/// | `nobody_leaves_before_all_do` | a participant leaves while another is present and has not started to leave |
-/// | `a_reset_answers_all_who_wait` | a participant waiting at a reset receives no result within 5 s |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | no participant enters before all have arrived | a participant passes a generation that cannot have reached the expected count | `nobody_passes_before_all_are_there` |
+/// | a participant enters only a generation that counted it | a participant passes a generation in which it was not counted | `whoever_passes_was_counted` |
+/// | at most the expected number of participants enter | more participants than expected pass in one generation | `no_more_than_expected_pass` |
+/// | no participant leaves before all have started to leave | a participant leaves while another is present and has not started to leave | `nobody_leaves_before_all_do` |
+/// | a reset wakes every waiter | a participant waiting at a reset receives no result within 5 s | `a_reset_answers_all_who_wait` |
 ///
 /// A pass may be emitted before the last arrival, so attendance is checked at the end of
 /// the run. A participant whose withdrawal was confirmed does not count. One whose node

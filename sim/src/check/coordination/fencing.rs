@@ -43,9 +43,9 @@ impl<'a> Use<'a> {
 /// fault, although a paused holder, or one with a slow clock, may not know that it is
 /// stale.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `the_past_is_refused` | a resource is accessed with a lower token than before |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a resource rejects stale fencing tokens | a resource is accessed with a lower token than before | `the_past_is_refused` |
 ///
 /// Memory is bounded by one token per name.
 #[derive(Debug, Default)]

@@ -46,12 +46,12 @@ enum End {
 /// Checks that leaderships do not overlap. Assumes that no node is paused and that clock
 /// drift is small.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `one_leads` | a session is elected, or resumes leadership, while another one is leader |
-/// | `terms_grow` | a new leader's term is not higher than all earlier ones |
-/// | `only_the_last_leader_goes_on` | a leadership other than the latest is resumed |
-/// | `only_a_leader_ends` | a session that is not the leader resigns or loses leadership |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | an election has at most one leader at a time | a session is elected, or resumes leadership, while another one is leader | `one_leads` |
+/// | terms increase monotonically | a new leader's term is not higher than all earlier ones | `terms_grow` |
+/// | only the latest leadership can be resumed | a leadership other than the latest is resumed | `only_the_last_leader_goes_on` |
+/// | only the leader resigns or loses leadership | a session that is not the leader resigns or loses leadership | `only_a_leader_ends` |
 ///
 /// A crash ends the node's leaderships. On [real processes](crate::run::real), a leader may
 /// detect its loss late. Memory is bounded by one leader per election.

@@ -91,12 +91,12 @@ enum End {
 /// Checks mutual exclusion of locks. Assumes that no node is paused and that clock drift is
 /// small.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `holders_fit` | a lock is granted while incompatible holders exist |
-/// | `tokens_grow` | a grant's token is not higher than that of an earlier conflicting grant |
-/// | `only_what_is_held_ends` | a lock that is not held is released, lost or downgraded |
-/// | `an_ended_session_holds_nothing` | a session ends while it holds a lock |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | concurrent holders of a lock have compatible modes | a lock is granted while incompatible holders exist | `holders_fit` |
+/// | fencing tokens increase monotonically | a grant's token is not higher than that of an earlier conflicting grant | `tokens_grow` |
+/// | only a held lock is released, lost or downgraded | a lock that is not held is released, lost or downgraded | `only_what_is_held_ends` |
+/// | an ended session holds no locks | a session ends while it holds a lock | `an_ended_session_holds_nothing` |
 ///
 /// A crash releases the node's locks. On [real processes](crate::run::real), a holder may detect
 /// its loss late. Memory is bounded by the current holders and one token per lock.

@@ -40,11 +40,11 @@ const COMPARED_MAX: usize = 1_024;
 
 /// Checks the observers of elections. Holds under any clock or node fault.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `an_observer_never_goes_back` | an observer sees an earlier revision or a lower term than before |
-/// | `observers_agree` | two observers see different leaders at the same revision |
-/// | `a_term_comes_from_its_state` | a leader is observed at a revision before the start of its term |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | observed revisions and terms never decrease | an observer sees an earlier revision or a lower term than before | `an_observer_never_goes_back` |
+/// | observers see the same leader at the same revision | two observers see different leaders at the same revision | `observers_agree` |
+/// | a leader is not observed before its term starts | a leader is observed at a revision before the start of its term | `a_term_comes_from_its_state` |
 ///
 /// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]

@@ -133,12 +133,12 @@ impl Durations {
 /// Checks that the events of each request, queue entry and session occur in a valid order.
 /// Assumes that no node is paused and that clock drift is small.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_session_has_one_life` | a session opens or ends twice, or has a request or grant while it is not open |
-/// | `a_place_has_one_story` | a queue entry is granted without waiting, ends without being held, or is removed twice or while held |
-/// | `times_are_right` | an event's wait or hold duration differs from the elapsed time |
-/// | `answers_are_announced` | a [`RequestAnswer`] does not match the last event |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a session opens and ends once, and is used only while open | a session opens or ends twice, or has a request or grant while it is not open | `a_session_has_one_life` |
+/// | a queue entry makes only valid state transitions | a queue entry is granted without waiting, ends without being held, or is removed twice or while held | `a_place_has_one_story` |
+/// | reported wait and hold durations match the elapsed time | an event's wait or hold duration differs from the elapsed time | `times_are_right` |
+/// | the result of a request matches its last event | a [`RequestAnswer`] does not match the last event | `answers_are_announced` |
 ///
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]

@@ -24,19 +24,19 @@ invariants! {
 
 /// Checks the "no swallowed errors" guarantee.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `every_failure_is_settled` | a failure is dropped, or is still open when its node stops or the run ends |
-/// | `a_failure_is_delivered_once` | two failures have the same ID |
-/// | `a_failure_is_settled_once` | an already closed failure is settled |
-/// | `what_is_reported_is_an_incident` | a failure is settled as reported without an incident, or in another way with one |
-/// | `only_delivered_failures_are_settled` | a failure that was never delivered is settled or dropped |
-/// | `a_returned_failure_is_received` | an error that is sent to a caller is neither read nor reported |
-/// | `an_escalated_failure_is_received` | an escalated failure is in no exit reason, and reaches no live process as a signal |
-/// | `a_failure_ends_only_with_its_holder` | a failure is settled as ended with a holder that was not terminated |
-/// | `an_exit_reason_contains_the_failure` | the error or panic of a body or its destructor is missing from the exit reason |
-/// | `a_failed_child_reaches_its_parent` | the error or panic of a child neither reaches a live parent nor is reported |
-/// | `a_supervisor_settles_each_failed_child` | a supervisor, or the parent of remote tasks or cluster children, exits without having created a failure for such an exit |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | every error is returned, escalated or reported | a failure is dropped, or is still open when its node stops or the run ends | `every_failure_is_settled` |
+/// | failure IDs are unique | two failures have the same ID | `a_failure_is_delivered_once` |
+/// | a failure is handled at most once | an already closed failure is settled | `a_failure_is_settled_once` |
+/// | a failure has an incident if and only if it is reported | a failure is settled as reported without an incident, or in another way with one | `what_is_reported_is_an_incident` |
+/// | only a delivered failure is handled or dropped | a failure that was never delivered is settled or dropped | `only_delivered_failures_are_settled` |
+/// | a returned error is read by a caller or reported | an error that is sent to a caller is neither read nor reported | `a_returned_failure_is_received` |
+/// | an escalated failure reaches a supervisor or an incident | an escalated failure is in no exit reason, and reaches no live process as a signal | `an_escalated_failure_is_received` |
+/// | a failure is not discarded while its holder runs | a failure is settled as ended with a holder that was not terminated | `a_failure_ends_only_with_its_holder` |
+/// | an exit reason includes the failure of the process | the error or panic of a body or its destructor is missing from the exit reason | `an_exit_reason_contains_the_failure` |
+/// | a child's failure reaches its parent or is reported | the error or panic of a child neither reaches a live parent nor is reported | `a_failed_child_reaches_its_parent` |
+/// | a supervisor handles every child failure | a supervisor, or the parent of remote tasks or cluster children, exits without having created a failure for such an exit | `a_supervisor_settles_each_failed_child` |
 ///
 /// The last six are checked only in simulation. A crash discards the open failures of its
 /// incarnation. Memory is bounded by the numbers of open failures, live processes and

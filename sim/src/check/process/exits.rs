@@ -28,15 +28,15 @@ invariants! {
 
 /// Checks that the exit of every supervised process reaches its supervisor.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_process_starts_once` | a process is spawned with the ID of an earlier one |
-/// | `a_process_exits_once` | a process exits twice, or without having been spawned |
-/// | `an_exit_is_seen_once` | a supervisor observes an exit twice, not within a second, or not before it stops |
-/// | `an_exit_is_not_seen_early` | a supervisor observes the exit of a live process |
-/// | `an_exit_is_seen_by_the_parent` | a supervisor observes the exit of a process that is not its child |
-/// | `an_exit_keeps_its_reason` | a supervisor observes a different reason than the process exited with |
-/// | `the_dead_are_silent` | a process supervises, receives a failure or discards a message after its exit |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | process IDs are unique | a process is spawned with the ID of an earlier one | `a_process_starts_once` |
+/// | a process exits at most once, after it was spawned | a process exits twice, or without having been spawned | `a_process_exits_once` |
+/// | a supervisor observes each exit promptly and exactly once | a supervisor observes an exit twice, not within a second, or not before it stops | `an_exit_is_seen_once` |
+/// | an exit is not observed before it occurs | a supervisor observes the exit of a live process | `an_exit_is_not_seen_early` |
+/// | a supervisor observes only the exits of its children | a supervisor observes the exit of a process that is not its child | `an_exit_is_seen_by_the_parent` |
+/// | the observed exit reason is the actual one | a supervisor observes a different reason than the process exited with | `an_exit_keeps_its_reason` |
+/// | a process is inactive after its exit | a process supervises, receives a failure or discards a message after its exit | `the_dead_are_silent` |
 ///
 /// The one-second limit is measured on the node's clock, allowing for drift, slowdown and
 /// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded

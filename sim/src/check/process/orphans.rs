@@ -40,16 +40,16 @@ invariants! {
 /// In simulation, a raw task also belongs to its handle, and a process to the task handle,
 /// wait, stream, health check, start call or session handle that it runs for.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `born_under_the_living` | a process starts under a parent that is not alive |
-/// | `no_child_outlives_its_parent` | a process exits while one of its children is alive |
-/// | `a_process_has_its_task` | the task of a process ends before the process exits |
-/// | `no_task_outlives_its_owner` | a raw task outlives its owner by more than the grace period |
-/// | `no_process_outlives_its_owner` | a process has not begun to stop within the grace period after such an owner was dropped |
-/// | `nothing_is_seen_after_the_end` | an incarnation emits an event after it crashed or stopped |
-/// | `nothing_lives_after_a_stop` | a process or a raw task is alive when its node has stopped |
-/// | `every_task_is_the_runtimes` | a node has tasks that were not spawned through the runtime |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a process starts only under a live parent | a process starts under a parent that is not alive | `born_under_the_living` |
+/// | no child outlives its parent | a process exits while one of its children is alive | `no_child_outlives_its_parent` |
+/// | the task of a process runs until the process exits | the task of a process ends before the process exits | `a_process_has_its_task` |
+/// | no task outlives its owner | a raw task outlives its owner by more than the grace period | `no_task_outlives_its_owner` |
+/// | a process stops when its owner is dropped | a process has not begun to stop within the grace period after such an owner was dropped | `no_process_outlives_its_owner` |
+/// | a crashed or stopped node emits no events | an incarnation emits an event after it crashed or stopped | `nothing_is_seen_after_the_end` |
+/// | a stopped node has no live processes or tasks | a process or a raw task is alive when its node has stopped | `nothing_lives_after_a_stop` |
+/// | every task is spawned through the runtime | a node has tasks that were not spawned through the runtime | `every_task_is_the_runtimes` |
 ///
 /// A raw task is aborted when its handle is dropped, but terminates only at its next poll.
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused

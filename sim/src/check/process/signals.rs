@@ -195,14 +195,14 @@ impl fmt::Display for SignalNote {
 /// Checks signal delivery between processes, for workloads that record all their
 /// interactions as [`SignalNote`]s.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_signal_has_a_cause` | a process receives a signal that has no cause, has the wrong reason, or is a duplicate |
-/// | `signals_come_in_order` | a process receives signals out of order |
-/// | `a_signal_comes_soon` | a signal arrives more than a second late, or never |
-/// | `an_end_has_its_reason` | a process's exit reason is not the one that it returned or received by request or link |
-/// | `who_must_end_does` | a process runs for more than a second after a kill, or after an exit request that it does not trap |
-/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | each signal matches its cause and is delivered once | a process receives a signal that has no cause, has the wrong reason, or is a duplicate | `a_signal_has_a_cause` |
+/// | signals are delivered in order | a process receives signals out of order | `signals_come_in_order` |
+/// | a signal is delivered within a second | a signal arrives more than a second late, or never | `a_signal_comes_soon` |
+/// | an exit reason is the one that was returned or received | a process's exit reason is not the one that it returned or received by request or link | `an_end_has_its_reason` |
+/// | a process exits after a kill or an untrapped exit request | a process runs for more than a second after a kill, or after an exit request that it does not trap | `who_must_end_does` |
+/// | the checker's notes are well-formed | a note has this checker's prefix but is malformed | `a_note_can_be_read` |
 ///
 /// A process must receive its signals within half a second. Memory is bounded by the number
 /// of recording processes and their pending signals.

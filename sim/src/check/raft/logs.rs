@@ -56,16 +56,16 @@ struct Log {
 
 /// Checks the entries that nodes store and when they treat them as committed.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `logs_match` | two logs have different entries, or different predecessors, at the same position |
-/// | `committed_by_a_quorum` | a node treats an entry as committed that no majority has stored |
-/// | `committed_stays` | an applied entry or a later leader's entry differs from the committed one, or a node that follows the leader that committed an entry truncates it, and no snapshot replaces it |
-/// | `leader_has_committed_entries` | the latest leader lacks a committed entry when it is elected |
-/// | `one_change_at_a_time` | a leader changes the voters before the previous change is committed |
-/// | `own_term_commits_first` | a leader changes the membership before a quorum has an entry of its term |
-/// | `applied_in_order` | a node applies an entry twice, skips one, or applies one that it does not have |
-/// | `synced_survives` | a restarted node lacks an entry that it had on disk, and its files were not corrupted |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | entries at the same position are identical on all nodes | two logs have different entries, or different predecessors, at the same position | `logs_match` |
+/// | a committed entry is stored on a quorum | a node treats an entry as committed that no majority has stored | `committed_by_a_quorum` |
+/// | a committed entry is never lost or replaced | an applied entry or a later leader's entry differs from the committed one, or a node that follows the leader that committed an entry truncates it, and no snapshot replaces it | `committed_stays` |
+/// | a new leader has every committed entry | the latest leader lacks a committed entry when it is elected | `leader_has_committed_entries` |
+/// | at most one membership change is uncommitted | a leader changes the voters before the previous change is committed | `one_change_at_a_time` |
+/// | a leader commits in its term before changing the membership | a leader changes the membership before a quorum has an entry of its term | `own_term_commits_first` |
+/// | entries are applied once, in order and without gaps | a node applies an entry twice, skips one, or applies one that it does not have | `applied_in_order` |
+/// | fsynced entries are durable across restarts | a restarted node lacks an entry that it had on disk, and its files were not corrupted | `synced_survives` |
 ///
 /// Memory is bounded by the number of entries in the run.
 #[derive(Debug, Default)]

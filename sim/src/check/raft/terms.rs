@@ -47,12 +47,12 @@ struct Votes {
 /// Checks Raft's election safety, in the variant where a term may have several successive
 /// leaders with increasing node IDs.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `elected_by_a_quorum` | a node becomes leader without the votes of a majority |
-/// | `a_lead_begins_once` | a node becomes leader twice in one term |
-/// | `votes_grow` | a node votes for an earlier candidacy than before |
-/// | `votes_survive` | a restarted node has lost a vote, and its files were not corrupted |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a leader has the votes of a quorum | a node becomes leader without the votes of a majority | `elected_by_a_quorum` |
+/// | a node becomes leader at most once per term | a node becomes leader twice in one term | `a_lead_begins_once` |
+/// | a node never votes for an earlier candidacy | a node votes for an earlier candidacy than before | `votes_grow` |
+/// | votes are durable across restarts | a restarted node has lost a vote, and its files were not corrupted | `votes_survive` |
 ///
 /// Memory is bounded by the number of votes and configuration changes in the run.
 #[derive(Debug, Default)]

@@ -24,12 +24,12 @@ invariants! {
 /// Checks that a replicated registry has converged at the end of the liveness phase, when
 /// the healed quorum (the *core*) has had the time that its scenario allows.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `the_core_serves` | a running node of the core has no view of the registry |
-/// | `the_core_sees_the_same` | two nodes of the core see different registrations for the core's processes |
-/// | `no_row_is_a_zombie` | a node of the core sees a registration that the process's own node does not |
-/// | `the_dead_are_forgotten` | a node of the core sees a registration of an exited process or of a node that is down |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | the registry is available on healed nodes | a running node of the core has no view of the registry | `the_core_serves` |
+/// | healed nodes converge on the same registrations | two nodes of the core see different registrations for the core's processes | `the_core_sees_the_same` |
+/// | a replicated name also exists on its holder's node | a node of the core sees a registration that the process's own node does not | `no_row_is_a_zombie` |
+/// | names of exited processes and down nodes are removed | a node of the core sees a registration of an exited process or of a node that is down | `the_dead_are_forgotten` |
 ///
 /// A node outside the core may still be faulty, so its registrations and the names that it
 /// competes for are ignored. This is not a standard checker, because only the scenario

@@ -22,12 +22,12 @@ invariants! {
 /// Checks the results that workloads note as [`Reading`]s against a scan of the model.
 /// Indexes, caches, counts and the per-process table must all agree with that scan.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `an_answer_is_what_a_scan_finds` | a query or lookup returns the wrong registrations, or the wrong order |
-/// | `a_count_is_what_a_scan_counts` | a count differs from the number of registrations |
-/// | `both_tables_agree` | the keys returned for a process differ from its registrations |
-/// | `a_reading_can_be_read` | a note has the prefix of a reading but is malformed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a query returns exactly the matching names, in order | a query or lookup returns the wrong registrations, or the wrong order | `an_answer_is_what_a_scan_finds` |
+/// | a count equals the number of matching names | a count differs from the number of registrations | `a_count_is_what_a_scan_counts` |
+/// | the names listed for a process are those that it holds | the keys returned for a process differ from its registrations | `both_tables_agree` |
+/// | the checker's notes are well-formed | a note has the prefix of a reading but is malformed | `a_reading_can_be_read` |
 ///
 /// Memory is bounded by the number of visible registrations.
 #[derive(Default)]

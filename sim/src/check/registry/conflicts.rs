@@ -24,12 +24,12 @@ type Name = (Label, RegistryKey);
 
 /// Checks that every conflict has a winner and that the losers are notified.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_conflict_has_a_survivor` | after the healed quorum converges, every holder of a name has lost it to a live process that also lost it or never held it |
-/// | `a_loser_is_told` | a process permanently loses a name in a conflict without a `ConflictLost` event, or vice versa |
-/// | `nobody_loses_to_itself` | a process loses a name to itself |
-/// | `a_loser_stays_away` | a process that was notified of a loss gets the name back without requesting it |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a name conflict leaves a winner | after the healed quorum converges, every holder of a name has lost it to a live process that also lost it or never held it | `a_conflict_has_a_survivor` |
+/// | a process is notified if and only if it loses a conflict | a process permanently loses a name in a conflict without a `ConflictLost` event, or vice versa | `a_loser_is_told` |
+/// | a process never conflicts with itself | a process loses a name to itself | `nobody_loses_to_itself` |
+/// | a lost name is not restored without a request | a process that was notified of a loss gets the name back without requesting it | `a_loser_stays_away` |
 ///
 /// A winner that released the name is exempt, and earlier losses to it remain valid. Memory
 /// is bounded by the number of live processes and of names that they hold or have lost.

@@ -34,9 +34,9 @@ struct Claim {
 
 /// Checks registries that are backed by a store shared by all nodes.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_name_has_one_holder_everywhere` | a process acquires a unique name, or its node switches to the shared backend, while another holder is still registered on its own node |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a unique name has at most one holder in the cluster | a process acquires a unique name, or its node switches to the shared backend, while another holder is still registered on its own node | `a_name_has_one_holder_everywhere` |
 ///
 /// Only nodes that currently use this backend are checked. Paused nodes are exempt, because
 /// they cannot detect that their session expired. A process that notes an upcoming release

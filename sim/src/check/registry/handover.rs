@@ -17,9 +17,9 @@ invariants! {
 /// Checks that a supervisor never reports a restart while the child's previous process
 /// still holds a name.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_successor_finds_no_predecessor` | a child starts while its previous process is registered on the node |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a child restarts only after its old names are removed | a child starts while its previous process is registered on the node | `a_successor_finds_no_predecessor` |
 ///
 /// Memory is bounded by the number of children of live supervisors.
 #[derive(Default)]

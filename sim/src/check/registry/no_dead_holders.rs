@@ -20,11 +20,11 @@ invariants! {
 /// Checks that an exited process holds no name on its node: its registrations are removed
 /// before its exit is published, and none is added afterwards.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `the_dead_hold_nothing` | a process exits while it is still registered on its node |
-/// | `only_the_dead_have_exited` | a registration is removed because of an exit that does not follow |
-/// | `the_dead_register_nothing` | a node registers a local process that has exited or never existed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | the names of a process are removed when it exits | a process exits while it is still registered on its node | `the_dead_hold_nothing` |
+/// | a name is removed for an exit only if the process exits | a registration is removed because of an exit that does not follow | `only_the_dead_have_exited` |
+/// | only a live process is registered | a node registers a local process that has exited or never existed | `the_dead_register_nothing` |
 ///
 /// Other nodes remove the registrations when the update reaches them; see
 /// [`Agreement`](super::Agreement). Memory is bounded by the number of live processes and

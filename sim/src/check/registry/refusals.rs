@@ -17,10 +17,10 @@ invariants! {
 
 /// Checks that rejections of registrations are accurate.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_refusal_names_the_holder` | a rejection names a holder that the node does not see and that never held the name on another node, whose updates may be in flight |
-/// | `nobody_is_refused_what_it_holds` | a process is rejected for a name that it holds itself |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a rejection names an actual holder | a rejection names a holder that the node does not see and that never held the name on another node, whose updates may be in flight | `a_refusal_names_the_holder` |
+/// | a process is not rejected for a name that it holds | a process is rejected for a name that it holds itself | `nobody_is_refused_what_it_holds` |
 ///
 /// Memory is bounded by the number of visible registrations and of names ever held.
 #[derive(Default)]

@@ -19,11 +19,11 @@ invariants! {
 
 /// Checks a registry's summary events.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_switch_moves_everything` | a backend switch reports the wrong previous backend or the wrong number of local registrations |
-/// | `health_changes` | a health change has equal states, or the wrong previous state |
-/// | `a_dropped_peer_is_unseen` | a node reports a peer as dropped but still sees its registrations |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a backend switch migrates every local registration | a backend switch reports the wrong previous backend or the wrong number of local registrations | `a_switch_moves_everything` |
+/// | health events form a consistent sequence | a health change has equal states, or the wrong previous state | `health_changes` |
+/// | the names of a dropped peer are not visible | a node reports a peer as dropped but still sees its registrations | `a_dropped_peer_is_unseen` |
 ///
 /// Memory is bounded by the number of visible registrations.
 #[derive(Default)]

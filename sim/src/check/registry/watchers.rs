@@ -28,11 +28,11 @@ invariants! {
 /// Checks the subscription results that workloads note as [`Reading`]s against the node's
 /// events.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_snapshot_is_what_a_scan_finds` | a subscription's initial or resync snapshot differs from the current registrations |
-/// | `a_watcher_sees_every_change_once` | a subscription delivers a change that did not occur, is out of order, or is a duplicate |
-/// | `a_watcher_misses_nothing` | a subscription reports no pending changes although some are undelivered |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a snapshot matches the current registrations | a subscription's initial or resync snapshot differs from the current registrations | `a_snapshot_is_what_a_scan_finds` |
+/// | changes are delivered once and in order | a subscription delivers a change that did not occur, is out of order, or is a duplicate | `a_watcher_sees_every_change_once` |
+/// | a subscription misses no change | a subscription reports no pending changes although some are undelivered | `a_watcher_misses_nothing` |
 ///
 /// A subscription that ended, or whose node crashed, is exempt. Memory is bounded by the
 /// number of undelivered changes.

@@ -14,10 +14,10 @@ invariants! {
 /// Checks that the phases of a run occur in order and once each, and that a finished run
 /// has left the liveness phase, which means that its healed quorum converged.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `phases_come_in_order` | a phase starts twice, or after a later one |
-/// | `the_healed_core_converges` | the run ends in the liveness phase |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | the phases of a run start once each, in order | a phase starts twice, or after a later one | `phases_come_in_order` |
+/// | the healed nodes converge before the run ends | the run ends in the liveness phase | `the_healed_core_converges` |
 ///
 /// The driver of the run enforces the liveness timeout; see
 /// [`Limits::liveness`](crate::Limits::liveness).

@@ -157,15 +157,15 @@ impl fmt::Display for BootNote {
 /// Checks boots against the specs, health checks and statuses that workloads record as
 /// [`BootNote`]s.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `services_start_after_what_they_need` | the planned order violates a phase or a dependency, or a service starts before a dependency or before its phase |
-/// | `a_boot_tells_what_happens` | a service starts, stops or fails to start and the matching boot event does not follow immediately |
-/// | `a_boot_is_complete_with_all_services` | a boot completes although a service has not been started |
-/// | `dependents_are_named` | a restart is attributed to a dependency that did not cause it, or the attribution is missing |
-/// | `health_is_what_checks_say` | a service's health does not follow from its latest checks or its exit |
-/// | `a_status_is_what_happened` | a status contradicts the events |
-/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | services start in phase and dependency order | the planned order violates a phase or a dependency, or a service starts before a dependency or before its phase | `services_start_after_what_they_need` |
+/// | each service start, stop and failure emits a boot event | a service starts, stops or fails to start and the matching boot event does not follow immediately | `a_boot_tells_what_happens` |
+/// | a boot completes only after every service has started | a boot completes although a service has not been started | `a_boot_is_complete_with_all_services` |
+/// | a restart is attributed to the dependency that caused it | a restart is attributed to a dependency that did not cause it, or the attribution is missing | `dependents_are_named` |
+/// | a service's health follows from its checks or its exit | a service's health does not follow from its latest checks or its exit | `health_is_what_checks_say` |
+/// | the boot status matches the events | a status contradicts the events | `a_status_is_what_happened` |
+/// | the checker's notes are well-formed | a note has this checker's prefix but is malformed | `a_note_can_be_read` |
 ///
 /// Memory is bounded by the number of services on all nodes.
 #[derive(Default)]

@@ -22,11 +22,11 @@ invariants! {
 
 /// Checks that each child failure is delivered to its supervisor, which must settle it.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_failed_child_is_a_failure` | a supervisor stops having received fewer failures than its children had |
-/// | `a_restart_is_a_warning` | the restart of a failed child is reported as an error |
-/// | `a_child_given_up_is_an_error` | giving up on a child, or the resulting exit of the supervisor, is reported as a warning |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a supervisor receives a failure for each failed child | a supervisor stops having received fewer failures than its children had | `a_failed_child_is_a_failure` |
+/// | a restart is reported as a warning | the restart of a failed child is reported as an error | `a_restart_is_a_warning` |
+/// | an abandoned child is reported as an error | giving up on a child, or the resulting exit of the supervisor, is reported as a warning | `a_child_given_up_is_an_error` |
 ///
 /// A child fails if it exits abnormally on its own, fails to start, or does not stop as
 /// requested. Memory is bounded by the number of supervised children.

@@ -12,12 +12,12 @@ use crate::trace::{Record, TraceEvent};
 
 /// Checks the order in which supervisors start, stop and restart their children.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `children_start_in_order` | a child starts before an earlier one in the list, initially or in a group restart |
-/// | `children_stop_in_reverse_order` | a child is requested to stop while a later one that must also stop is still running |
-/// | `a_group_restarts_as_a_whole` | a failed child restarts while a sibling that must restart with it keeps running |
-/// | `bystanders_are_left_alone` | an unrelated sibling is stopped for the restart of a failed child |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | children start in order | a child starts before an earlier one in the list, initially or in a group restart | `children_start_in_order` |
+/// | children stop in reverse order | a child is requested to stop while a later one that must also stop is still running | `children_stop_in_reverse_order` |
+/// | a restart includes every child that the strategy requires | a failed child restarts while a sibling that must restart with it keeps running | `a_group_restarts_as_a_whole` |
+/// | a restart stops no child outside the strategy's group | an unrelated sibling is stopped for the restart of a failed child | `bystanders_are_left_alone` |
 ///
 /// Children of a dynamic supervisor are unordered. Callers may stop and start individual
 /// children between restarts, and the trace shows only the stop or start. The checker

@@ -28,13 +28,13 @@ invariants! {
 
 /// Checks the graceful shutdown of children, supervisors and nodes.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `a_late_child_is_killed` | a child outlives its shutdown timeout without being killed |
-/// | `only_a_late_child_is_killed` | a child is killed before its timeout, without a timeout, or without a stop request |
-/// | `a_killed_child_ends` | a child is alive 50 ms after a kill or a brutal stop |
-/// | `a_stopped_supervisor_has_no_children` | a supervisor reports that it has stopped while it has a live child |
-/// | `a_node_stops_in_time` | a node's shutdown requires a kill, or never completes |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a child that exceeds its shutdown timeout is killed | a child outlives its shutdown timeout without being killed | `a_late_child_is_killed` |
+/// | a child is killed only after its shutdown timeout | a child is killed before its timeout, without a timeout, or without a stop request | `only_a_late_child_is_killed` |
+/// | a killed child exits promptly | a child is alive 50 ms after a kill or a brutal stop | `a_killed_child_ends` |
+/// | a stopped supervisor has no live children | a supervisor reports that it has stopped while it has a live child | `a_stopped_supervisor_has_no_children` |
+/// | a node shuts down gracefully within its timeout | a node's shutdown requires a kill, or never completes | `a_node_stops_in_time` |
 ///
 /// Timeouts are measured on the node's clock. Without clock faults, they are exact to
 /// within 50 ms of simulated time. A pause is added to a timeout, slowdown and drift scale

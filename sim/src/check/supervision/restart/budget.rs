@@ -9,15 +9,15 @@ use crate::trace::{Record, TraceEvent};
 /// Checks that supervisors perform the required restarts within their limits, by counting
 /// the restarts independently.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `the_intensity_is_kept` | a restart is scheduled although the window is full |
-/// | `the_intensity_is_used_up_first` | a supervisor reports its intensity as exceeded although the window has room |
-/// | `restarts_are_counted` | a supervisor reports the wrong number of restarts in its window |
-/// | `an_exceeded_intensity_ends_the_supervisor` | a supervisor keeps running after its intensity is exceeded |
-/// | `only_failures_are_restarted` | a restart is scheduled for a child that is temporary, transient with a normal exit, or stopped on request |
-/// | `no_restart_is_lost` | an idle supervisor does not perform a due restart within a second |
-/// | `a_child_given_up_stays_down` | a restart is scheduled for a child that exceeded its own limit and has not been started since |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | restarts stay within the restart intensity | a restart is scheduled although the window is full | `the_intensity_is_kept` |
+/// | a supervisor escalates only above its restart intensity | a supervisor reports its intensity as exceeded although the window has room | `the_intensity_is_used_up_first` |
+/// | a supervisor counts each restart within its window | a supervisor reports the wrong number of restarts in its window | `restarts_are_counted` |
+/// | a supervisor stops when its restart intensity is exceeded | a supervisor keeps running after its intensity is exceeded | `an_exceeded_intensity_ends_the_supervisor` |
+/// | a child is restarted only if its restart policy requires it | a restart is scheduled for a child that is temporary, transient with a normal exit, or stopped on request | `only_failures_are_restarted` |
+/// | every required restart takes place | an idle supervisor does not perform a due restart within a second | `no_restart_is_lost` |
+/// | an abandoned child is not restarted | a restart is scheduled for a child that exceeded its own limit and has not been started since | `a_child_given_up_stays_down` |
 ///
 /// The window is sliding, and a restart that is exactly one period old still counts. It is
 /// measured on the node's clock; under drift, any count that the drift allows is accepted.

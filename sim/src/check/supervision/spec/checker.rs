@@ -23,22 +23,25 @@ invariants! {
 /// Checks supervisors against the specs, calls and responses that the workload records as
 /// [`SupervisorNote`]s.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `an_answer_is_right` | a response matches the events at no instant during the call |
-/// | `an_answer_comes_in_time` | a call times out early, or a read-only call times out at all |
-/// | `a_delay_is_what_the_spec_says` | a restart delay differs from the configured backoff |
-/// | `a_restart_waits_for_its_delay` | a child restarts before its delay has elapsed |
-/// | `a_child_keeps_its_own_limit`, `a_child_uses_its_own_limit` | a child restarts above its own limit, or is given up below it |
-/// | `a_child_starts_when_it_says_so` | a start that requires an acknowledgement completes without one |
-/// | `a_start_has_its_time`, `a_start_keeps_to_its_limit` | a start is aborted before its timeout, or continues after it |
-/// | `a_child_waits_for_what_it_needs` | a child starts while the restart of a child that it follows is pending |
-/// | `dependents_are_restarted`, `only_dependents_are_restarted` | a dependent of a restarted child keeps running, or an unrelated child is stopped |
-/// | `no_more_children_than_allowed` | a dynamic supervisor adds a child above its maximum |
-/// | `a_supervisor_ends_for_a_reason` | a supervisor stops without a request, an exceeded limit or a child exit that requires it |
-/// | `peers_end_together` | a child keeps running for two seconds after a peer has exited permanently |
-/// | `it_stops_when_all_have_ended` | a supervisor that must stop with its last child keeps running |
-/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a response matches the supervisor's state during the call | a response matches the events at no instant during the call | `an_answer_is_right` |
+/// | no call times out early, and no read times out | a call times out early, or a read-only call times out at all | `an_answer_comes_in_time` |
+/// | the backoff delay matches the spec | a restart delay differs from the configured backoff | `a_delay_is_what_the_spec_says` |
+/// | a restart occurs after its backoff delay | a child restarts before its delay has elapsed | `a_restart_waits_for_its_delay` |
+/// | a child's restarts stay within its own limit | a child restarts above its own limit | `a_child_keeps_its_own_limit` |
+/// | a child is abandoned only at its own restart limit | a child is given up below its own limit | `a_child_uses_its_own_limit` |
+/// | a child counts as started only after its acknowledgement | a start that requires an acknowledgement completes without one | `a_child_starts_when_it_says_so` |
+/// | a starting child is not killed before its start timeout | a start is aborted before its timeout | `a_start_has_its_time` |
+/// | the start timeout is enforced | a start continues after its timeout | `a_start_keeps_to_its_limit` |
+/// | a child starts after its dependencies | a child starts while the restart of a child that it follows is pending | `a_child_waits_for_what_it_needs` |
+/// | dependents restart with their dependency | a dependent of a restarted child keeps running | `dependents_are_restarted` |
+/// | only dependents are stopped for a restart | an unrelated child is stopped for a restart | `only_dependents_are_restarted` |
+/// | a dynamic supervisor stays within its child limit | a dynamic supervisor adds a child above its maximum | `no_more_children_than_allowed` |
+/// | a supervisor stops only on a request, a limit or a child exit | a supervisor stops without a request, an exceeded limit or a child exit that requires it | `a_supervisor_ends_for_a_reason` |
+/// | a child stops when its peer exits permanently | a child keeps running for two seconds after a peer has exited permanently | `peers_end_together` |
+/// | a supervisor stops with its last child if so configured | a supervisor that must stop with its last child keeps running | `it_stops_when_all_have_ended` |
+/// | the checker's notes are well-formed | a note has this checker's prefix but is malformed | `a_note_can_be_read` |
 ///
 /// Supervisors without a recorded spec are not checked. Memory is bounded by the children
 /// of the checked supervisors and their events during a call.

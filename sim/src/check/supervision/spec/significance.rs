@@ -21,10 +21,10 @@ invariants! {
 
 /// Checks that supervisors follow their auto-shutdown policy.
 ///
-/// | invariant | violated when |
-/// |---|---|
-/// | `significant_children_end_their_supervisor` | an idle supervisor keeps running after a significant child (or the last one, by policy) has exited permanently |
-/// | `only_significant_children_end_their_supervisor` | a supervisor shuts down too early, or because of a child that is not significant or is still running |
+/// | invariant | violated when | stored key |
+/// |---|---|---|
+/// | a supervisor shuts down after its significant children exit | an idle supervisor keeps running after a significant child (or the last one, by policy) has exited permanently | `significant_children_end_their_supervisor` |
+/// | only significant children trigger an automatic shutdown | a supervisor shuts down too early, or because of a child that is not significant or is still running | `only_significant_children_end_their_supervisor` |
 ///
 /// While a supervisor is starting or stopping other children, a group action may supersede
 /// a child's exit, so such exits are not checked. Memory is bounded by the number of
