@@ -8,7 +8,7 @@ use steadfast::failure::{FailureId, Settlement};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::receipts::{Receipts, Settled};
+use super::receipts::{Receipts, Settled, Settler};
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
@@ -43,12 +43,16 @@ invariants! {
 /// senders of abnormal exit signals.
 #[derive(Default)]
 pub struct ErrorAccounting {
+    /// The failures that were delivered, and are neither settled nor dropped.
     open: SortedMap<FailureId, OpenFailure>,
+    /// All failures that were delivered, which distinguishes a closed one from an unknown one.
     delivered: SortedMap<(NodeId, Incarnation), Ordinals>,
     receipts: SortedMap<(NodeId, Incarnation), Receipts>,
-    /// The process that settles the next failure, and whether its thread is unwinding.
-    settling: Option<(Option<ProcessId>, bool)>,
-    stopping: bool,
+    /// The settler of the next `Settled` event, which has no field for it. The library emits this
+    /// evidence immediately before the event. It stays `None` on a runtime that is not audited.
+    next_settler: Option<Settler>,
+    /// Whether the run has reached the phase in which it stops its nodes.
+    reached_stop_phase: bool,
 }
 
 struct OpenFailure {
@@ -85,7 +89,8 @@ impl ErrorAccounting {
             } => {
                 let key = (failure.node, failure.incarnation);
                 let delivered = self.delivered.entry(key).or_default();
-                if !delivered.add(failure.ordinal) {
+                let is_new = delivered.insert(failure.ordinal);
+                if !is_new {
                     let detail = format!("{failure} was delivered twice, now for: {what}");
                     findings.violated(UNIQUE_IDS, detail);
                 }
@@ -121,7 +126,7 @@ impl ErrorAccounting {
     }
 
     fn settled(&mut self, failure: FailureId, how: Settlement, findings: &mut Findings) {
-        let settling = self.settling.take();
+        let settler = self.next_settler.take();
         let Some(open) = self.close(failure, findings) else {
             return;
         };
@@ -129,20 +134,20 @@ impl ErrorAccounting {
             let detail = format!("{failure} was settled: {how:?}");
             findings.violated(INCIDENT_IF_REPORTED, detail);
         }
-        if let Some((by, panicking)) = settling {
+        if let Some(by) = settler {
             let settled = Settled {
                 failure,
                 how,
                 what: open.what,
                 holder: open.holder,
                 by,
-                panicking,
             };
             self.receipts(failure.node, failure.incarnation)
                 .settled(settled, findings);
         }
     }
 
+    /// Removes an open failure and returns it. Reports a failure that is not open.
     fn close(&mut self, failure: FailureId, findings: &mut Findings) -> Option<OpenFailure> {
         let open = self.open.remove(&failure);
         if open.is_none() {
@@ -176,6 +181,7 @@ impl ErrorAccounting {
         self.open.extract_if(own, |_, _| true).collect()
     }
 
+    /// Reports the first of the `open` failures, with the number of the others.
     fn report_open(open: &SortedMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
         let Some((failure, first)) = open.first_key_value() else {
             return;
@@ -219,7 +225,7 @@ impl Checker for ErrorAccounting {
                 }
             }
             (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _) => {
-                self.stopping = true;
+                self.reached_stop_phase = true;
             }
             _ => {}
         }
@@ -232,7 +238,10 @@ impl Checker for ErrorAccounting {
         };
         let (node, incarnation) = match evidence {
             E::Settling { by, panicking } => {
-                self.settling = Some((*by, *panicking));
+                self.next_settler = Some(Settler {
+                    process: *by,
+                    is_panicking: *panicking,
+                });
                 return;
             }
             E::Concerns(_) | E::Lost { .. } => return,
@@ -253,7 +262,7 @@ impl Checker for ErrorAccounting {
 
     fn finish(&mut self, findings: &mut Findings) {
         // A run that was cut short may leave failures open.
-        if self.stopping {
+        if self.reached_stop_phase {
             Self::report_open(&self.open, "although the run is over", findings);
             for receipts in self.receipts.values() {
                 receipts.close(findings);
@@ -268,12 +277,13 @@ impl Ordinals {
     }
 
     /// Adds an ordinal. Returns `true` if it is new.
-    fn add(&mut self, ordinal: u64) -> bool {
+    fn insert(&mut self, ordinal: u64) -> bool {
         if self.contains(ordinal) {
             return false;
         }
         self.above.insert(ordinal);
-        while self.above.remove(&self.contiguous.saturating_add(1)) {
+        while self.above.first() == Some(&self.contiguous.saturating_add(1)) {
+            self.above.pop_first();
             self.contiguous += 1;
         }
         true

@@ -2,6 +2,9 @@
 //!
 //! Every demand is opened by evidence, so nothing is demanded of a runtime that is not
 //! audited.
+//!
+//! Exit reasons and incidents carry the message of a failure, but not the ID of the failure that
+//! caused them. A failure therefore counts as received by one whose text contains its message.
 
 use steadfast::__private::audit::FailureEvidence;
 use steadfast::__private::collections::{SortedMap, SortedSet};
@@ -28,14 +31,12 @@ invariants! {
         "a supervisor handles every child failure";
 }
 
-const ESCALATED: &str = ESCALATION_RECEIVED;
-
 /// The failures of one incarnation that have yet to reach a receiver.
 #[derive(Default)]
 pub(super) struct Receipts {
     processes: SortedMap<ProcessId, Process>,
-    /// Escalated failures, each with the process that escalated it and its message.
-    escalated: SortedMap<FailureId, (ProcessId, Label)>,
+    /// Escalated failures that no exit reason has contained yet.
+    escalated: SortedMap<FailureId, Escalation>,
     /// Failures that were returned to a caller that has yet to read them.
     returned: SortedMap<FailureId, Label>,
     /// Failures that are about to be returned to such a caller.
@@ -46,20 +47,40 @@ pub(super) struct Receipts {
     signalled_by: SortedSet<ProcessId>,
     /// The processes that report their failed children without holding the failure.
     reporters: SortedSet<ProcessId>,
-    /// Failed processes, each with its parent, which has not received the exit, and the reason.
-    unreceived_exits: SortedMap<ProcessId, (ProcessId, String)>,
+    /// Failed processes whose parent has not received the exit.
+    unreceived_exits: SortedMap<ProcessId, UnreceivedExit>,
     /// The process whose exit is being published.
     last_exited: Option<ProcessId>,
-    /// The receiver and the exited link, if the latest evidence is their signal.
-    last_signal: Option<(ProcessId, ProcessId)>,
+    /// The latest evidence, if that is the exit signal of a link.
+    last_signal: Option<LinkSignal>,
+}
+
+struct Escalation {
+    by: ProcessId,
+    /// The failure's message.
+    what: Label,
+}
+
+struct UnreceivedExit {
+    parent: ProcessId,
+    reason: String,
+}
+
+/// The signal that `link` has exited.
+struct LinkSignal {
+    receiver: ProcessId,
+    link: ProcessId,
 }
 
 #[derive(Default)]
 struct Process {
     parent: Option<ProcessId>,
     body: Body,
+    /// Whether it was killed or signalled to exit, so that its body will not run again.
     is_terminated: bool,
+    /// Whether its body was dropped before it returned.
     is_interrupted: bool,
+    /// Whether it has returned a value to its task handle. That may contain an exit reason.
     has_returned_value: bool,
     /// The errors and panics of its body, which its exit reason must contain.
     body_failures: Vec<Label>,
@@ -84,9 +105,15 @@ pub(super) struct Settled {
     pub(super) how: Settlement,
     pub(super) what: Label,
     pub(super) holder: Option<ProcessId>,
-    /// The process that settled it.
-    pub(super) by: Option<ProcessId>,
-    pub(super) panicking: bool,
+    pub(super) by: Settler,
+}
+
+/// The code that settles a failure.
+pub(super) struct Settler {
+    /// The process that is being polled, if any.
+    pub(super) process: Option<ProcessId>,
+    /// Whether its thread is unwinding.
+    pub(super) is_panicking: bool,
 }
 
 /// Returns the text of a reason that is a failure of the process itself. A kill is the
@@ -115,7 +142,11 @@ impl Receipts {
                 from,
                 is_child_exit,
                 reason,
-            } => self.signalled(*to, *from, *is_child_exit, reason),
+            } => match from {
+                _ if !self.is_live(*to) => {}
+                Some(child) if *is_child_exit => self.child_exit_signalled(*to, *child, reason),
+                Some(_) | None => self.exit_signalled(*to, *from, reason),
+            },
             E::Supervises(id) => {
                 self.update(*id, |process| process.failed_children = Some(Vec::new()));
             }
@@ -128,10 +159,10 @@ impl Receipts {
             }
             E::Terminated(id) => {
                 // The exit of a link has reached a process that it terminates.
-                let link = previous.filter(|(to, _)| to == id);
+                let signal = previous.filter(|signal| signal.receiver == *id);
                 self.update(*id, |entry| {
                     entry.is_terminated = true;
-                    if let Some((_, link)) = link {
+                    if let Some(LinkSignal { link, .. }) = signal {
                         entry.unread_links.remove(&link);
                     }
                 });
@@ -148,44 +179,42 @@ impl Receipts {
         }
     }
 
-    fn signalled(
-        &mut self,
-        to: ProcessId,
-        from: Option<ProcessId>,
-        is_child_exit: bool,
-        reason: &ExitReason,
-    ) {
-        let exited = from.filter(|sender| self.last_exited == Some(*sender));
-        let receiver = self.processes.get_mut(&to);
-        // A process that was killed never runs again, although its body has yet to be dropped.
-        let is_live = |process: &Process| process.body == Body::Running && !process.is_terminated;
-        let Some(receiver) = receiver.filter(|receiver| is_live(receiver)) else {
+    /// Returns whether a process can still act on a signal. One that was killed never runs again,
+    /// although its body has yet to be dropped.
+    fn is_live(&self, id: ProcessId) -> bool {
+        let process = self.processes.get(&id);
+        process.is_some_and(|process| process.body == Body::Running && !process.is_terminated)
+    }
+
+    /// Handles a live process's receipt of the exit of its child, or its read of a link's exit.
+    fn child_exit_signalled(&mut self, to: ProcessId, child: ProcessId, reason: &ExitReason) {
+        let Some(receiver) = self.processes.get_mut(&to) else {
             return;
         };
-        match from {
-            Some(child) if is_child_exit => {
-                // Later signals are a supervisor's notifications, and it settles the failure.
-                self.last_exited = None;
-                let is_link = receiver.unread_links.remove(&child).is_some();
-                let parent = self.unreceived_exits.get(&child).map(|(parent, _)| *parent);
-                if parent.map_or(is_link, |parent| parent != to) {
-                    return;
-                }
-                self.unreceived_exits.remove(&child);
-                if let Some(failed) = &mut receiver.failed_children {
-                    failed.extend(failure_text(reason).map(|text| (child, text)));
-                }
-            }
-            Some(_) | None => {
-                self.last_signal = exited.map(|link| (to, link));
-                receiver
-                    .unread_links
-                    .extend(exited.map(|link| (link, failure_text(reason))));
-                // A signal that a process has sent while it ran does not carry its failure.
-                self.signalled_by.extend(exited);
-                self.discharge(reason);
-            }
+        // Later signals are a supervisor's notifications, and it settles the failure.
+        self.last_exited = None;
+        let is_link = receiver.unread_links.remove(&child).is_some();
+        let parent = self.unreceived_exits.get(&child).map(|exit| exit.parent);
+        if parent.map_or(is_link, |parent| parent != to) {
+            return;
         }
+        self.unreceived_exits.remove(&child);
+        if let Some(failed) = &mut receiver.failed_children {
+            failed.extend(failure_text(reason).map(|text| (child, text)));
+        }
+    }
+
+    /// Handles an exit request or the exit of a link, which a live process receives.
+    fn exit_signalled(&mut self, to: ProcessId, from: Option<ProcessId>, reason: &ExitReason) {
+        // A signal that a process has sent while it ran does not carry its failure.
+        if let Some(link) = from.filter(|sender| self.last_exited == Some(*sender)) {
+            self.last_signal = Some(LinkSignal { receiver: to, link });
+            self.signalled_by.insert(link);
+            self.update(to, |receiver| {
+                receiver.unread_links.insert(link, failure_text(reason));
+            });
+        }
+        self.discharge(reason);
     }
 
     /// Resolves the escalated failures that an exit reason contains.
@@ -193,10 +222,11 @@ impl Receipts {
         if !self.escalated.is_empty() {
             let text = reason.to_string();
             self.escalated
-                .retain(|_, (_, what)| !text.contains(&**what));
+                .retain(|_, escalation| !text.contains(&*escalation.what));
         }
     }
 
+    /// Handles a new failure of `holder`, which accounts for one failed child if it names it.
     pub(super) fn delivered(&mut self, holder: ProcessId, what: &str) {
         self.update(holder, |supervisor| {
             let Some(failed) = &mut supervisor.failed_children else {
@@ -213,6 +243,7 @@ impl Receipts {
         });
     }
 
+    /// Resolves every demand that an incident with the message `what` reports.
     pub(super) fn incident(&mut self, failure: FailureId, what: &str) {
         self.returned.remove(&failure);
         for reporter in self.reporters.clone() {
@@ -222,7 +253,7 @@ impl Receipts {
             what.contains(&process.to_string()) && what.contains(text)
         };
         self.unreceived_exits
-            .retain(|child, (_, text)| !is_named(child, text));
+            .retain(|child, exit| !is_named(child, &exit.reason));
         for process in self.processes.values_mut() {
             for (link, unreported) in &mut process.unread_links {
                 unreported.take_if(|text| is_named(link, text));
@@ -237,27 +268,29 @@ impl Receipts {
         match settled.how {
             Settlement::Returned => {
                 // Any other process that returns a failure already holds the error.
-                let is_reply = settled.by == settled.holder
+                let is_reply = settled.by.process == settled.holder
                     && holder.is_some_and(|holder| holder.failed_children.is_some());
-                if self.in_transit.remove(&failure) || is_reply {
+                let is_in_transit = self.in_transit.remove(&failure);
+                if is_in_transit || is_reply {
                     self.returned.insert(failure, what);
                 }
             }
-            Settlement::Escalated => match (self.linked.remove(&failure), settled.by) {
-                (Some(from), _) if !self.signalled_by.remove(&from) => {
-                    let detail = format!(
-                        "{failure} was escalated through a link of {from}, but no live process \
-                         received the exit signal: {what}"
-                    );
-                    findings.violated(ESCALATED, detail);
+            Settlement::Escalated => {
+                if let Some(from) = self.linked.remove(&failure) {
+                    let was_received = self.signalled_by.remove(&from);
+                    if !was_received {
+                        let detail = format!(
+                            "{failure} was escalated through a link of {from}, but no live process \
+                             received the exit signal: {what}"
+                        );
+                        findings.violated(ESCALATION_RECEIVED, detail);
+                    }
+                } else if let Some(by) = settled.by.process {
+                    self.escalated.insert(failure, Escalation { by, what });
                 }
-                (None, Some(by)) => {
-                    self.escalated.insert(failure, (by, what));
-                }
-                (Some(_), _) | (None, None) => {}
-            },
+            }
             Settlement::EndedWithHolder => {
-                if !settled.panicking && holder.is_some_and(|holder| !holder.is_interrupted) {
+                if !settled.by.is_panicking && holder.is_some_and(|holder| !holder.is_interrupted) {
                     let detail = format!("{failure} ended with a holder that still runs: {what}");
                     findings.violated(NOT_DISCARDED, detail);
                 }
@@ -296,31 +329,37 @@ impl Receipts {
                 "{link} failed, but the linked process {id} did not read the exit and no incident \
                  was reported: {text}"
             );
-            findings.violated_by(ESCALATED, detail, [*link, id].map(Subject::Process));
+            findings.violated_by(
+                ESCALATION_RECEIVED,
+                detail,
+                [*link, id].map(Subject::Process),
+            );
         }
         for text in &process.body_failures {
             if !reason.to_string().contains(&**text) {
                 let detail =
                     format!("{id} exited with `{reason}`, which omits its failure: {text}");
-                let invariant = IN_EXIT_REASON;
-                findings.violated_by(invariant, detail, [Subject::Process(id)]);
+                findings.violated_by(IN_EXIT_REASON, detail, [Subject::Process(id)]);
             }
         }
         self.discharge(reason);
         let is_superseded = process.is_interrupted || reason.is_abnormal();
-        for (failure, (_, what)) in self.escalated.extract_if(.., |_, (by, _)| *by == id) {
+        let escalated = self
+            .escalated
+            .extract_if(.., |_, escalation| escalation.by == id);
+        for (failure, Escalation { what, .. }) in escalated {
             if !is_superseded && !process.has_returned_value {
                 let detail = format!(
                     "{id} escalated {failure} but exited with `{reason}`; exit with the \
                      escalated reason, or call `into_error` or `report` instead: {what}"
                 );
-                findings.violated(ESCALATED, detail);
+                findings.violated(ESCALATION_RECEIVED, detail);
             }
         }
-        for (child, (_, text)) in self
+        let unreceived = self
             .unreceived_exits
-            .extract_if(.., |_, (parent, _)| *parent == id)
-        {
+            .extract_if(.., |_, exit| exit.parent == id);
+        for (child, UnreceivedExit { reason: text, .. }) in unreceived {
             let detail = format!(
                 "{child} failed, but its parent {id} did not receive the exit and no incident \
                  was reported: {text}"
@@ -338,9 +377,10 @@ impl Receipts {
             }
         }
         if let (Some(parent), Body::Ended) = (process.parent, process.body)
-            && let Some(text) = failure_text(reason)
+            && let Some(reason) = failure_text(reason)
         {
-            self.unreceived_exits.insert(id, (parent, text));
+            self.unreceived_exits
+                .insert(id, UnreceivedExit { parent, reason });
         }
     }
 
