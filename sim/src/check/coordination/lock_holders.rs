@@ -138,6 +138,8 @@ impl LockHolders {
         if let Some(others) = lock.conflict(kind) {
             let detail = format!("{subject}, in conflict with {others}");
             if late.is_allowed() {
+                // The holders may have lost the lock without having noticed yet. The conflict is a
+                // violation only if one of them does not emit its loss in time.
                 for (token, hold) in std::mem::take(&mut lock.holders) {
                     let key = (family(kind), name.clone(), token);
                     late.expect(key, hold.node, time, detail.clone());
@@ -146,6 +148,7 @@ impl LockHolders {
                 findings.violated(COMPATIBLE_MODES, detail);
             }
         }
+        // Shared holders do not conflict, so their grants may be emitted in any order.
         let before = if exclusive { lock.any } else { lock.exclusive };
         if let Some(before) = before.filter(|before| *before >= token) {
             findings.violated(MONOTONIC_TOKENS, format!("{subject}, after {before}"));

@@ -93,6 +93,7 @@ pub(crate) use checker_metadata;
 /// Collects the violations that checkers report, and gives them the current [fact](Self::fact).
 #[derive(Debug)]
 pub struct Findings {
+    /// The checker, record index and time that the next violation is attributed to.
     checker: &'static str,
     index: u64,
     time: u64,
@@ -150,6 +151,8 @@ impl Findings {
         detail: impl Into<String>,
         subjects: impl IntoIterator<Item = Subject>,
     ) {
+        // `Violation` is exhaustive and stored in journals, so it cannot have a field for the
+        // subjects. They form the last line of its detail, which `Subject::of_detail` decodes.
         let mut subjects: Vec<Subject> = subjects.into_iter().collect();
         let mut lines = vec![detail.into()];
         lines.extend(self.requests.describe(&mut subjects));
