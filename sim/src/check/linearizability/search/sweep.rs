@@ -6,7 +6,7 @@ use steadfast::__private::collections::CompactSort;
 
 use super::SearchResult;
 use super::memo::{Full, Memo};
-use super::optional_by_effect::OptionalByEffect;
+use super::optional_by_effect::{OptionalByEffect, Progress};
 use super::problem::Item;
 use super::states::States;
 use crate::check::linearizability::{Bound, Bounds, Model};
@@ -23,6 +23,13 @@ const WORDS_PER_STEP: usize = 8;
 
 /// Number of operation kinds tried in one state that count as one step.
 const KINDS_PER_STEP: usize = 32;
+
+/// A kind of optional operation, and the state to which it leads.
+#[derive(Clone, Copy)]
+struct Transition {
+    kind: u32,
+    state: u32,
+}
 
 /// A possible linearization of the history up to some instant.
 #[derive(Clone)]
@@ -62,14 +69,18 @@ pub(crate) struct Sweep<'a, M: Model> {
     /// For each item, the overwriting kinds of optional operations that enable it.
     enablers: Vec<Option<Vec<u32>>>,
     /// For each state, the non-overwriting kinds that change it, with the resulting states.
-    moves: Vec<Option<Vec<(u32, u32)>>>,
+    moves: Vec<Option<Vec<Transition>>>,
     /// The overwriting kinds after which a non-overwriting kind has an effect.
     bases: Option<Vec<u32>>,
+    /// The configurations visited since the last completion.
     memo: Memo,
+    /// The configurations that have yet to place the completing operation.
     queue: VecDeque<Configuration>,
+    /// The configurations that have placed it.
     reached: Vec<Configuration>,
     /// Total size of the queued and reached configurations, in bytes.
     held_bytes: usize,
+    /// Reusable buffers for the arguments of [`Memo::insert`].
     words: Vec<u32>,
     spent: Vec<u32>,
     steps: u64,
@@ -120,15 +131,11 @@ impl<'a, M: Model> Sweep<'a, M> {
     }
 
     pub(crate) fn run(&mut self) -> SearchResult {
-        match self.pass() {
-            Ok(true) => SearchResult::Linearizable,
-            Ok(false) => SearchResult::Illegal,
-            Err(bound) => SearchResult::Unknown(bound),
-        }
+        self.pass().unwrap_or_else(SearchResult::Unknown)
     }
 
-    /// Processes all events in real-time order. Returns whether a linearization exists.
-    fn pass(&mut self) -> Result<bool, Bound> {
+    /// Processes all events in real-time order.
+    fn pass(&mut self) -> Result<SearchResult, Bound> {
         let mut events = Vec::new();
         for (index, item) in (0..).zip(self.items) {
             if item.required {
@@ -152,12 +159,12 @@ impl<'a, M: Model> Sweep<'a, M> {
                     self.complete(item, position)?;
                     self.open.retain(|open| *open != item);
                     if self.reached.is_empty() {
-                        return Ok(false);
+                        return Ok(SearchResult::Illegal);
                     }
                 }
             }
         }
-        Ok(true)
+        Ok(SearchResult::Linearizable)
     }
 
     /// Advances to the configurations in which `item` has taken effect by `now`.
@@ -206,7 +213,9 @@ impl<'a, M: Model> Sweep<'a, M> {
 
     /// Extends a configuration by each optional operation that may be useful.
     fn place_optional(&mut self, from: &Configuration, item: u32, now: u64) -> Result<(), Bound> {
-        let mut kinds = self.moves(from.state)?;
+        let mut transitions = self.moves(from.state)?;
+        // An overwrite would make a preceding optional operation redundant. Otherwise it is useful
+        // only if it enables a required operation or another optional one.
         if !from.after_optional {
             let mut overwriting = self.bases()?;
             for index in 0..self.open.len() {
@@ -219,16 +228,24 @@ impl<'a, M: Model> Sweep<'a, M> {
             overwriting.dedup();
             let results = overwriting.into_iter().filter_map(|kind| {
                 let result = self.optional.kinds[kind as usize].result?;
-                (result != from.state).then_some((kind, result))
+                (result != from.state).then_some(Transition {
+                    kind,
+                    state: result,
+                })
             });
-            kinds.extend(results);
+            transitions.extend(results);
         }
-        let mut open = Vec::new();
-        for (kind, state) in kinds {
+        let progress = Progress {
+            now,
+            latest: from.latest,
+            used: &from.used,
+        };
+        let mut candidates = Vec::new();
+        for Transition { kind, state } in transitions {
             self.count(1)?;
-            let optional = &self.optional;
-            optional.open(kind as usize, now, from.latest, &from.used, &mut open);
-            for number in &open {
+            self.optional
+                .candidates(kind as usize, progress, &mut candidates);
+            for number in &candidates {
                 let mut next = from.clone();
                 next.state = state;
                 next.latest = next.latest.max(self.optional.invoked(*number));
@@ -243,8 +260,9 @@ impl<'a, M: Model> Sweep<'a, M> {
 
     /// Adds a configuration unless a known one subsumes it.
     fn add(&mut self, mut configuration: Configuration, item: u32) -> Result<(), Bound> {
-        self.observe(&mut configuration)?;
-        if !self.insert(&configuration)? {
+        self.place_reads(&mut configuration)?;
+        let is_new = self.insert(&configuration)?;
+        if !is_new {
             return Ok(());
         }
         self.held_bytes += configuration.bytes();
@@ -260,8 +278,9 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Places every read-only operation that is valid here and expires no optional one.
-    fn observe(&mut self, configuration: &mut Configuration) -> Result<(), Bound> {
+    /// Places every read-only operation that is valid here and expires no optional one. That
+    /// changes no state and removes no choice, so the alternatives need no search.
+    fn place_reads(&mut self, configuration: &mut Configuration) -> Result<(), Bound> {
         for index in 0..self.open.len() {
             let operation = self.open[index];
             let item = &self.items[operation as usize];
@@ -285,12 +304,14 @@ impl<'a, M: Model> Sweep<'a, M> {
     fn prune(&mut self) -> Result<(), Bound> {
         let mut reached = std::mem::take(&mut self.reached);
         if reached.len() > 1 {
+            // The memo rejects only later insertions, so the least constrained come first.
             reached.compact_sort_by_key(|configuration| {
                 (configuration.latest, configuration.used.len())
             });
             self.memo = Memo::new(self.bounds.memory_bytes);
             for configuration in reached {
-                if self.insert(&configuration)? {
+                let is_new = self.insert(&configuration)?;
+                if is_new {
                     self.reached.push(configuration);
                 }
             }
@@ -317,6 +338,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
+    /// Records a configuration in the memo. Returns `false` if a known one subsumes it.
     fn insert(&mut self, configuration: &Configuration) -> Result<bool, Bound> {
         self.words.clear();
         self.words.push(configuration.state);
@@ -354,6 +376,8 @@ impl<'a, M: Model> Sweep<'a, M> {
         })
     }
 
+    /// Returns the overwriting kinds in whose resulting state a required operation is valid. An
+    /// operation that overwrites needs none.
     fn enablers(&mut self, operation: u32) -> Result<Vec<u32>, Bound> {
         if let Some(known) = &self.enablers[operation as usize] {
             return Ok(known.clone());
@@ -377,7 +401,7 @@ impl<'a, M: Model> Sweep<'a, M> {
     }
 
     /// Returns the non-overwriting kinds that change `state`, with the resulting states.
-    fn moves(&mut self, state: u32) -> Result<Vec<(u32, u32)>, Bound> {
+    fn moves(&mut self, state: u32) -> Result<Vec<Transition>, Bound> {
         let state = state as usize;
         if self.moves.len() <= state {
             self.moves.resize(state + 1, None);
@@ -385,14 +409,17 @@ impl<'a, M: Model> Sweep<'a, M> {
         if let Some(known) = &self.moves[state] {
             return Ok(known.clone());
         }
-        self.count(self.optional.moving.len() / KINDS_PER_STEP)?;
+        self.count(self.optional.non_overwriting.len() / KINDS_PER_STEP)?;
         let mut found = Vec::new();
-        for &number in &self.optional.moving {
+        for &number in &self.optional.non_overwriting {
             let kind = &self.optional.kinds[number as usize];
             let before = self.states.get(state as u32);
             let next = self.model.step(before, self.items[kind.item].call, None);
             if let Some(next) = next.filter(|next| next != before) {
-                found.push((number, self.states.number(next)));
+                found.push(Transition {
+                    kind: number,
+                    state: self.states.number(next),
+                });
             }
         }
         self.count(found.len())?;
@@ -417,6 +444,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(found)
     }
 
+    /// Adds to the steps used, and fails if they exceed the bound.
     fn count(&mut self, steps: usize) -> Result<(), Bound> {
         let bound = self.bounds.steps;
         self.steps = self.steps.saturating_add(steps as u64);
