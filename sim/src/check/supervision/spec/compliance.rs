@@ -45,13 +45,26 @@ struct ChildHistory {
     started: Option<u64>,
     /// The times of the restarts that count towards its own limit.
     restarts: Vec<u64>,
-    /// A scheduled restart that has not begun: the time of scheduling and the delay.
-    due: Option<(u64, Duration)>,
+    /// A scheduled restart that has not begun.
+    due: Option<Delay>,
     /// Whether a restart was delayed when the supervisor was reconfigured. It may still
     /// happen, with the group defined by the new strategy.
     waits: bool,
     /// The time at which its current process was spawned.
     spawned: u64,
+}
+
+/// The minimum delay of a restart.
+struct Delay {
+    /// The time at which the restart was scheduled.
+    since: u64,
+    delay: Duration,
+}
+
+/// Bounds on a number of restarts. They differ if clock faults make the ages uncertain.
+struct Count {
+    min: u32,
+    max: u32,
 }
 
 /// The most recently scheduled restart.
@@ -93,7 +106,9 @@ impl Compliance {
     /// them.
     pub(super) fn group_restarts(&mut self) {
         for history in self.children.values_mut() {
-            history.due = history.due.map(|(since, _)| (since, Duration::ZERO));
+            if let Some(due) = &mut history.due {
+                due.delay = Duration::ZERO;
+            }
         }
     }
 
@@ -110,12 +125,12 @@ impl Compliance {
                 .get(other)
                 .is_some_and(|history| history.due.is_some())
         };
-        let chain = matches!(
+        let has_dependencies = matches!(
             view.strategy,
             Strategy::RestForOne | Strategy::DependentsForOne
         );
         let mut others = view.children.iter().map(|child| &child.id);
-        if chain
+        if has_dependencies
             && !context.requested_starts.contains(id)
             && let Some(needed) = others.find(|other| {
                 *other != id
@@ -129,7 +144,8 @@ impl Compliance {
         let history = self.children.entry(id.clone()).or_default();
         history.spawned = context.time;
         history.waits = false;
-        if let Some((since, delay)) = history.due.take()
+        let due = history.due.take();
+        if let Some(Delay { since, delay }) = due
             && !context.group_restart_requested
         {
             let node = context.supervisor.node;
@@ -172,7 +188,7 @@ impl Compliance {
                 history.due = None;
                 // Clock faults make the count uncertain, so only the upper bound proves that the
                 // child was given up too early.
-                let max = limit.map(|limit| history.count(context, limit).1);
+                let max = limit.map(|limit| history.count(context, limit).max);
                 if max.is_none_or(|max| max < limit.map_or(0, |limit| limit.intensity)) {
                     let detail = format!("{child} is given up after {max:?} of {limit:?}");
                     findings.violated(NO_EARLY_ABANDONMENT, detail);
@@ -240,7 +256,7 @@ impl Compliance {
         {
             let kept_running = |other: &&Label| {
                 let started = view.child(other).and_then(|child| child.started);
-                started.is_some_and(|(record, _)| record < scheduled.record)
+                started.is_some_and(|record| record < scheduled.record)
             };
             let group = restart_group(view, view.strategy, context.rules, id);
             if let Some(running) = group.iter().find(kept_running) {
@@ -274,15 +290,15 @@ impl Compliance {
         let history = self.children.entry(id.clone()).or_default();
         if let Some(limit) = limit {
             // Only the lower bound proves that the limit was exceeded.
-            let (min, _) = history.count(context, limit);
+            let min = history.count(context, limit).min;
             if min >= limit.intensity {
                 let detail = format!("{id} is restarted after {min} restarts: {limit:?}");
                 findings.violated(WITHIN_OWN_LIMIT, detail);
             }
         }
         history.restarts.push(context.time);
-        let expected = history.check_delay(context, backoff, delay);
-        if !expected.is_empty() {
+        let checked = history.check_delay(context, backoff, delay);
+        if let Err(expected) = checked {
             let detail = format!("the restart of {id} waits for {delay:?}, not {expected}");
             findings.violated(BACKOFF_MATCHES_SPEC, detail);
         }
@@ -292,7 +308,10 @@ impl Compliance {
         } else {
             delay
         };
-        history.due = Some((context.time, at_least));
+        history.due = Some(Delay {
+            since: context.time,
+            delay: at_least,
+        });
         self.scheduled = Some(ScheduledRestart {
             failed: id.clone(),
             record: context.record,
@@ -338,7 +357,7 @@ impl Compliance {
             && view.strategy == Strategy::DependentsForOne
             && child
                 .started
-                .is_some_and(|(record, _)| record < scheduled.record)
+                .is_some_and(|record| record < scheduled.record)
             && !restart_group(view, view.strategy, context.rules, &scheduled.failed).contains(id)
         {
             let detail = format!(
@@ -352,7 +371,7 @@ impl Compliance {
 
 impl ChildHistory {
     /// Returns lower and upper bounds on the number of restarts within a limit's period.
-    fn count(&self, context: &Context<'_>, limit: LimitRules) -> (u32, u32) {
+    fn count(&self, context: &Context<'_>, limit: LimitRules) -> Count {
         let mut min = 0;
         let mut max = 0;
         for restart in &self.restarts {
@@ -362,22 +381,22 @@ impl ChildHistory {
             min += u32::from(max_age.saturating_add(slack) <= limit.period);
             max += u32::from(min_age <= limit.period.saturating_add(slack));
         }
-        (min, max)
+        Count { min, max }
     }
 
-    /// Counts another consecutive restart. Returns a description of the expected delay if
-    /// `delay` is wrong, and an empty string otherwise.
+    /// Counts another consecutive restart. Fails with a description of the expected delay if
+    /// `delay` is wrong.
     fn check_delay(
         &mut self,
         context: &Context<'_>,
         backoff: Option<BackoffRules>,
         delay: Duration,
-    ) -> String {
+    ) -> Result<(), String> {
         let Some(backoff) = backoff else {
             return if delay.is_zero() {
-                String::new()
+                Ok(())
             } else {
-                "at all".to_owned()
+                Err("at all".to_owned())
             };
         };
         let node = context.supervisor.node;
@@ -386,6 +405,7 @@ impl ChildHistory {
             .map(|since| context.clocks.elapsed(node, since, context.time));
         let (min, max) = ran.unwrap_or_default();
         let slack = Duration::from_nanos(if ran.is_some() { TIME_SLACK } else { 0 });
+        // The uptime is known only within bounds, so the backoff may both reset and continue.
         let mut next = SortedSet::new();
         if max.saturating_add(slack) >= backoff.reset_after {
             next.insert(1);
@@ -416,10 +436,10 @@ impl ChildHistory {
         // checks.
         next.retain(|consecutive| contains_delay(bounds(*consecutive)));
         if next.is_empty() {
-            return format!("from {expected:?} seconds");
+            return Err(format!("from {expected:?} seconds"));
         }
         self.consecutive = next;
-        String::new()
+        Ok(())
     }
 }
 

@@ -29,7 +29,7 @@ const PEER_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 enum Phase {
     /// Not every initial child has had its start attempt.
     Starting,
-    /// The initial start is over. This includes the shutdown, which [`View::stopping`] shows.
+    /// The initial start is over. This includes the shutdown, which [`View::status`] shows.
     Started,
     /// The last child has exited, and the supervisor is configured to stop with it.
     ///
@@ -225,7 +225,7 @@ impl Lifecycle {
         } = event
             && context.rules.stops_when_all_ended
             && matches!(self.phase, Phase::Started)
-            && !view.stopping
+            && !view.is_stopping()
             && view.is_finished()
             && let Some(known) = view.child(child)
             && !requires_restart(known.restart, reason)
@@ -249,7 +249,7 @@ impl Lifecycle {
             .child(exited)
             .is_some_and(|child| child.is_running() && !requires_restart(child.restart, reason));
         // While other children are starting or stopping, a group action may take precedence.
-        if !is_permanent_exit || view.stopping || view.is_busy() {
+        if !is_permanent_exit || view.is_stopping() || view.is_busy() {
             return;
         }
         let names_peer = |one: &Label, other: &Label| {

@@ -10,7 +10,7 @@ use super::note::{
     SupervisorAnswer as Response, SupervisorCall as Call, SupervisorRefusal as CallError,
     SupervisorRules,
 };
-use super::view::{Child, View};
+use super::view::{Child, Status, View};
 
 /// An event and the supervisor's state after it.
 #[derive(Debug, Clone)]
@@ -209,7 +209,7 @@ impl CompletedCall<'_> {
         let group = |strategy| restart_group(last, strategy, self.rules, id);
         let old = |id: &Label| {
             let child = last.child(id);
-            child.is_some_and(|child| child.started.is_some_and(|(index, _)| index < self.since))
+            child.is_some_and(|child| child.started.is_some_and(|index| index < self.since))
         };
         // A child that waits for another's restart starts with it, possibly at this
         // instant.
@@ -301,10 +301,12 @@ impl CompletedCall<'_> {
         };
         match error {
             CallError::Gone => {
-                self.killed || self.exit_reason.is_some() || last.is_some_and(|view| view.stopped)
+                self.killed
+                    || self.exit_reason.is_some()
+                    || last.is_some_and(|view| view.status == Status::Stopped)
             }
             CallError::Stopping => {
-                last.is_some_and(|view| view.stopping) || self.exit_reason.is_some()
+                last.is_some_and(View::is_stopping) || self.exit_reason.is_some()
             }
             // The timing is checked elsewhere.
             CallError::TimedOut(_) => true,

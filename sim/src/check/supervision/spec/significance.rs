@@ -6,7 +6,7 @@ use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
 
-use super::view::{Outlook, View};
+use super::view::{Child, Outlook, View};
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
@@ -38,8 +38,15 @@ struct Supervisor {
     view: View,
     /// Processes that are starting or stopping.
     busy: SortedSet<ProcessId>,
-    /// The last child that exited, and whether its exit must stop the supervisor.
-    last_exit: Option<(Label, bool)>,
+    /// The exit to which the supervisor's next event must react.
+    last_exit: Option<PermanentExit>,
+}
+
+/// The exit of a child that is not restarted.
+#[derive(Debug)]
+struct PermanentExit {
+    child: Label,
+    stops_supervisor: bool,
 }
 
 impl Significance {
@@ -62,7 +69,7 @@ impl Significance {
             self.supervisors.insert(id, supervisor);
         } else if let Some(supervisor) = self.supervisors.get_mut(&id) {
             supervisor.check(id, event, findings);
-            supervisor.view.apply(record.index, record.time, event);
+            supervisor.view.apply(record.index, event);
             supervisor.apply(event);
         }
     }
@@ -72,11 +79,12 @@ impl Supervisor {
     /// Checks the event that follows an exit.
     fn check(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
-        if let (
-            E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. },
-            Some((exited, _)),
-        ) = (event, &self.last_exit)
-            && child == exited
+        // These events are part of the exit.
+        if let E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. } = event
+            && self
+                .last_exit
+                .as_ref()
+                .is_some_and(|exit| exit.child == *child)
         {
             return;
         }
@@ -84,7 +92,7 @@ impl Supervisor {
         if let E::AutoShutdown { child, .. } = event {
             let is_justified = last_exit
                 .as_ref()
-                .is_none_or(|(exited, must_stop)| exited == child && *must_stop);
+                .is_none_or(|exit| exit.child == *child && exit.stops_supervisor);
             let is_alive = self
                 .view
                 .child(child)
@@ -93,8 +101,8 @@ impl Supervisor {
                 let detail = format!("{id} shuts down because of {child}: {last_exit:?}");
                 findings.violated(AUTO_SHUTDOWN_HAS_CAUSE, detail);
             }
-        } else if let Some((exited, true)) = last_exit {
-            let detail = format!("{id} keeps running after {exited} exited: {event:?}");
+        } else if let Some(exit) = last_exit.filter(|exit| exit.stops_supervisor) {
+            let detail = format!("{id} keeps running after {} exited: {event:?}", exit.child);
             findings.violated(AUTO_SHUTDOWN, detail);
         }
     }
@@ -127,6 +135,7 @@ impl Supervisor {
             // The child either failed to start or exited on its own.
             E::ChildLimitExceeded { child, .. } => self.exited_permanently(child),
             E::SupervisorStopping { .. } => {
+                // No exit can trigger a second shutdown.
                 self.view.auto_shutdown = AutoShutdown::Never;
                 self.last_exit = None;
             }
@@ -149,7 +158,7 @@ impl Supervisor {
     /// idle.
     fn exited_permanently(&mut self, exited: &Label) {
         let significant = |id: &Label| self.view.child(id).is_some_and(|child| child.significant);
-        let others = self
+        let mut others = self
             .view
             .children
             .iter()
@@ -158,20 +167,20 @@ impl Supervisor {
             AutoShutdown::Never => false,
             AutoShutdown::AnySignificant => true,
             AutoShutdown::AllSignificant => {
-                let others: Vec<_> = others
-                    .map(|child| (child.process.is_some(), child.outlook))
-                    .collect();
-                // The events do not show whether that child will still be restarted.
-                if others.contains(&(false, Outlook::Undecided)) {
+                // The events do not show whether such a child will still be restarted.
+                let is_undecided =
+                    |child: &Child| child.process.is_none() && child.outlook == Outlook::Undecided;
+                if others.clone().any(is_undecided) {
                     return;
                 }
-                let is_alive =
-                    |(runs, outlook): &(bool, Outlook)| *runs || *outlook == Outlook::Waits;
-                !others.iter().any(is_alive)
+                others.all(|child| child.process.is_none() && child.outlook != Outlook::Waits)
             }
         };
         if self.busy.is_empty() {
-            self.last_exit = Some((exited.clone(), must_stop && significant(exited)));
+            self.last_exit = Some(PermanentExit {
+                child: exited.clone(),
+                stops_supervisor: must_stop && significant(exited),
+            });
         }
     }
 }

@@ -204,7 +204,7 @@ impl Supervisor {
         self.compliance.apply(&context, &self.view, event, findings);
         self.lifecycle
             .before_event(&context, &self.view, event, findings);
-        self.view.apply(record.index, record.time, event);
+        self.view.apply(record.index, event);
         self.lifecycle.after_event(&context, &self.view, event);
         if let SupervisionEvent::ChildAdded { child, .. } = event {
             self.check_child_limit(child, findings);

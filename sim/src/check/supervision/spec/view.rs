@@ -32,10 +32,12 @@ pub(super) struct Child {
     pub(super) shutdown: ShutdownPolicy,
     pub(super) significant: bool,
     pub(super) process: Option<ProcessId>,
-    /// The record index and time at which its process finished starting.
-    pub(super) started: Option<(u64, u64)>,
+    /// The index of the record in which its process finished starting.
+    pub(super) started: Option<u64>,
     pub(super) starts: u64,
+    /// Whether its process was requested to stop.
     pub(super) stopping: bool,
+    /// Its state while it has no process.
     pub(super) outlook: Outlook,
 }
 
@@ -65,15 +67,23 @@ impl Child {
     }
 }
 
+/// The progress of a supervisor's shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    /// The shutdown has not begun.
+    Running,
+    Stopping,
+    /// It has stopped all children and accepts no calls. Its exit follows.
+    Stopped,
+}
+
 /// A snapshot of a supervisor's children and settings.
 #[derive(Debug, Clone)]
 pub(super) struct View {
     pub(super) strategy: Strategy,
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) dynamic: bool,
-    pub(super) stopping: bool,
-    /// Whether it has stopped all children and accepts no calls. Its exit follows.
-    pub(super) stopped: bool,
+    pub(super) status: Status,
     /// The children, in start order.
     pub(super) children: Vec<Child>,
 }
@@ -85,10 +95,14 @@ impl View {
             strategy: Strategy::OneForOne,
             auto_shutdown: AutoShutdown::Never,
             dynamic: false,
-            stopping: false,
-            stopped: false,
+            status: Status::Running,
             children: Vec::new(),
         }
+    }
+
+    /// Returns `true` if the supervisor's shutdown has begun.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.status != Status::Running
     }
 
     /// Returns `true` if no child has a process.
@@ -122,8 +136,7 @@ impl View {
                 strategy: *strategy,
                 auto_shutdown: *auto_shutdown,
                 dynamic: *dynamic,
-                stopping: false,
-                stopped: false,
+                status: Status::Running,
                 children: Vec::new(),
             });
         }
@@ -154,8 +167,8 @@ impl View {
         }
     }
 
-    /// Applies an event with the given record index and time.
-    pub(super) fn apply(&mut self, index: u64, time: u64, event: &SupervisionEvent) {
+    /// Applies an event with the given record index.
+    pub(super) fn apply(&mut self, index: u64, event: &SupervisionEvent) {
         use SupervisionEvent as E;
         let restarts_alone = self.dynamic || self.strategy == Strategy::OneForOne;
         match event {
@@ -165,7 +178,7 @@ impl View {
                 ..
             } => self.reconfigured(*strategy, *auto_shutdown),
             E::SupervisorStopping { .. } => {
-                self.stopping = true;
+                self.status = Status::Stopping;
                 self.mark_delays_undecided();
             }
             E::ChildAdded {
@@ -185,7 +198,7 @@ impl View {
             } => {
                 if let Some(child) = self.child_mut(child) {
                     child.process = Some(*process);
-                    child.started = Some((index, time));
+                    child.started = Some(index);
                     child.starts = *starts;
                     child.stopping = false;
                 }
@@ -207,6 +220,7 @@ impl View {
                     child.exited(reason);
                 }
             }
+            // In a group, another child's restart may start this one before its delay has elapsed.
             E::RestartScheduled { child, delay, .. }
                 if restarts_alone && *delay > Duration::ZERO =>
             {
@@ -220,7 +234,7 @@ impl View {
             | E::ChildStartFailed { .. }
             | E::IntensityExceeded { .. }
             | E::AutoShutdown { .. } => {}
-            E::SupervisorStopped { .. } => self.stopped = true,
+            E::SupervisorStopped { .. } => self.status = Status::Stopped,
         }
     }
 
@@ -281,10 +295,15 @@ impl Child {
         self.process = None;
         self.started = None;
         self.stopping = false;
-        self.outlook = match (started, was_requested) {
-            (true, true) => Outlook::Stopped,
-            (true, false) if !requires_restart(self.restart, reason) => Outlook::Over,
-            (true | false, _) => Outlook::Undecided,
+        self.outlook = if !started {
+            // The next events show the outcome of the start.
+            Outlook::Undecided
+        } else if was_requested {
+            Outlook::Stopped
+        } else if requires_restart(self.restart, reason) {
+            Outlook::Undecided
+        } else {
+            Outlook::Over
         };
     }
 }
