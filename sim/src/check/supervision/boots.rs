@@ -175,18 +175,29 @@ pub struct Boots {
 
 #[derive(Default)]
 struct Boot {
+    /// The path of the services' supervisor.
     path: Option<Label>,
     phases: Vec<Label>,
     rules: Vec<ServiceRules>,
     supervisor: Option<ProcessId>,
+    /// `None` until the node's current incarnation has planned the boot.
     state: Option<BootStateNote>,
+    /// The services that have started or declined to. Either satisfies their dependents.
     begun: Vec<Label>,
+    /// The number of phases that have started.
     phases_begun: usize,
     services: SortedMap<Label, Service>,
     /// The boot event that must be emitted next.
     expected_event: Option<BootEvent>,
-    /// The service reported as restarted, and the dependency that caused it.
-    dependent: Option<(Label, Label)>,
+    /// The attribution of the next start, if one was reported.
+    dependent: Option<DependentRestart>,
+}
+
+/// The restart of a service because of a dependency.
+#[derive(Debug, PartialEq, Eq)]
+struct DependentRestart {
+    service: Label,
+    dependency: Label,
 }
 
 #[derive(Default)]
@@ -197,9 +208,11 @@ struct Service {
     /// Record indices of the last start and stop.
     started: u64,
     stopped: u64,
-    /// The reported health and the expected health.
-    reported: Option<HealthStatus>,
-    health: Option<HealthStatus>,
+    /// The health according to the boot's events.
+    reported_health: Option<HealthStatus>,
+    /// The health that follows from the service's checks and exits.
+    expected_health: Option<HealthStatus>,
+    /// The numbers of consecutive failed and successful checks.
     failures: u32,
     successes: u32,
 }
@@ -258,6 +271,30 @@ impl Boot {
         self.rules.iter().find(|rule| &*rule.service == service)
     }
 
+    /// Returns `true` from the plan of the boot until it begins to stop.
+    const fn is_live(&self) -> bool {
+        matches!(
+            self.state,
+            Some(BootStateNote::Starting | BootStateNote::Running)
+        )
+    }
+
+    /// Checks that a core event of the node is the expected boot event, if one is due.
+    fn check_expected_event(&mut self, event: &Event, findings: &mut Findings) {
+        // The attribution of a restart precedes the `ServiceStarted` that it refers to.
+        if let Event::Boot(BootEvent::DependentRestarted { .. }) = event {
+            return;
+        }
+        let Some(expected) = self.expected_event.take() else {
+            return;
+        };
+        if !matches!(event, Event::Boot(actual) if *actual == expected) {
+            let detail = format!("{expected:?} must follow, not {event:?}");
+            findings.violated(EVENTS_EMITTED, detail);
+        }
+    }
+
+    /// Derives the next boot event and the services' states from an event of their supervisor.
     fn supervision(&mut self, event: &SupervisionEvent) {
         use SupervisionEvent as E;
         match event {
@@ -293,8 +330,9 @@ impl Boot {
             E::ChildStartFailed { child, reason, .. } => {
                 if let Some(service) = self.services.get_mut(child) {
                     service.state = Some(ServiceStateNote::Down);
-                    service.health = Some(HealthStatus::Unhealthy);
+                    service.expected_health = Some(HealthStatus::Unhealthy);
                 }
+                // Only a failure during the initial start fails the boot.
                 self.expected_event =
                     (self.state == Some(BootStateNote::Starting)).then(|| BootEvent::Failed {
                         service: child.clone(),
@@ -304,9 +342,9 @@ impl Boot {
             E::ChildIgnored { child, .. } => {
                 let service = self.services.entry(child.clone()).or_default();
                 service.state = Some(ServiceStateNote::Ignored);
-                service.health = Some(HealthStatus::Healthy);
+                service.expected_health = Some(HealthStatus::Healthy);
                 // No health change is reported before the first start.
-                service.reported = service.reported.or(service.health);
+                service.reported_health = service.reported_health.or(service.expected_health);
                 self.begin(child);
             }
             E::SupervisorStopping { .. } => self.state = Some(BootStateNote::Stopping),
@@ -350,12 +388,11 @@ impl Boot {
                 self.started(record, service, *process, findings);
             }
             BootEvent::ServiceStopped { service } => {
-                let rule = self.services.get_mut(service);
-                if let Some(service) = rule {
+                if let Some(service) = self.services.get_mut(service) {
                     service.process = None;
                     service.stopped = record;
                     let finished = service.state == Some(ServiceStateNote::Finished);
-                    service.health = Some(if finished {
+                    service.expected_health = Some(if finished {
                         HealthStatus::Healthy
                     } else {
                         HealthStatus::Unhealthy
@@ -366,7 +403,10 @@ impl Boot {
                 service,
                 dependency,
             } => {
-                self.dependent = Some((service.clone(), dependency.clone()));
+                self.dependent = Some(DependentRestart {
+                    service: service.clone(),
+                    dependency: dependency.clone(),
+                });
             }
             BootEvent::HealthChanged {
                 service: name,
@@ -375,15 +415,15 @@ impl Boot {
                 ..
             } => {
                 let service = self.services.entry(name.clone()).or_default();
-                let is_wrong = service.health != Some(*to);
-                if service.reported != Some(*from) || is_wrong || from == to {
-                    let reported = service.reported;
-                    let health = service.health;
+                let is_wrong = service.expected_health != Some(*to);
+                if service.reported_health != Some(*from) || is_wrong || from == to {
+                    let reported = service.reported_health;
+                    let health = service.expected_health;
                     let detail =
                         format!("{name}: {from:?} to {to:?}, not {reported:?} to {health:?}");
                     findings.violated(HEALTH_MATCHES_CHECKS, detail);
                 }
-                service.reported = Some(*to);
+                service.reported_health = Some(*to);
             }
             BootEvent::Completed => {
                 let left = self
@@ -437,6 +477,7 @@ impl Boot {
             );
             findings.violated(START_ORDER, detail);
         }
+        // A restart is caused by a dependency that has started since the service stopped.
         let before = self.services.get(name).filter(|service| service.starts > 0);
         let cause = before.and_then(|service| {
             rule.depends_on.iter().find(|needed| {
@@ -444,7 +485,10 @@ impl Boot {
                 needed.is_some_and(|needed| needed.started > service.stopped)
             })
         });
-        let expected = cause.map(|cause| (name.clone(), cause.clone()));
+        let expected = cause.map(|cause| DependentRestart {
+            service: name.clone(),
+            dependency: cause.clone(),
+        });
         let dependent = self.dependent.take();
         if dependent != expected {
             let detail =
@@ -457,9 +501,9 @@ impl Boot {
         service.state = Some(ServiceStateNote::Running);
         service.starts += 1;
         service.started = record;
-        service.health = Some(HealthStatus::Healthy);
+        service.expected_health = Some(HealthStatus::Healthy);
         // The first start is not a health change.
-        service.reported = service.reported.or(service.health);
+        service.reported_health = service.reported_health.or(service.expected_health);
         service.failures = 0;
         service.successes = 0;
     }
@@ -475,19 +519,16 @@ impl Boot {
         let Some(rule) = self.rule(name).cloned() else {
             return;
         };
-        let running = matches!(
-            self.state,
-            Some(BootStateNote::Starting | BootStateNote::Running)
-        );
+        let running = self.is_live();
         let Some(service) = self.services.get_mut(name) else {
             return;
         };
         if service.process != Some(process) {
             return;
         }
-        if running && service.reported != service.health {
-            let reported = service.reported;
-            let health = service.health;
+        if running && service.reported_health != service.expected_health {
+            let reported = service.reported_health;
+            let health = service.expected_health;
             let detail = format!("{name} is reported as {reported:?}, expected {health:?}");
             findings.violated(HEALTH_MATCHES_CHECKS, detail);
         }
@@ -495,24 +536,23 @@ impl Boot {
             service.successes = 0;
             service.failures += 1;
             if service.failures >= rule.failures_to_unhealthy {
-                service.health = Some(result);
+                service.expected_health = Some(result);
             }
         } else {
             service.failures = 0;
             service.successes += 1;
-            if service.health != Some(HealthStatus::Unhealthy)
+            if service.expected_health != Some(HealthStatus::Unhealthy)
                 || service.successes >= rule.successes_to_healthy
             {
-                service.health = Some(result);
+                service.expected_health = Some(result);
             }
         }
     }
 
     fn compare(&self, status: &StatusNote, findings: &mut Findings) {
-        let live = |state| matches!(state, BootStateNote::Starting | BootStateNote::Running);
         let state = self.state.unwrap_or(BootStateNote::Waiting);
         let mut wrong = (state != status.state).then(|| format!("it is {state:?}"));
-        if live(state) {
+        if self.is_live() {
             for found in &status.services {
                 let none = Service::default();
                 let service = self.services.get(&found.name).unwrap_or(&none);
@@ -521,7 +561,7 @@ impl Boot {
                 let actual = (found.state, found.process, found.starts);
                 let phase = self.rule(&found.name).map(|rule| &rule.phase);
                 // The last check may not have completed yet.
-                let healths = [service.health, service.reported];
+                let healths = [service.expected_health, service.reported_health];
                 let healths = healths.map(|health| health.unwrap_or(HealthStatus::Unhealthy));
                 if actual != expected
                     || phase != Some(&found.phase)
@@ -559,19 +599,7 @@ impl Checker for Boots {
         let TraceEvent::Core(event) = &record.event else {
             return;
         };
-        let named = matches!(event, Event::Boot(BootEvent::DependentRestarted { .. }));
-        let expected_event = boot.expected_event.take_if(|_| !named);
-        let actual = if let Event::Boot(event) = event {
-            Some(event)
-        } else {
-            None
-        };
-        if let Some(expected_event) =
-            expected_event.filter(|expected_event| Some(expected_event) != actual)
-        {
-            let detail = format!("{expected_event:?} must follow, not {event:?}");
-            findings.violated(EVENTS_EMITTED, detail);
-        }
+        boot.check_expected_event(event, findings);
         match event {
             Event::Boot(event) => boot.boot(record.index, event, findings),
             Event::Supervision(event) if Some(subject(event).0) == boot.supervisor => {

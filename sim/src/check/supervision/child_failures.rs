@@ -33,13 +33,15 @@ invariants! {
 #[derive(Default)]
 pub struct ChildFailures {
     supervisors: SortedMap<ProcessId, Supervisor>,
+    /// The supervisor that holds each unsettled failure.
     open: SortedMap<FailureId, ProcessId>,
 }
 
 #[derive(Default)]
 struct Supervisor {
     /// Whether the children are tasks, which are killed on request and on timeout.
-    tasks: bool,
+    supervises_tasks: bool,
+    /// The children's processes that have completed their start.
     started: SortedSet<ProcessId>,
     stops: SortedMap<ProcessId, Stop>,
     /// Numbers of child failures observed and of failures delivered.
@@ -51,9 +53,11 @@ struct Supervisor {
     failed: Option<Label>,
 }
 
-struct Stop {
-    shutdown: ShutdownPolicy,
-    killed: bool,
+/// The stop of a child's process.
+#[derive(Clone, Copy)]
+enum Stop {
+    Requested(ShutdownPolicy),
+    Killed(ShutdownPolicy),
 }
 
 impl ChildFailures {
@@ -101,6 +105,7 @@ impl ChildFailures {
 impl Supervisor {
     fn apply(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
+        let last_failed = self.failed.take();
         match event {
             E::ChildStarted { process, .. } => {
                 self.started.insert(*process);
@@ -108,13 +113,18 @@ impl Supervisor {
             E::ChildStopping {
                 process, shutdown, ..
             } => {
-                let killed = *shutdown == ShutdownPolicy::Brutal;
-                let shutdown = *shutdown;
-                self.stops.insert(*process, Stop { shutdown, killed });
+                let stop = if *shutdown == ShutdownPolicy::Brutal {
+                    Stop::Killed(*shutdown)
+                } else {
+                    Stop::Requested(*shutdown)
+                };
+                self.stops.insert(*process, stop);
             }
             E::ChildKilled { process, .. } => {
-                if let Some(stop) = self.stops.get_mut(process) {
-                    stop.killed = true;
+                if let Some(stop) = self.stops.get_mut(process)
+                    && let Stop::Requested(shutdown) = *stop
+                {
+                    *stop = Stop::Killed(shutdown);
                 }
             }
             E::ChildExited {
@@ -124,20 +134,20 @@ impl Supervisor {
                 ..
             } => {
                 let stop = self.stops.remove(process);
+                let has_started = self.started.remove(process);
                 // Failed starts are counted separately.
-                if self.started.remove(process) && self.is_failure(reason, stop.as_ref()) {
+                if has_started && self.is_failure(reason, stop) {
                     self.observed += 1;
+                    // A child that was requested to stop is not restarted for its failure.
                     self.failed = stop.is_none().then(|| child.clone());
-                    return;
                 }
             }
             E::ChildStartFailed { child, .. } => {
                 self.observed += 1;
                 self.failed = Some(child.clone());
-                return;
             }
             E::RestartScheduled { child, .. } => {
-                if self.failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
+                if last_failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
                     let detail = format!("{id}: {child} failed, reported as {:?}", self.severity);
                     findings.violated(RESTART_REPORTED, detail);
                 }
@@ -166,11 +176,10 @@ impl Supervisor {
             | E::AutoShutdown { .. }
             | E::SupervisorStopping { .. } => {}
         }
-        self.failed = None;
     }
 
     /// Returns whether the exit of a started process counts as a failure.
-    fn is_failure(&self, reason: &ExitReason, stop: Option<&Stop>) -> bool {
+    fn is_failure(&self, reason: &ExitReason, stop: Option<Stop>) -> bool {
         let abnormal = match reason {
             ExitReason::Normal | ExitReason::Shutdown(_) => false,
             ExitReason::Error(_)
@@ -179,8 +188,9 @@ impl Supervisor {
             | ExitReason::NoProcess => true,
         };
         match stop {
-            Some(stop) if stop.killed && *reason == ExitReason::Killed => {
-                !self.tasks && matches!(stop.shutdown, ShutdownPolicy::Timeout(_))
+            // The supervisor's own kill is a failure only if the child missed its timeout.
+            Some(Stop::Killed(shutdown)) if *reason == ExitReason::Killed => {
+                !self.supervises_tasks && matches!(shutdown, ShutdownPolicy::Timeout(_))
             }
             Some(_) | None => abnormal,
         }
@@ -197,7 +207,7 @@ impl Checker for ChildFailures {
             let (id, _) = subject(event);
             if let SupervisionEvent::SupervisorStarted { .. } = event {
                 let supervisor = Supervisor {
-                    tasks: starts_task_supervisor(event),
+                    supervises_tasks: starts_task_supervisor(event),
                     ..Supervisor::default()
                 };
                 self.supervisors.insert(id, supervisor);

@@ -1,10 +1,11 @@
 //! A model of a supervisor's ordered child list.
 
-use crate::check::framework::invariants;
 use steadfast::__private::collections::SortedSet;
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{Restart, Strategy};
+
+use crate::check::framework::invariants;
 
 invariants! {
     START_ORDER = "children_start_in_order": "children start in order";
@@ -20,10 +21,17 @@ pub(super) struct ChildList {
     strategy: Strategy,
     /// In start order.
     children: Vec<Child>,
-    /// Whether only initial children have been added so far.
-    is_initial: bool,
-    stopping: bool,
+    phase: Phase,
     restart: Option<GroupRestart>,
+}
+
+/// The phases of a supervisor, in order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    /// It announces its initial children, all of which precede the first start.
+    Initializing,
+    Running,
+    Stopping,
 }
 
 struct Child {
@@ -31,8 +39,9 @@ struct Child {
     temporary: bool,
     /// Whether this is one of the initial children.
     is_initial: bool,
-    /// Record index of the last completed start attempt, or 0 if there is none.
-    attempted_at: u64,
+    /// Record index of the last start attempt that has completed or was cancelled.
+    attempted_at: Option<u64>,
+    /// Its process, from the completion of its start until its exit.
     process: Option<ProcessId>,
     /// Record index of the latest start.
     started: u64,
@@ -70,20 +79,19 @@ impl ChildList {
         Self {
             strategy,
             children: Vec::new(),
-            is_initial: true,
-            stopping: false,
+            phase: Phase::Initializing,
             restart: None,
         }
     }
 
     pub(super) fn reconfigured(&mut self, strategy: Strategy) {
         self.strategy = strategy;
-        self.is_initial = false;
+        self.phase = self.phase.max(Phase::Running);
         self.restart = None;
     }
 
     pub(super) fn stopping(&mut self) {
-        self.stopping = true;
+        self.phase = Phase::Stopping;
         self.restart = None;
     }
 
@@ -110,8 +118,8 @@ impl ChildList {
         let child = Child {
             id: id.clone(),
             temporary,
-            is_initial: self.is_initial,
-            attempted_at: 0,
+            is_initial: self.phase == Phase::Initializing,
+            attempted_at: None,
             process: None,
             started: 0,
             stop_requested_at: None,
@@ -132,18 +140,18 @@ impl ChildList {
         id: &Label,
         report: &mut impl FnMut(&'static str, String),
     ) {
-        self.is_initial = false;
+        self.phase = self.phase.max(Phase::Running);
         let Some(position) = self.position(id) else {
             return;
         };
         let child = &mut self.children[position];
         let is_initial = child.is_initial;
-        let is_retry = child.attempted_at > 0;
-        child.attempted_at = index;
+        let is_retry = child.attempted_at.is_some();
+        child.attempted_at = Some(index);
         let mut earlier = self.children[..position].iter();
         if is_initial
             && !is_retry
-            && let Some(skipped) = earlier.find(|it| it.is_initial && it.attempted_at == 0)
+            && let Some(skipped) = earlier.find(|it| it.is_initial && it.attempted_at.is_none())
         {
             let detail = format!("{id} was started before {}", skipped.id);
             report(START_ORDER, detail);
@@ -189,8 +197,9 @@ impl ChildList {
                 last: id.clone(),
             });
         } else if let Some(Starting { expected, last }) = &mut group.starting
-            && expected.remove(id)
+            && expected.contains(id)
         {
+            expected.remove(id);
             let before = self.position(last);
             if before.is_some_and(|before| before > position) {
                 let detail = format!("{id} was started again after {last}");
@@ -201,6 +210,7 @@ impl ChildList {
         self.restart = Some(group);
     }
 
+    /// Removes a child from the starts that the current restart has yet to perform.
     fn unexpect_start(&mut self, id: &Label) {
         let starting = self
             .restart
@@ -221,9 +231,12 @@ impl ChildList {
     }
 
     pub(super) fn restart_scheduled(&mut self, index: u64, id: &Label, is_immediate: bool) {
-        let exited_itself = self
-            .child(id)
-            .is_some_and(|child| std::mem::take(&mut child.failed));
+        // Otherwise the restart follows a failed start.
+        let mut exited_itself = false;
+        if let Some(child) = self.child(id) {
+            exited_itself = child.failed;
+            child.failed = false;
+        }
         self.restart = Some(GroupRestart {
             failed: id.clone(),
             scheduled_at: index,
@@ -252,10 +265,10 @@ impl ChildList {
         // A start that is cancelled or times out is exempt from ordering.
         self.unexpect_start(id);
         if self.children[position].process.is_none() {
-            self.children[position].attempted_at = index;
+            self.children[position].attempted_at = Some(index);
             return;
         }
-        if self.stopping {
+        if self.phase == Phase::Stopping {
             let mut later = self.children[position..].iter().skip(1);
             if let Some(later) = later.find(|later| later.process.is_some()) {
                 let detail = format!("{id} was asked to stop while {} ran", later.id);
@@ -308,7 +321,7 @@ impl ChildList {
             if runs && child.started < group.scheduled_at {
                 let detail = format!("{failed} was restarted while {} kept running", child.id);
                 report(WHOLE_GROUP_RESTARTS, detail);
-            } else if !child.temporary && child.attempted_at < group.scheduled_at {
+            } else if !child.temporary && child.attempted_at < Some(group.scheduled_at) {
                 let detail = format!("{failed} was started again before {}", child.id);
                 report(START_ORDER, detail);
             } else if runs
@@ -346,6 +359,7 @@ impl ChildList {
             .collect()
     }
 
+    /// Checks a stop request against the restart in progress, if any.
     fn stop_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
         let child = &self.children[position];
         let id = child.id.clone();
@@ -356,6 +370,7 @@ impl ChildList {
             self.restart = None;
             return;
         }
+        // A process that started after the decision is not stopped for it.
         if started > group.scheduled_at {
             return;
         }

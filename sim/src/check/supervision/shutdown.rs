@@ -46,9 +46,10 @@ pub struct Shutdown {
     alive: SortedMap<ProcessId, LiveProcess>,
     stops: SortedMap<ProcessId, Stop>,
     due: Deadlines<ProcessId>,
-    nodes: SortedMap<NodeId, (Incarnation, u64)>,
+    /// The nodes that are stopping, and since when.
+    stopping_nodes: SortedMap<NodeId, u64>,
     clocks: ClockTolerance,
-    stopping: bool,
+    reached_stop_phase: bool,
 }
 
 struct LiveProcess {
@@ -56,13 +57,18 @@ struct LiveProcess {
     path: Label,
     children: u64,
     /// Whether it supervises tasks, whose timeouts can be shortened.
-    tasks: bool,
+    supervises_tasks: bool,
 }
 
-struct Stop {
-    requested_at: u64,
-    shutdown: ShutdownPolicy,
-    killed: Option<u64>,
+/// The stop of a live child, with the time of its latest step.
+#[derive(Clone, Copy)]
+enum Stop {
+    /// The child must exit or be killed within `timeout`.
+    Timed { since: u64, timeout: Duration },
+    /// The child may take any time to exit.
+    Unlimited,
+    /// The child was killed, and must exit promptly.
+    Killed { since: u64 },
 }
 
 impl Shutdown {
@@ -73,9 +79,9 @@ impl Shutdown {
             alive: SortedMap::new(),
             stops: SortedMap::new(),
             due: Deadlines::new(),
-            nodes: SortedMap::new(),
+            stopping_nodes: SortedMap::new(),
             clocks: ClockTolerance::new(),
-            stopping: false,
+            reached_stop_phase: false,
         }
     }
 
@@ -93,7 +99,7 @@ impl Shutdown {
                     parent: *parent,
                     path: path.clone(),
                     children: 0,
-                    tasks: false,
+                    supervises_tasks: false,
                 };
                 self.alive.insert(*process, live);
             }
@@ -114,7 +120,7 @@ impl Shutdown {
         match event {
             E::SupervisorStarted { supervisor, .. } => {
                 if let Some(live) = self.alive.get_mut(supervisor) {
-                    live.tasks = starts_task_supervisor(event);
+                    live.supervises_tasks = starts_task_supervisor(event);
                 }
             }
             E::ChildStopping {
@@ -147,10 +153,13 @@ impl Shutdown {
             // The process already exited, and its supervisor has not observed that yet.
             return;
         }
-        let stop = Stop {
-            requested_at: time,
-            shutdown,
-            killed: (shutdown == ShutdownPolicy::Brutal).then_some(time),
+        let stop = match shutdown {
+            ShutdownPolicy::Timeout(timeout) => Stop::Timed {
+                since: time,
+                timeout,
+            },
+            ShutdownPolicy::Infinite => Stop::Unlimited,
+            ShutdownPolicy::Brutal => Stop::Killed { since: time },
         };
         self.track(time, process, stop);
     }
@@ -166,38 +175,30 @@ impl Shutdown {
             return;
         };
         let parent = self.alive.get(&supervisor);
-        let strict = !parent.is_some_and(|parent| parent.tasks);
+        let may_kill_early = parent.is_some_and(|parent| parent.supervises_tasks);
         let path = &live.path;
-        let cause = match self.stops.get(&process) {
+        let cause = match self.stops.get(&process).copied() {
             None => Some("without a stop request".to_owned()),
-            Some(stop) => match stop.shutdown {
-                ShutdownPolicy::Timeout(limit) => {
-                    let earliest =
-                        self.clocks
-                            .earliest(process.node, stop.requested_at, time, limit);
-                    let after = Duration::from_nanos(time.saturating_sub(stop.requested_at));
-                    (strict && time < earliest)
-                        .then(|| format!("{after:?} after being asked to stop within {limit:?}"))
-                }
-                ShutdownPolicy::Infinite => strict.then(|| "although it has no limit".to_owned()),
-                ShutdownPolicy::Brutal => None,
-            },
+            Some(_) if may_kill_early => None,
+            Some(Stop::Timed { since, timeout }) => {
+                let earliest = self.clocks.earliest(process.node, since, time, timeout);
+                let after = Duration::from_nanos(time.saturating_sub(since));
+                (time < earliest)
+                    .then(|| format!("{after:?} after being asked to stop within {timeout:?}"))
+            }
+            Some(Stop::Unlimited) => Some("although it has no limit".to_owned()),
+            Some(Stop::Killed { .. }) => None,
         };
         if let Some(cause) = cause {
             let detail = format!("{process} {path} was killed {cause}");
             findings.violated(NO_EARLY_KILL, detail);
         }
-        let stop = Stop {
-            requested_at: time,
-            shutdown: ShutdownPolicy::Brutal,
-            killed: Some(time),
-        };
-        self.track(time, process, stop);
+        self.track(time, process, Stop::Killed { since: time });
     }
 
     /// Records a stop and schedules the check of its deadline.
     fn track(&mut self, time: u64, process: ProcessId, stop: Stop) {
-        if let Some(until) = self.latest(process, &stop, time) {
+        if let Some(until) = self.latest(process, stop, time) {
             self.due.set(until, process);
         }
         self.stops.insert(process, stop);
@@ -220,38 +221,37 @@ impl Shutdown {
     }
 
     /// Returns the latest time by which the process must have exited or been killed.
-    fn latest(&self, process: ProcessId, stop: &Stop, now: u64) -> Option<u64> {
-        let (from, local) = match (stop.killed, stop.shutdown) {
-            (Some(killed), _) => (killed, Duration::ZERO),
-            (None, ShutdownPolicy::Timeout(limit)) => (stop.requested_at, limit),
-            (None, ShutdownPolicy::Brutal | ShutdownPolicy::Infinite) => return None,
+    fn latest(&self, process: ProcessId, stop: Stop, now: u64) -> Option<u64> {
+        let (since, timeout) = match stop {
+            Stop::Timed { since, timeout } => (since, timeout),
+            Stop::Unlimited => return None,
+            Stop::Killed { since } => (since, Duration::ZERO),
         };
-        Some(self.clocks.latest(process.node, from, now, local))
+        Some(self.clocks.latest(process.node, since, now, timeout))
     }
 
     fn expire(&mut self, now: u64, findings: &mut Findings) {
         while let Some(process) = self.due.pop_overdue(now) {
             let found = self.alive.get(&process).zip(self.stops.get(&process));
-            let Some((live, stop)) = found else {
+            let Some((live, &stop)) = found else {
                 continue;
             };
             let Some(until) = self.latest(process, stop, now) else {
                 continue;
             };
+            // A pause or a clock fault may have moved the deadline since it was set.
             if until >= now {
                 self.due.set(until, process);
                 continue;
             }
             let path = &live.path;
-            if stop.killed.is_some() {
+            if let Stop::Timed { timeout, .. } = stop {
+                let shutdown = ShutdownPolicy::Timeout(timeout);
+                let detail = format!("{process} {path} is alive, was not killed: {shutdown:?}");
+                findings.violated(KILLED_AFTER_TIMEOUT, detail);
+            } else {
                 let detail = format!("{process} {path} is alive after it was killed");
                 findings.violated(EXITS_AFTER_KILL, detail);
-            } else {
-                let detail = format!(
-                    "{process} {path} is alive, was not killed: {:?}",
-                    stop.shutdown
-                );
-                findings.violated(KILLED_AFTER_TIMEOUT, detail);
             }
             self.stops.remove(&process);
         }
@@ -259,14 +259,14 @@ impl Shutdown {
 
     fn node(&mut self, time: u64, node: NodeId, event: &NodeEvent, findings: &mut Findings) {
         match event {
-            NodeEvent::Stopping { incarnation } => {
-                self.nodes.insert(node, (*incarnation, time));
+            NodeEvent::Stopping { .. } => {
+                self.stopping_nodes.insert(node, time);
             }
             NodeEvent::Stopped {
                 incarnation,
                 orderly,
             } => {
-                let since = self.nodes.remove(&node).map_or(time, |(_, since)| since);
+                let since = self.stopping_nodes.remove(&node).unwrap_or(time);
                 if !orderly && !self.clocks.is_disturbed(node, since, time) {
                     let after = Duration::from_nanos(time.saturating_sub(since));
                     let detail = format!("{node} stopped after {after:?}, but not gracefully");
@@ -275,7 +275,7 @@ impl Shutdown {
                 self.remove_incarnation(node, *incarnation);
             }
             NodeEvent::Crashed { incarnation, .. } => {
-                self.nodes.remove(&node);
+                self.stopping_nodes.remove(&node);
                 self.remove_incarnation(node, *incarnation);
             }
             NodeEvent::Started { .. } | NodeEvent::Paused | NodeEvent::Resumed => {}
@@ -322,7 +322,7 @@ impl Checker for Shutdown {
             }
             TraceEvent::Run(event) => {
                 self.clocks.observe(record);
-                self.stopping |= *event == RunEvent::PhaseStarted { phase: Phase::Stop };
+                self.reached_stop_phase |= *event == RunEvent::PhaseStarted { phase: Phase::Stop };
             }
             TraceEvent::Fault(_) => self.clocks.observe(record),
         }
@@ -331,8 +331,8 @@ impl Checker for Shutdown {
 
     fn finish(&mut self, findings: &mut Findings) {
         // Nodes are stopped only in a run that reached the stop phase.
-        if self.stopping
-            && let Some((node, _)) = self.nodes.first_key_value()
+        if self.reached_stop_phase
+            && let Some((node, _)) = self.stopping_nodes.first_key_value()
         {
             let detail = format!("{node} never finished stopping");
             findings.violated(NODE_STOPS_IN_TIME, detail);

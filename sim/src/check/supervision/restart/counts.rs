@@ -34,12 +34,14 @@ struct Window {
     restarts: VecDeque<Restarted>,
     /// The time at which the intensity was exceeded.
     exceeded: Option<u64>,
+    /// Whether the supervisor has begun to stop, for any reason.
     stopping: bool,
 }
 
 struct Restarted {
     time: u64,
-    /// Whether the supervisor may already have dropped it from the window.
+    /// Whether the supervisor may already have dropped it from the window. That lasts even if a
+    /// reconfiguration then lengthens the period.
     may_be_expired: bool,
 }
 
@@ -104,13 +106,20 @@ impl RestartCounts {
                 window.period = *period;
             }
             E::RestartScheduled {
+                child,
                 delay,
-                in_window: 0,
+                in_window,
                 ..
-            } if window.may_exempt(clocks, id.node, time, *delay) => {}
-            E::RestartScheduled {
-                child, in_window, ..
-            } => window.restart(clocks, id, time, child, *in_window, findings),
+            } => {
+                // A count of zero means that the supervisor did not count the restart.
+                if *in_window == 0 {
+                    let before = window.advance(clocks, id.node, time);
+                    if window.may_exempt(&before, *delay) {
+                        return;
+                    }
+                }
+                window.restart(clocks, id, time, child, *in_window, findings);
+            }
             E::IntensityExceeded { in_window, .. } => {
                 window.exceed(clocks, id, time, *in_window, findings);
                 let until = clocks.latest(id.node, time, time, Self::STOPS_WITHIN);
@@ -135,11 +144,8 @@ impl RestartCounts {
 
     fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
         while let Some(id) = self.due.pop_overdue(now) {
-            let exceeded = match self.supervisors.get(&id) {
-                Some(supervisor) if !supervisor.stopping => supervisor.exceeded,
-                _ => None,
-            };
-            let Some(exceeded) = exceeded else {
+            let running = self.supervisors.get(&id).filter(|window| !window.stopping);
+            let Some(exceeded) = running.and_then(|window| window.exceeded) else {
                 continue;
             };
             let until = clocks.latest(id.node, exceeded, now, Self::STOPS_WITHIN);
@@ -166,16 +172,8 @@ impl Window {
 
     /// Returns `true` if a restart may go uncounted, as during an outage of the store: the window
     /// is full, and the restart is delayed until it is empty.
-    fn may_exempt(
-        &mut self,
-        clocks: &ClockTolerance,
-        node: NodeId,
-        time: u64,
-        delay: Duration,
-    ) -> bool {
-        self.exceeded.is_none()
-            && delay >= self.period
-            && self.count(clocks, node, time).max >= self.intensity as usize
+    fn may_exempt(&self, before: &Count, delay: Duration) -> bool {
+        self.exceeded.is_none() && delay >= self.period && before.max >= self.intensity as usize
     }
 
     /// Handles a scheduled restart.
@@ -192,7 +190,7 @@ impl Window {
             let detail = format!("{supervisor} restarts {child} after its intensity was exceeded");
             findings.violated(STOPS_ABOVE_INTENSITY, detail);
         }
-        let before = self.count(clocks, supervisor.node, time);
+        let before = self.advance(clocks, supervisor.node, time);
         if before.min >= self.intensity as usize {
             let detail = format!(
                 "{supervisor} restarts {child} after {} restarts in {:?}, of {} allowed",
@@ -218,7 +216,7 @@ impl Window {
         findings: &mut Findings,
     ) {
         self.exceeded = Some(time);
-        let before = self.count(clocks, supervisor.node, time);
+        let before = self.advance(clocks, supervisor.node, time);
         if before.max < self.intensity as usize {
             let detail = format!(
                 "{supervisor} ends after {} restarts in {:?}, of {} allowed",
@@ -229,22 +227,22 @@ impl Window {
         before.check(supervisor, reported, findings);
     }
 
-    /// Counts the restarts in the window at `now`.
-    fn count(&mut self, clocks: &ClockTolerance, node: NodeId, now: u64) -> Count {
-        let mut count = Count { min: 0, max: 0 };
+    /// Drops the restarts that have certainly left the window by `now`, and counts the others.
+    fn advance(&mut self, clocks: &ClockTolerance, node: NodeId, now: u64) -> Count {
         let period = self.period;
         self.restarts.retain_mut(|restart| {
             let (min_age, max_age) = clocks.elapsed(node, restart.time, now);
-            if max_age <= period && !restart.may_be_expired {
-                count.min += 1;
-            }
-            if min_age <= period {
-                count.max += 1;
-            }
             restart.may_be_expired |= max_age > period;
             min_age <= period
         });
-        count
+        let certain = self
+            .restarts
+            .iter()
+            .filter(|restart| !restart.may_be_expired);
+        Count {
+            min: certain.count(),
+            max: self.restarts.len(),
+        }
     }
 }
 

@@ -37,9 +37,11 @@ struct Supervisor {
     added: u64,
     /// Processes that are starting or stopping.
     busy: SortedSet<ProcessId>,
+    /// The time at which `busy` last became empty.
     idle_since: u64,
     pending: SortedMap<Label, PendingRestart>,
     restart: Option<ScheduledRestart>,
+    /// Whether it has decided to stop, after which it restarts nothing.
     stopping: bool,
 }
 
@@ -231,6 +233,7 @@ impl Supervisor {
             .after
             .as_ref()
             .is_some_and(|failed| self.pending.contains_key(failed));
+        // The timeout does not run while the restart is blocked, or before its delay has elapsed.
         let from = if waits || (!self.dynamic && !self.busy.is_empty()) {
             now
         } else if self.dynamic {
@@ -264,7 +267,8 @@ impl Supervisor {
 
     /// Marks a process as neither starting nor stopping.
     fn mark_idle(&mut self, process: ProcessId, time: u64) {
-        if self.busy.remove(&process) && self.busy.is_empty() {
+        let was_busy = self.busy.remove(&process);
+        if was_busy && self.busy.is_empty() {
             self.idle_since = time;
         }
     }
@@ -330,9 +334,9 @@ impl Supervisor {
             return Vec::new();
         };
         child.start_failed = true;
-        let pending = std::mem::take(&mut child.start_interrupted) || self.pending.contains_key(id);
+        let was_interrupted = std::mem::take(&mut child.start_interrupted);
         // Otherwise this was a requested start or the initial one.
-        if pending {
+        if was_interrupted || self.pending.contains_key(id) {
             self.add_pending(id, time, Duration::ZERO)
         } else {
             Vec::new()
@@ -340,8 +344,11 @@ impl Supervisor {
     }
 
     fn restart_scheduled(&mut self, record: &Record, id: &Label, delay: Duration) -> Vec<Label> {
-        let child = self.children.get_mut(id);
-        let exited_itself = child.is_some_and(|child| !std::mem::take(&mut child.start_failed));
+        let mut exited_itself = false;
+        if let Some(child) = self.children.get_mut(id) {
+            exited_itself = !child.start_failed;
+            child.start_failed = false;
+        }
         let includes_siblings = match self.strategy {
             Strategy::OneForOne => false,
             // Pending calls are handled between a failed start and its immediate retry.
@@ -366,37 +373,36 @@ impl Supervisor {
         self.add_pending(id, record.time, delay)
     }
 
-    fn stop_requested(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
-        let order = |children: &SortedMap<Label, Child>, id| {
-            children.get(id).map(|child: &Child| child.order)
+    /// Returns the child for whose restart the running child `id` is being stopped, if any.
+    fn stopped_for(&self, id: &Label, process: ProcessId) -> Option<Label> {
+        let scheduled = self.restart.as_ref().filter(|_| !self.dynamic)?;
+        let child = self.children.get(id)?;
+        let failed = &scheduled.failed;
+        let is_in_group = match self.strategy {
+            Strategy::OneForOne => false,
+            Strategy::OneForAll => true,
+            Strategy::RestForOne | Strategy::DependentsForOne => self
+                .children
+                .get(failed)
+                .is_none_or(|failed| child.order > failed.order),
         };
-        let own_order = order(&self.children, id);
+        let ran_before = child.process == Some(process) && child.started < scheduled.record;
+        let is_under_way = scheduled.includes_siblings && self.pending.contains_key(failed);
+        (is_in_group && ran_before && is_under_way && failed != id).then(|| failed.clone())
+    }
+
+    fn stop_requested(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
         let Some(child) = self.children.get_mut(id) else {
             return Vec::new();
         };
         child.stop_requested = Some(process);
-        let (Some(scheduled), false) = (&self.restart, self.dynamic) else {
-            return Vec::new();
-        };
-        let restart = child.restart;
-        let started = child.started;
-        let failed = scheduled.failed.clone();
-        let is_included = child.process == Some(process)
-            && restart != Restart::Temporary
-            && scheduled.includes_siblings
-            && self.pending.contains_key(&failed)
-            && failed != *id
-            && started < scheduled.record
-            && match self.strategy {
-                Strategy::OneForOne => false,
-                Strategy::OneForAll => true,
-                Strategy::RestForOne | Strategy::DependentsForOne => {
-                    own_order > order(&self.children, &failed)
-                }
-            };
-        if !is_included {
+        // A temporary sibling is stopped with its group, but not restarted.
+        if child.restart == Restart::Temporary {
             return Vec::new();
         }
+        let Some(failed) = self.stopped_for(id, process) else {
+            return Vec::new();
+        };
         let restart = PendingRestart {
             since: time,
             delay: Duration::ZERO,

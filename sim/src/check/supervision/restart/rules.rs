@@ -24,10 +24,26 @@ pub(super) struct RestartRules {
 
 struct Child {
     restart: Restart,
-    /// The reason that the child needs no restart; `None` if it needs one.
-    no_restart_reason: Option<&'static str>,
+    state: State,
+    /// The process most recently requested to stop.
     stop_requested: Option<ProcessId>,
+    /// Whether it has exceeded its own restart limit since it last started.
     given_up: bool,
+}
+
+/// The latest step of a child that bears on a restart.
+#[derive(Clone, Copy)]
+enum State {
+    Added,
+    Running,
+    /// It exited or failed to start, and its policy requires a restart.
+    NeedsRestart,
+    /// It is temporary and failed to start.
+    StartFailed,
+    /// It exited after a stop request.
+    Stopped,
+    /// It exited on its own, and its policy requires no restart.
+    Finished,
 }
 
 impl RestartRules {
@@ -78,7 +94,7 @@ impl Child {
     const fn new(restart: Restart) -> Self {
         Self {
             restart,
-            no_restart_reason: Some("has not ended"),
+            state: State::Added,
             stop_requested: None,
             given_up: false,
         }
@@ -88,23 +104,25 @@ impl Child {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { .. } => {
-                self.no_restart_reason = Some("runs");
+                self.state = State::Running;
                 self.given_up = false;
             }
             E::ChildStartFailed { .. } => {
-                self.no_restart_reason =
-                    (self.restart == Restart::Temporary).then_some("is temporary");
+                self.state = match self.restart {
+                    Restart::Temporary => State::StartFailed,
+                    Restart::Permanent | Restart::Transient => State::NeedsRestart,
+                };
             }
             E::ChildStopping { process, .. } => self.stop_requested = Some(*process),
             E::ChildExited {
                 process, reason, ..
             } => {
-                self.no_restart_reason = if self.stop_requested == Some(*process) {
-                    Some("was stopped on request")
+                self.state = if self.stop_requested == Some(*process) {
+                    State::Stopped
                 } else if requires_restart(self.restart, reason) {
-                    None
+                    State::NeedsRestart
                 } else {
-                    Some("exited in a way that requires no restart")
+                    State::Finished
                 };
             }
             E::ChildLimitExceeded { .. } => self.given_up = true,
@@ -123,14 +141,23 @@ impl Child {
         }
     }
 
+    /// Checks a restart that is scheduled for the child.
     fn check(&self, supervisor: ProcessId, id: &Label, findings: &mut Findings) {
         if self.given_up {
             let detail = format!("{supervisor} restarts {id}, which was given up");
             findings.violated(ABANDONED_STAYS_DOWN, detail);
-        } else if let Some(reason) = self.no_restart_reason {
-            let detail = format!("{supervisor} restarts {id}, which {reason}");
-            findings.violated(RESTART_POLICY, detail);
+            return;
         }
+        let reason = match self.state {
+            State::NeedsRestart => return,
+            State::Added => "has not ended",
+            State::Running => "runs",
+            State::StartFailed => "is temporary",
+            State::Stopped => "was stopped on request",
+            State::Finished => "exited in a way that requires no restart",
+        };
+        let detail = format!("{supervisor} restarts {id}, which {reason}");
+        findings.violated(RESTART_POLICY, detail);
     }
 }
 
