@@ -51,18 +51,33 @@ struct ClockFault {
     drift: f64,
     from: u64,
     until: u64,
-    /// The time at which some nodes were healed early, and those nodes.
-    healed_early: Option<(u64, Vec<NodeId>)>,
+    healed_early: Option<EarlyHeal>,
+}
+
+/// The end of all faults on some nodes, while their episodes continue on the others.
+#[derive(Debug)]
+struct EarlyHeal {
+    time: u64,
+    nodes: Vec<NodeId>,
 }
 
 impl ClockFault {
     fn affects(&self, node: NodeId, from: u64, to: u64) -> bool {
         let until = match &self.healed_early {
-            Some((healed, nodes)) if nodes.contains(&node) => self.until.min(*healed),
+            Some(heal) if heal.nodes.contains(&node) => self.until.min(heal.time),
             Some(_) | None => self.until,
         };
         self.from <= to && until >= from && self.target.covers_node(node)
     }
+}
+
+/// The combined effect of the clock faults of one node during an interval.
+struct Rates {
+    /// The factor by which timers fire later.
+    slowdown: f64,
+    /// The lowest and the highest possible rate of the clock.
+    slowest: f64,
+    fastest: f64,
 }
 
 /// The intervals during which a node was paused. The last one may still be open.
@@ -106,7 +121,10 @@ impl ClockTolerance {
             }
             TraceEvent::Run(RunEvent::CoreHealed { core }) => {
                 for fault in &mut self.faults {
-                    fault.healed_early = Some((record.time, core.clone()));
+                    fault.healed_early = Some(EarlyHeal {
+                        time: record.time,
+                        nodes: core.clone(),
+                    });
                 }
             }
             TraceEvent::Run(_) if begins_real_time(record) => {
@@ -130,7 +148,7 @@ impl ClockTolerance {
     /// Returns the earliest world time at which `local` may have elapsed on the node's
     /// clock since world time `from`, given the faults up to `now`.
     pub(crate) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
-        let (_, _, fastest) = self.rates(node, from, now);
+        let Rates { fastest, .. } = self.rates(node, from, now);
         let elapsed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
         from.saturating_add(elapsed).saturating_sub(ROUNDING)
     }
@@ -139,8 +157,10 @@ impl ClockTolerance {
     /// set at world time `from`, given the faults up to `now`. Grows while the node is
     /// paused.
     pub(crate) fn latest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
-        let (slow, slowest, _) = self.rates(node, from, now);
-        let elapsed = scaled(local.saturating_add(self.slack), slow / slowest);
+        let Rates {
+            slowdown, slowest, ..
+        } = self.rates(node, from, now);
+        let elapsed = scaled(local.saturating_add(self.slack), slowdown / slowest);
         from.saturating_add(elapsed)
             .saturating_add(self.paused_nanos(node, from, now))
             .saturating_add(ROUNDING)
@@ -149,7 +169,9 @@ impl ClockTolerance {
     /// Returns the minimum and maximum time elapsed on the node's clock between two world
     /// times.
     pub(crate) fn elapsed(&self, node: NodeId, from: u64, to: u64) -> (Duration, Duration) {
-        let (_, slowest, fastest) = self.rates(node, from, to);
+        let Rates {
+            slowest, fastest, ..
+        } = self.rates(node, from, to);
         let world = Duration::from_nanos(to.saturating_sub(from));
         if slowest == 1.0 && fastest == 1.0 && self.delay.is_zero() {
             return (world, world);
@@ -169,18 +191,22 @@ impl ClockTolerance {
             || self.paused_nanos(node, from, to) > 0
     }
 
-    /// Returns the slowdown factor and the lowest and highest clock rates.
-    fn rates(&self, node: NodeId, from: u64, to: u64) -> (f64, f64, f64) {
-        let mut slow = 1.0;
+    /// Combines the faults between two world times as if each lasted throughout, which gives bounds.
+    fn rates(&self, node: NodeId, from: u64, to: u64) -> Rates {
+        let mut slowdown = 1.0;
         let mut slower = 0.0;
         let mut faster = 0.0;
         let active = self.faults.iter();
         for fault in active.filter(|fault| fault.affects(node, from, to)) {
-            slow *= fault.slow;
+            slowdown *= fault.slow;
             slower += fault.drift.min(0.0);
             faster += fault.drift.max(0.0);
         }
-        (slow, f64::max(1.0 + slower, RATE_MIN), 1.0 + faster)
+        Rates {
+            slowdown,
+            slowest: f64::max(1.0 + slower, RATE_MIN),
+            fastest: 1.0 + faster,
+        }
     }
 
     fn paused_nanos(&self, node: NodeId, from: u64, now: u64) -> u64 {

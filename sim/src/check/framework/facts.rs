@@ -16,8 +16,13 @@ use crate::history::{Entry, event_of_note};
 use crate::record::history::HistoryEvent;
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// The value of the latest fact, with the text whose allocation identifies its note.
-pub(super) type Attached = (Label, AssertUnwindSafe<Box<dyn Any + Send + Sync>>);
+/// The latest fact.
+#[derive(Debug)]
+pub(super) struct Attached {
+    /// The text of its note. The allocation identifies the note, because another can be equal.
+    text: Label,
+    value: AssertUnwindSafe<Box<dyn Any + Send + Sync>>,
+}
 
 /// A fact on its way from a real process to the controller, which is the same executable.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -44,7 +49,7 @@ impl Findings {
     /// Panics on real processes if `F` cannot deserialize its own JSON.
     #[must_use]
     pub fn fact<F: Clone + DeserializeOwned + 'static>(&self, record: &Record) -> Option<F> {
-        let (text, value) = self.attached.as_ref()?;
+        let Attached { text, value } = self.attached.as_ref()?;
         if !std::ptr::eq(text.as_str(), record.note()?) {
             return None;
         }
@@ -66,7 +71,10 @@ impl Findings {
         text: Label,
         value: Box<dyn Any + Send + Sync>,
     ) -> TraceEvent {
-        self.attached = Some((text.clone(), AssertUnwindSafe(value)));
+        self.attached = Some(Attached {
+            text: text.clone(),
+            value: AssertUnwindSafe(value),
+        });
         TraceEvent::Run(RunEvent::Note { text })
     }
 

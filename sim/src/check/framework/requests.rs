@@ -20,6 +20,7 @@ const HISTORY_MAX: usize = 8_192;
 /// The number of requests that a report describes.
 const DESCRIBED_MAX: usize = 2;
 
+/// The latest evidence about requests, oldest first, with times rounded down to milliseconds.
 #[derive(Debug)]
 pub(crate) struct RecentRequests(VecDeque<(Duration, ClusterEvidence)>);
 
@@ -52,6 +53,7 @@ impl RecentRequests {
         let is_subject = |process: &ProcessId| subjects.contains(&Subject::Process(*process));
         let mut received = Vec::new();
         let mut positions = Vec::new();
+        // A delivery follows its request, so a backward scan finds the delivery first.
         for (position, (_, evidence)) in self.0.iter().enumerate().rev() {
             if let ClusterEvidence::Delivered {
                 from,
@@ -78,6 +80,7 @@ impl RecentRequests {
             .collect()
     }
 
+    /// Describes the request at `position` and its fate, up to the closing of its link.
     fn describe_one(&self, position: usize, subjects: &mut Vec<Subject>) -> Option<String> {
         let (time, evidence) = self.0.get(position)?;
         let ClusterEvidence::Requested {
@@ -121,7 +124,8 @@ impl RecentRequests {
             fates.push("never arrives".to_owned());
         }
         write!(line, ": {}", fates.join("; ")).ok()?;
-        // The addressee may be a cluster child, whose instances have this path.
+        // Without both processes, the report would omit the addressee. That may be a cluster child,
+        // which only the request's description names, and whose instances have this path.
         let path = match what.split_once(" to ") {
             Some((_, child)) if processes.len() < 2 => {
                 Some(Subject::Name(format!("{HOST}/{child}").into()))

@@ -49,9 +49,10 @@ pub struct Exits {
 
 #[derive(Default)]
 struct NodeState {
-    /// The highest local process ID so far.
+    /// The highest local process ID so far. IDs ascend, so a lower one that is not alive has exited.
     last: u64,
     alive: SortedMap<u64, LiveProcess>,
+    /// The live processes that have started to supervise.
     supervisors: SortedSet<u64>,
     /// Exits that the supervisor has not observed yet.
     pending: SortedMap<u64, PendingExit>,
@@ -108,10 +109,9 @@ impl Exits {
                     .insert(process.local, LiveProcess { parent, path });
             }
             ProcessEvent::Exited { process, reason } => {
-                if self
-                    .node_state(*process)
-                    .exit(time, *process, reason, findings)
-                {
+                let state = self.node_state(*process);
+                let must_be_observed = state.exit(time, *process, reason, findings);
+                if must_be_observed {
                     let until = self.latest(*process, time, time);
                     self.pending.set(until, *process);
                 }
@@ -167,9 +167,10 @@ impl Exits {
             let pending = self
                 .nodes
                 .get(&key)
-                .and_then(|key| key.pending.get(&process.local));
+                .and_then(|state| state.pending.get(&process.local));
             let Some(pending) = pending else { continue };
             let until = self.latest(process, pending.time, now);
+            // A pause or a clock fault may have moved the deadline since it was set.
             if until >= now {
                 self.pending.set(until, process);
                 continue;
@@ -242,7 +243,8 @@ impl NodeState {
             findings.violated(EXITS_ONCE, detail);
             return false;
         };
-        if self.supervisors.remove(&process.local) {
+        let was_supervisor = self.supervisors.remove(&process.local);
+        if was_supervisor {
             // The exits of its children can no longer be observed.
             self.pending
                 .retain(|_, pending| pending.supervisor != process.local);

@@ -1,5 +1,7 @@
 //! The live processes and tasks of a node.
 
+use std::fmt;
+
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::Incarnation;
@@ -7,13 +9,32 @@ use steadfast::runtime::Incarnation;
 /// The processes and raw tasks of a node's current incarnation.
 #[derive(Default)]
 pub(super) struct NodeState {
+    /// `None` while the node is down.
     pub(super) incarnation: Option<Incarnation>,
     /// The last terminated incarnation, and how it terminated.
-    pub(super) terminated: Option<(Incarnation, &'static str)>,
+    pub(super) terminated: Option<(Incarnation, Termination)>,
+    /// The live processes, by node-local ID.
     pub(super) processes: SortedMap<u64, Process>,
+    /// The live tasks, by ordinal.
     pub(super) tasks: SortedMap<u64, Task>,
     /// Processes whose task has not been spawned yet.
     pub(super) awaiting_task: Vec<(u64, Label)>,
+}
+
+/// The way in which an incarnation ended.
+#[derive(Clone, Copy)]
+pub(super) enum Termination {
+    Crashed,
+    Stopped,
+}
+
+impl fmt::Display for Termination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Crashed => "crashed",
+            Self::Stopped => "stopped",
+        })
+    }
 }
 
 pub(super) struct Process {
@@ -32,11 +53,11 @@ pub(super) struct Task {
     pub(super) owned: SortedSet<u64>,
     pub(super) owner: Option<u64>,
     /// The time at which its owner or its process terminated.
-    pub(super) since: Option<u64>,
+    pub(super) orphaned_at: Option<u64>,
 }
 
 impl NodeState {
-    pub(super) fn terminated(incarnation: Incarnation, how: &'static str) -> Self {
+    pub(super) fn terminated(incarnation: Incarnation, how: Termination) -> Self {
         Self {
             terminated: Some((incarnation, how)),
             ..Self::default()
@@ -44,7 +65,7 @@ impl NodeState {
     }
 
     /// Returns how the incarnation terminated, if it has. With `None`, applies to the node.
-    pub(super) fn termination(&self, incarnation: Option<Incarnation>) -> Option<&'static str> {
+    pub(super) fn termination(&self, incarnation: Option<Incarnation>) -> Option<Termination> {
         let (last, how) = self.terminated?;
         let terminated = match incarnation {
             Some(incarnation) => incarnation <= last,
@@ -79,7 +100,7 @@ impl NodeState {
         let tasks: Vec<&Task> = self
             .tasks
             .values()
-            .filter(|task| task.process.is_none() && task.since.is_none())
+            .filter(|task| task.process.is_none() && task.orphaned_at.is_none())
             .collect();
         let mut alive = Vec::new();
         if !self.processes.is_empty() {

@@ -9,7 +9,7 @@ use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::node_state::{NodeState, Process, Task};
+use super::node_state::{NodeState, Process, Task, Termination};
 use super::owners::Owners;
 use crate::check::framework::{
     Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,
@@ -56,6 +56,7 @@ invariants! {
 /// node. Memory is bounded by the number of live processes and tasks.
 pub struct Orphans {
     nodes: SortedMap<NodeId, NodeState>,
+    /// The ends of the grace periods of raw tasks.
     grace: Deadlines<TaskId>,
     owners: Owners,
     clocks: ClockTolerance,
@@ -146,6 +147,7 @@ impl Orphans {
         {
             parent.children.remove(&process.local);
         }
+        // The process publishes its exit from its own task, which is now a raw task that must end.
         if let Some(ordinal) = entry.task {
             if let Some(task) = state.tasks.get_mut(&ordinal) {
                 task.process = None;
@@ -202,26 +204,24 @@ impl Orphans {
         let process = state.claim(name, task.ordinal);
         // A process is owned by its parent, not by the task that spawned it.
         let owner = if process.is_some() { None } else { owner };
-        let is_owner_alive = match owner {
-            None => true,
-            Some(owner) => match state.tasks.get_mut(&owner.ordinal) {
-                Some(owner) => {
-                    owner.owned.insert(task.ordinal);
-                    true
-                }
-                None => false,
-            },
-        };
+        let mut is_orphaned = false;
+        if let Some(owner) = owner {
+            if let Some(owner) = state.tasks.get_mut(&owner.ordinal) {
+                owner.owned.insert(task.ordinal);
+            } else {
+                is_orphaned = true;
+            }
+        }
         let entry = Task {
             name: name.clone(),
             place: place.clone(),
             process,
             owned: SortedSet::new(),
             owner: owner.map(|owner| owner.ordinal),
-            since: None,
+            orphaned_at: None,
         };
         state.tasks.insert(task.ordinal, entry);
-        if !is_owner_alive {
+        if is_orphaned {
             self.grant_grace(task, time);
         }
     }
@@ -252,7 +252,7 @@ impl Orphans {
         if let Some(entry) = self.node_state(task.node).tasks.get_mut(&task.ordinal) {
             // A task can lose both its owner and its handle. The second loss must not extend its
             // grace period.
-            entry.since.get_or_insert(time);
+            entry.orphaned_at.get_or_insert(time);
             let until = self.clocks.latest(task.node, time, time, Duration::ZERO);
             self.grace.set(until, task);
         }
@@ -264,7 +264,8 @@ impl Orphans {
                 continue;
             };
             let found = state.tasks.get(&task.ordinal);
-            let Some((entry, since)) = found.and_then(|entry| Some((entry, entry.since?))) else {
+            let Some((entry, since)) = found.and_then(|entry| Some((entry, entry.orphaned_at?)))
+            else {
                 continue;
             };
             // The node may have been paused or slowed since the deadline was set.
@@ -295,7 +296,7 @@ impl Orphans {
                 };
             }
             NodeEvent::Crashed { incarnation, .. } => {
-                *state = NodeState::terminated(*incarnation, "crashed");
+                *state = NodeState::terminated(*incarnation, Termination::Crashed);
             }
             NodeEvent::Stopped { incarnation, .. } => {
                 let alive = state.list_alive();
@@ -306,8 +307,8 @@ impl Orphans {
                 let mut tasks = std::mem::take(&mut state.tasks);
                 // Keep tasks that are being aborted, so that their grace period is still
                 // checked.
-                tasks.retain(|_, task| task.since.is_some());
-                *state = NodeState::terminated(*incarnation, "stopped");
+                tasks.retain(|_, task| task.orphaned_at.is_some());
+                *state = NodeState::terminated(*incarnation, Termination::Stopped);
                 state.tasks = tasks;
             }
             NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}

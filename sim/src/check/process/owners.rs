@@ -24,8 +24,14 @@ pub(super) struct Owners {
 
 struct Running {
     path: Label,
-    /// The time at which an owner was first dropped, and the kind of that owner.
-    abandoned: Option<(u64, &'static str)>,
+    /// The first of its owners that was dropped.
+    abandoned: Option<DroppedOwner>,
+}
+
+struct DroppedOwner {
+    time: u64,
+    /// The kind of owner, for the report.
+    kind: &'static str,
 }
 
 impl Owners {
@@ -38,7 +44,9 @@ impl Owners {
 
     pub(super) fn owner_dropped(&mut self, time: u64, process: ProcessId, owner: &'static str) {
         if let Some(running) = self.running.get_mut(&process) {
-            running.abandoned.get_or_insert((time, owner));
+            running
+                .abandoned
+                .get_or_insert(DroppedOwner { time, kind: owner });
             self.due.set(time, process);
         }
     }
@@ -74,12 +82,17 @@ impl Owners {
         while let Some(process) = self.due.pop_overdue(now) {
             let Some(Running {
                 path,
-                abandoned: Some((since, owner)),
+                abandoned:
+                    Some(DroppedOwner {
+                        time: since,
+                        kind: owner,
+                    }),
             }) = self.running.get(&process)
             else {
                 continue;
             };
             let until = clocks.latest(process.node, *since, now, Duration::ZERO);
+            // The grace period is added here, because it depends on the faults since the drop.
             if until >= now {
                 self.due.set(until, process);
                 continue;

@@ -211,6 +211,7 @@ pub struct Signals {
     /// The exit reasons of the recording processes.
     ended: SortedMap<ProcessId, ExitReason>,
     clocks: ClockTolerance,
+    /// The healed nodes. Only these must be quiescent at the end of the run.
     core: Vec<NodeId>,
 }
 
@@ -242,9 +243,16 @@ impl PendingSignal {
     }
 }
 
+/// An exit signal that a process does not trap, and that therefore terminates it.
+struct FatalSignal {
+    reason: ExitReason,
+    since: u64,
+}
+
 #[derive(Default)]
 struct Process {
     parent: Option<ProcessId>,
+    /// Whether it has recorded [`SignalNote::Begins`]. Other processes are not checked.
     records_notes: bool,
     traps: bool,
     links: SortedSet<ProcessId>,
@@ -253,12 +261,34 @@ struct Process {
     signals: VecDeque<PendingSignal>,
     /// The reason that its body returned.
     returned: Option<ExitReason>,
-    /// The reason with which it must exit, and since when.
-    exit: Option<(ExitReason, u64)>,
+    /// The first such signal determines the exit reason.
+    fatal_signal: Option<FatalSignal>,
+    /// The time of the first kill.
     killed: Option<u64>,
     /// Whether its exit reason may have been fixed when it was killed, because it was
     /// already waiting for its children.
     may_outlast_kill: bool,
+}
+
+impl Process {
+    /// Returns `true` if the process has a cause to exit.
+    const fn is_ending(&self) -> bool {
+        self.returned.is_some() || self.killed.is_some() || self.fatal_signal.is_some()
+    }
+
+    /// Returns the reason with which the process must exit: a return takes precedence over a kill,
+    /// and that over a signal. If two reasons are valid, prefers `actual`.
+    fn expected_reason(&self, actual: &ExitReason) -> Option<&ExitReason> {
+        let signalled = self.fatal_signal.as_ref().map(|signal| &signal.reason);
+        let outlasted_kill = self.may_outlast_kill && signalled == Some(actual);
+        if self.returned.is_some() {
+            self.returned.as_ref()
+        } else if self.killed.is_some() && !outlasted_kill {
+            Some(&ExitReason::Killed)
+        } else {
+            signalled
+        }
+    }
 }
 
 impl Signals {
@@ -300,8 +330,11 @@ impl Signals {
                     .signals
                     .push_back(PendingSignal::new(record, signal));
             }
-        } else if *reason != ExitReason::Normal && process.exit.is_none() {
-            process.exit = Some((reason.clone(), record.time));
+        } else if *reason != ExitReason::Normal && process.fatal_signal.is_none() {
+            process.fatal_signal = Some(FatalSignal {
+                reason: reason.clone(),
+                since: record.time,
+            });
         }
     }
 
@@ -341,7 +374,7 @@ impl Signals {
                     .values()
                     .any(|other| other.parent == Some(process));
                 if let Some(process) = self.processes.get_mut(&process) {
-                    process.may_outlast_kill |= has_children && process.exit.is_some();
+                    process.may_outlast_kill |= has_children && process.fatal_signal.is_some();
                     process.killed.get_or_insert(record.time);
                 }
             }
@@ -357,7 +390,8 @@ impl Signals {
             }
             SignalNote::Awaited { process, reason } => {
                 let ended = self.ended.get(&process);
-                if reason != ExitReason::NoProcess && ended != Some(&reason) || ended.is_none() {
+                // A wait that begins after the exit returns `NoProcess`.
+                if !ended.is_some_and(|ended| reason == *ended || reason == ExitReason::NoProcess) {
                     let detail =
                         format!("awaiting {process} returned {reason}, expected {ended:?}");
                     findings.violated(MATCHES_CAUSE, detail);
@@ -453,6 +487,7 @@ impl Signals {
         let Some(PendingSignal { cause, since, .. }) = process.signals.remove(index) else {
             return;
         };
+        // Signals with the same cause have no defined order.
         let overtaken = process.signals.iter().find(|other| {
             if urgent_first && is_request(signal) != is_request(&other.signal) {
                 is_request(&other.signal)
@@ -484,21 +519,9 @@ impl Signals {
         if exited.records_notes {
             let parent = exited.parent.and_then(|parent| self.processes.get(&parent));
             // An exiting process kills its remaining descendants.
-            let with_parent = parent.is_none_or(|parent| {
-                !parent.records_notes
-                    || parent.returned.is_some()
-                    || parent.killed.is_some()
-                    || parent.exit.is_some()
-            });
-            let expected = match (&exited.returned, exited.killed, &exited.exit) {
-                (Some(returned), ..) => Some(returned),
-                (None, Some(_), Some((exit, _))) if exited.may_outlast_kill && exit == reason => {
-                    Some(exit)
-                }
-                (None, Some(_), _) => Some(&ExitReason::Killed),
-                (None, None, Some((exit, _))) => Some(exit),
-                (None, None, None) => None,
-            };
+            let with_parent =
+                parent.is_none_or(|parent| !parent.records_notes || parent.is_ending());
+            let expected = exited.expected_reason(reason);
             if Some(reason) != expected && !(with_parent && *reason == ExitReason::Killed) {
                 let detail = format!("{id} ends with `{reason}`, not {expected:?}");
                 findings.violated(EXIT_REASON, detail);
@@ -548,7 +571,7 @@ impl Signals {
         if process.returned.is_some() {
             return;
         }
-        let exit_since = process.exit.as_ref().map(|(_, since)| *since);
+        let exit_since = process.fatal_signal.as_ref().map(|signal| signal.since);
         let Some(since) = process.killed.or(exit_since) else {
             return;
         };
