@@ -21,13 +21,17 @@ struct Sums {
 }
 
 impl Sums {
-    fn add(&mut self, by: i64, sign: i128) {
-        let by = i128::from(by);
-        if by > 0 {
-            self.up += sign * by;
-        } else {
-            self.down += sign * by;
-        }
+    fn add(&mut self, by: i64) {
+        *self.sum_for(by) += i128::from(by);
+    }
+
+    /// Takes back an earlier addition.
+    fn remove(&mut self, by: i64) {
+        *self.sum_for(by) -= i128::from(by);
+    }
+
+    const fn sum_for(&mut self, by: i64) -> &mut i128 {
+        if by > 0 { &mut self.up } else { &mut self.down }
     }
 }
 
@@ -66,6 +70,7 @@ enum Call {
 pub struct CounterBounds {
     history: &'static str,
     totals: SortedMap<Label, Total>,
+    /// The pending call of each process, with its counter.
     calls: SortedMap<Label, (Label, Call)>,
 }
 
@@ -87,7 +92,7 @@ impl CounterBounds {
         let total = self.totals.entry(counter.clone()).or_default();
         let call = match (entry.op.as_deref(), &entry.value) {
             (Some("add"), Value::Int(by)) => {
-                total.possible.add(*by, 1);
+                total.possible.add(*by);
                 Call::Add(*by)
             }
             (Some("read"), Value::Null) => Call::Read(total.certain),
@@ -107,13 +112,15 @@ impl CounterBounds {
         };
         let total = self.totals.entry(counter.clone()).or_default();
         match (entry.kind, call) {
-            (Kind::Ok, Call::Add(by)) => total.certain.add(by, 1),
-            (Kind::Fail, Call::Add(by)) => total.possible.add(by, -1),
+            (Kind::Ok, Call::Add(by)) => total.certain.add(by),
+            (Kind::Fail, Call::Add(by)) => total.possible.remove(by),
             (Kind::Ok, Call::Read(_)) if total.replaced => {}
             (Kind::Ok, Call::Read(before)) => {
                 let Value::Int(value) = entry.value else {
                     return Err(format!("a read of {}", entry.value));
                 };
+                // The read includes the additions acknowledged before it, and any subset of the
+                // other possible ones. The extremes take all of one sign and none of the other.
                 let low = before.up + total.possible.down;
                 let high = total.possible.up + before.down;
                 let actual = i128::from(value);

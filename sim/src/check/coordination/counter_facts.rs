@@ -27,8 +27,11 @@ invariants! {
 #[derive(Debug)]
 pub struct CounterFacts {
     history: &'static str,
+    /// The pending invocation of each process.
     calls: SortedMap<Label, Entry>,
+    /// Each node's last event for each counter.
     last: SortedMap<(NodeId, Label), CounterEvent>,
+    /// The value of each counter at each revision.
     values: SortedMap<(Label, u64), i64>,
 }
 
@@ -42,7 +45,8 @@ const fn counter(event: &CounterEvent) -> &Label {
     }
 }
 
-/// Returns whether an event matches the result of a call.
+/// Returns whether an event matches the result of a call. A history names its operations as
+/// [`Counter`](crate::check::linearizability::Counter) does.
 fn is_consistent(event: Option<&CounterEvent>, call: &Entry, result: &Entry) -> bool {
     use CounterEvent as E;
     let refused = matches!(event, Some(E::Refused { .. }));

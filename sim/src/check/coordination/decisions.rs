@@ -64,6 +64,14 @@ struct Instance {
     decision: Option<Decision>,
 }
 
+/// The result of a proposal according to its last event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Announced {
+    Decided,
+    /// The proposal was aborted or timed out.
+    Open,
+}
+
 /// Checks consensus on a value. Holds under any clock or node fault.
 ///
 /// | invariant | violated when | stored key |
@@ -79,9 +87,10 @@ struct Instance {
 #[derive(Debug, Default)]
 pub struct Decisions {
     instances: SortedMap<Label, Instance>,
+    /// The instance that was decided at each index.
     indices: SortedMap<Revision, Label>,
-    /// Whether each node's last event for an instance was a decision.
-    last: SortedMap<(NodeId, Label), bool>,
+    /// The result that each node's last event for an instance has announced.
+    last: SortedMap<(NodeId, Label), Announced>,
 }
 
 impl Decisions {
@@ -97,7 +106,12 @@ impl Decisions {
 
     fn check_result(&self, node: NodeId, result: ProposalAnswer<'_>, findings: &mut Findings) {
         let last = self.last.get(&(node, Label::from(result.instance)));
-        if last != Some(&result.decided) {
+        let expected = if result.decided {
+            Announced::Decided
+        } else {
+            Announced::Open
+        };
+        if last != Some(&expected) {
             let detail = format!("{result} on {node} does not match its last event");
             findings.violated(RESULT_MATCHES_EVENT, detail);
         }
@@ -168,13 +182,14 @@ impl Checker for Decisions {
         | ConsensusEvent::Committed { instance, .. }
         | ConsensusEvent::Aborted { instance, .. }
         | ConsensusEvent::TimedOut { instance, .. }) = event;
-        let decided = matches!(event, ConsensusEvent::Committed { .. });
-        let proposed = matches!(event, ConsensusEvent::Proposed { .. });
-        if proposed {
-            self.last.remove(&(node, instance.clone()));
-        } else {
-            self.last.insert((node, instance.clone()), decided);
-        }
+        let key = (node, instance.clone());
+        match event {
+            ConsensusEvent::Proposed { .. } => self.last.remove(&key),
+            ConsensusEvent::Committed { .. } => self.last.insert(key, Announced::Decided),
+            ConsensusEvent::Aborted { .. } | ConsensusEvent::TimedOut { .. } => {
+                self.last.insert(key, Announced::Open)
+            }
+        };
         match event {
             ConsensusEvent::Proposed { instance, value } => {
                 let instance = self.instances.entry(instance.clone()).or_default();

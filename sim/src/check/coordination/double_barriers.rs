@@ -89,8 +89,17 @@ pub struct DoubleBarriers {
     unconfirmed: SortedMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
-    /// Whether the workload is unknown, so that only attendance can be checked.
-    is_lenient: bool,
+    workload: Workload,
+}
+
+/// The assumptions that the checker may make about the workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+enum Workload {
+    /// It records [`Leaving`] notes and meets the documented assumptions.
+    #[default]
+    Known,
+    /// It may do anything, so only attendance can be checked.
+    Unknown,
 }
 
 impl DoubleBarriers {
@@ -102,7 +111,7 @@ impl DoubleBarriers {
             sessions: SortedMap::new(),
             unconfirmed: SortedMap::new(),
             now: 0,
-            is_lenient: false,
+            workload: Workload::Known,
         }
     }
 
@@ -110,7 +119,7 @@ impl DoubleBarriers {
     /// TTLs, partitions or dropped calls.
     pub(crate) fn for_any_workload() -> Self {
         Self {
-            is_lenient: true,
+            workload: Workload::Unknown,
             ..Self::new()
         }
     }
@@ -123,16 +132,21 @@ impl DoubleBarriers {
         findings: &mut Findings,
     ) -> &mut Generation {
         let generations = self.barriers.entry(barrier.clone()).or_default();
-        if !generations.contains_key(&generation)
-            && generations.len() >= GENERATIONS_MAX
-            && let Some((oldest, evicted)) = generations.pop_first()
-        {
+        let needs_room =
+            !generations.contains_key(&generation) && generations.len() >= GENERATIONS_MAX;
+        let evicted = if needs_room {
+            generations.pop_first()
+        } else {
+            None
+        };
+        // `finish` will not see an evicted generation, so check it now.
+        if let Some((oldest, evicted)) = evicted {
             check_attendance(
                 barrier,
                 oldest,
                 &evicted,
                 &self.unconfirmed,
-                self.is_lenient,
+                self.workload,
                 findings,
             );
         }
@@ -168,7 +182,9 @@ impl DoubleBarriers {
         // A barrier without arrivals is not a double barrier. An unknown workload may use one
         // name for both kinds, so there the same holds for each generation.
         let generations = self.barriers.get(barrier);
-        if !generations.is_some_and(|all| !self.is_lenient || all.contains_key(&generation)) {
+        if !generations
+            .is_some_and(|all| self.workload == Workload::Known || all.contains_key(&generation))
+        {
             return;
         }
         let known = self.generation(barrier, generation, findings);
@@ -195,10 +211,10 @@ impl DoubleBarriers {
         session: LeaseId,
         findings: &mut Findings,
     ) {
-        let is_lenient = self.is_lenient;
+        let workload = self.workload;
         let known = self.generation(barrier, generation, findings);
         known.members.insert(session, Participant::Absent);
-        if is_lenient {
+        if workload == Workload::Unknown {
             return;
         }
         let counted = known
@@ -227,12 +243,12 @@ impl DoubleBarriers {
 
     /// Handles a participant that receives a result or withdraws.
     fn finished_waiting(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
-        if self.is_lenient {
+        if self.workload == Workload::Unknown {
             return;
         }
         let now = self.now;
         for (participant, reset) in self.of_session(barrier, session) {
-            check_reset_delay((barrier, session), *participant, reset, now, findings);
+            check_reset_delay(barrier, session, *participant, reset, now, findings);
         }
     }
 
@@ -349,7 +365,8 @@ impl DoubleBarriers {
 
 /// Checks that a participant waiting at a reset is notified in time.
 fn check_reset_delay(
-    (barrier, session): (&str, LeaseId),
+    barrier: &str,
+    session: LeaseId,
     participant: Participant,
     reset: Option<u64>,
     now: u64,
@@ -371,12 +388,14 @@ fn check_attendance(
     name: Revision,
     generation: &Generation,
     unconfirmed: &SortedMap<LeaseId, u64>,
-    is_lenient: bool,
+    workload: Workload,
     findings: &mut Findings,
 ) {
     let Some(passed) = generation.last_passed else {
         return;
     };
+    // An unknown workload may rejoin after a withdrawal, and its sessions may have any TTL.
+    let is_lenient = workload == Workload::Unknown;
     let oldest = passed.saturating_sub(SESSION_TTL_MAX.as_nanos() as u64);
     let counted = generation
         .members
@@ -428,15 +447,21 @@ impl Checker for DoubleBarriers {
                     *name,
                     generation,
                     &self.unconfirmed,
-                    self.is_lenient,
+                    self.workload,
                     findings,
                 );
-                if self.is_lenient {
+                if self.workload == Workload::Unknown {
                     continue;
                 }
                 for (session, participant) in &generation.members {
-                    let subject = (barrier.as_str(), *session);
-                    check_reset_delay(subject, *participant, generation.reset, self.now, findings);
+                    check_reset_delay(
+                        barrier,
+                        *session,
+                        *participant,
+                        generation.reset,
+                        self.now,
+                        findings,
+                    );
                 }
             }
         }

@@ -36,6 +36,15 @@ struct Election {
     succeeded: SortedSet<LeaseId>,
 }
 
+/// The way in which a leadership begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Start {
+    /// With a new term.
+    Elected,
+    /// With the term of the previous leader.
+    Resumed,
+}
+
 /// The way in which a leadership ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
@@ -71,12 +80,12 @@ impl Leaderships {
         }
     }
 
-    fn elected(
+    fn started(
         &mut self,
         name: &Label,
         time: u64,
         leadership: Leadership,
-        resumed: bool,
+        start: Start,
         findings: &mut Findings,
     ) {
         let election = self.elections.entry(name.clone()).or_default();
@@ -87,8 +96,9 @@ impl Leaderships {
         } = leadership;
         let subject = format!("{session} on {node} leads {name} with {term}");
         // Within a node, leadership moves between sessions atomically.
-        let is_transferred =
-            |other: &Leadership| resumed && other.term == term && other.node == node;
+        let is_transferred = |other: &Leadership| {
+            start == Start::Resumed && other.term == term && other.node == node
+        };
         let predecessor = election
             .leader
             .filter(is_transferred)
@@ -104,13 +114,14 @@ impl Leaderships {
             } = other;
             let detail = format!("{subject}, and so does {session} on {node} with {term}");
             if self.late.is_allowed() {
+                // The overlap is a violation only if the other leader does not emit its loss in time.
                 self.late
                     .expect((name.clone(), session), node, time, detail);
             } else {
                 findings.violated(ONE_LEADER, detail);
             }
         }
-        if resumed {
+        if start == Start::Resumed {
             if election.term.is_some_and(|last| last != term) {
                 let last = election.term.map(|last| last.to_string());
                 let detail = format!("{subject} again, after {}", last.unwrap_or_default());
@@ -127,22 +138,29 @@ impl Leaderships {
         let election = self.elections.entry(name.clone()).or_default();
         if election
             .leader
-            .is_none_or(|leadership| leadership.session != session)
+            .is_some_and(|leader| leader.session == session)
         {
-            if election.succeeded.remove(&session)
-                || end == End::Lost && self.late.resolve(&(name.clone(), session))
-            {
-                return;
-            }
-            let how = match end {
-                End::Resigned => "resigned",
-                End::Lost => "lost",
-            };
-            let detail = format!("{session} {how} {name}, which it does not lead");
-            findings.violated(ONLY_LEADER_RESIGNS, detail);
+            election.leader = None;
             return;
         }
-        election.leader = None;
+        // A former leader emits its end after its successor's start, if it was taken over or
+        // detected its loss late.
+        let was_succeeded = election.succeeded.remove(&session);
+        if was_succeeded {
+            return;
+        }
+        let how = match end {
+            End::Resigned => "resigned",
+            End::Lost => {
+                let was_expected = self.late.resolve(&(name.clone(), session));
+                if was_expected {
+                    return;
+                }
+                "lost"
+            }
+        };
+        let detail = format!("{session} {how} {name}, which it does not lead");
+        findings.violated(ONLY_LEADER_RESIGNS, detail);
     }
 
     fn observe_election(
@@ -170,8 +188,12 @@ impl Leaderships {
                     session: *session,
                     term: *term,
                 };
-                let resumed = matches!(event, E::Resumed { .. });
-                self.elected(election, time, leadership, resumed, findings);
+                let start = if matches!(event, E::Resumed { .. }) {
+                    Start::Resumed
+                } else {
+                    Start::Elected
+                };
+                self.started(election, time, leadership, start, findings);
             }
             E::Resigned {
                 election, session, ..

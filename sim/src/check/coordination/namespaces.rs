@@ -121,7 +121,8 @@ impl<C: Checker> Instance<C> {
 
     /// Tracks the sessions, and invalidates the check of an unidentified store if the event shows a
     /// second store or a revocation.
-    fn track(&mut self, event: &CoordinationEvent, is_identified: bool) {
+    fn track(&mut self, event: &CoordinationEvent, namespace: Option<&Namespace>) {
+        let is_identified = is_identified(namespace);
         self.is_used = true;
         if let CoordinationEvent::Session(SessionEvent::Opened { session, .. }) = event {
             self.live.insert(*session);
@@ -140,6 +141,7 @@ impl<C: Checker> Instance<C> {
         }
     }
 
+    /// Passes a record to the checker. It has its own findings, because they may be withheld.
     fn observe(&mut self, record: &Record) {
         if self.is_checking() {
             let mut findings = Findings::new();
@@ -180,12 +182,11 @@ impl<C: Checker> PerNamespace<C> {
     fn coordination(&mut self, record: &Record, event: &CoordinationEvent) {
         let namespace = self.next_namespace.take();
         let new = self.new;
-        let is_identified = is_identified(namespace.as_ref());
         let instance = self
             .instances
-            .entry(namespace)
+            .entry(namespace.clone())
             .or_insert_with(|| Instance::new(new()));
-        instance.track(event, is_identified);
+        instance.track(event, namespace.as_ref());
         // The checkers ignore the workload's host, so their view would be incomplete.
         if record.node.is_none() {
             instance.stop_checking();
@@ -212,11 +213,11 @@ impl<C: Checker> PerNamespace<C> {
         })
     }
 
-    /// Reports the violations that no later event can excuse.
-    fn report(&self, is_finished: bool, findings: &mut Findings) {
+    /// Reports the violations of the namespaces for which no later event can excuse them.
+    fn report(&self, is_final: impl Fn(Option<&Namespace>) -> bool, findings: &mut Findings) {
         for (namespace, instance) in &self.instances {
             if let State::Violated(violation) = &instance.state
-                && (is_finished || is_identified(namespace.as_ref()))
+                && is_final(namespace.as_ref())
                 && !self.is_ambiguous(namespace.as_ref())
             {
                 findings.violated(&violation.invariant, violation.detail.as_str());
@@ -238,7 +239,7 @@ impl<C: Checker> Checker for PerNamespace<C> {
         match &record.event {
             TraceEvent::Core(Event::Coordination(event)) => {
                 self.coordination(record, event);
-                self.report(false, findings);
+                self.report(is_identified, findings);
             }
             TraceEvent::Fault(FaultEvent::Fired {
                 fault:
@@ -301,6 +302,6 @@ impl<C: Checker> Checker for PerNamespace<C> {
                 instance.finish();
             }
         }
-        self.report(true, findings);
+        self.report(|_| true, findings);
     }
 }

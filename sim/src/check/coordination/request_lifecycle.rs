@@ -27,6 +27,9 @@ invariants! {
         "the result of a request matches its last event";
 }
 
+/// The allowed error of a reported duration in simulation.
+const SLACK: Duration = Duration::from_millis(2);
+
 /// The result of a request, noted by a workload when the call returns:
 /// `answer LOCK as SESSION: WORD`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,6 +87,23 @@ enum SessionState {
     Removed,
 }
 
+impl SessionState {
+    /// Returns the only state from which a session may enter this one.
+    const fn predecessor(self) -> Option<Self> {
+        match self {
+            Self::Open => None,
+            Self::Ended => Some(Self::Open),
+            Self::Removed => Some(Self::Ended),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Session {
+    node: NodeId,
+    state: SessionState,
+}
+
 /// An event for a queue entry, common to locks and elections.
 #[derive(Debug, Clone, Copy)]
 enum EntryEvent {
@@ -100,7 +120,8 @@ enum EntryEvent {
 }
 
 impl EntryEvent {
-    /// Returns the word that a [`RequestAnswer`] must have after this event.
+    /// Returns the word that a [`RequestAnswer`] must have after this event. Its text is a public
+    /// format, so the comparison is by word.
     const fn word(self) -> &'static str {
         match self {
             Self::Requested => "asked",
@@ -128,6 +149,11 @@ impl Durations {
         let elapsed = Duration::from_nanos(now.saturating_sub(since));
         Self { elapsed, reported }
     }
+
+    /// Returns whether the two differ by more than 10%, which allows for drift, plus `slack`.
+    fn differ(&self, slack: Duration) -> bool {
+        self.elapsed.abs_diff(self.reported) > self.elapsed.max(self.reported) / 10 + slack
+    }
 }
 
 /// Checks that the events of each request, queue entry and session occur in a valid order.
@@ -143,7 +169,7 @@ impl Durations {
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
 pub struct RequestLifecycle {
-    sessions: SortedMap<LeaseId, (NodeId, SessionState)>,
+    sessions: SortedMap<LeaseId, Session>,
     /// The time of each session's last request for a name.
     requested: SortedMap<(Label, LeaseId), u64>,
     entries: SortedMap<(Label, LeaseId, FencingToken), State>,
@@ -151,14 +177,6 @@ pub struct RequestLifecycle {
     last: SortedMap<(Label, LeaseId), EntryEvent>,
     /// Whether events may be recorded later than the time that they report.
     is_real: bool,
-}
-
-/// Returns whether two measurements of a duration differ by more than 10% plus a fixed
-/// slack.
-fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
-    const SLACK: Duration = Duration::from_millis(2);
-    let slack = if is_real { REAL_SLACK } else { SLACK };
-    one.abs_diff(other) > one.max(other) / 10 + slack
 }
 
 impl RequestLifecycle {
@@ -175,35 +193,23 @@ impl RequestLifecycle {
     }
 
     fn session(&mut self, node: NodeId, event: &SessionEvent, findings: &mut Findings) {
-        let (session, is_valid, now) = match event {
-            SessionEvent::Opened { session, .. } => (
-                *session,
-                !self.sessions.contains_key(session),
-                SessionState::Open,
-            ),
-            SessionEvent::Ended { session, .. } => (
-                *session,
-                self.is_in(*session, SessionState::Open),
-                SessionState::Ended,
-            ),
-            SessionEvent::Removed { session } => (
-                *session,
-                self.is_in(*session, SessionState::Ended),
-                SessionState::Removed,
-            ),
+        let (session, now) = match event {
+            SessionEvent::Opened { session, .. } => (*session, SessionState::Open),
+            SessionEvent::Ended { session, .. } => (*session, SessionState::Ended),
+            SessionEvent::Removed { session } => (*session, SessionState::Removed),
         };
-        if !is_valid {
-            let before = self.sessions.get(&session).map(|(_, state)| state);
+        let before = self.sessions.get(&session).map(|known| known.state);
+        if before != now.predecessor() {
             let detail = format!("{session} is {now:?}, after {before:?}");
             findings.violated(SESSION_LIFECYCLE, detail);
         }
-        self.sessions.insert(session, (node, now));
+        self.sessions.insert(session, Session { node, state: now });
     }
 
     fn is_in(&self, session: LeaseId, state: SessionState) -> bool {
         self.sessions
             .get(&session)
-            .is_some_and(|(_, known)| *known == state)
+            .is_some_and(|known| known.state == state)
     }
 
     /// Applies an event. Returns the durations to compare, if it ends a wait or a hold.
@@ -270,14 +276,11 @@ impl RequestLifecycle {
                 None
             }
             EntryEvent::Removed(token) => {
-                let was = token.and_then(|token| {
-                    let key = (name.clone(), session, token);
-                    self.entries.insert(key, State::Removed)
-                });
-                if let (Some(token), Some(State::Held(_) | State::Waits(_) | State::Removed)) =
-                    (token, was)
-                {
-                    invalid("is removed", *token, was);
+                if let Some(token) = token {
+                    let was = self.entries.insert(entry_key(token), State::Removed);
+                    if matches!(was, Some(State::Held(_) | State::Waits(_) | State::Removed)) {
+                        invalid("is removed", *token, was);
+                    }
                 }
                 None
             }
@@ -307,9 +310,8 @@ impl RequestLifecycle {
             findings.violated(SESSION_LIFECYCLE, detail);
         }
         let times = self.apply(name, session, event, now, findings);
-        if let Some(Durations { elapsed, reported }) = times
-            && differ(elapsed, reported, self.is_real)
-        {
+        let slack = if self.is_real { REAL_SLACK } else { SLACK };
+        if let Some(Durations { elapsed, reported }) = times.filter(|times| times.differ(slack)) {
             let detail =
                 format!("{name} of {session} reports {reported:?}, but {elapsed:?} elapsed");
             findings.violated(CORRECT_DURATIONS, detail);
@@ -405,7 +407,7 @@ impl Checker for RequestLifecycle {
                 | CoordinationEvent::Consensus(_),
             ))
             | None => {}
-            Some(Input::NodeReset(node)) => self.sessions.retain(|_, (owner, _)| *owner != node),
+            Some(Input::NodeReset(node)) => self.sessions.retain(|_, session| session.node != node),
         }
     }
 }
