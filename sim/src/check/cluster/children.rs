@@ -30,6 +30,8 @@ const KEYS: &[u8] = b"steadfast-cluster/";
 const DRIFT_PPM_MAX: u64 = 80_000;
 /// The time for elections and retries that recovery may take in addition to two leases.
 const RECOVERY: Duration = Duration::from_secs(15);
+/// The time between two searches for lost children.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks the children of the cluster supervisor. Assumes one cluster per run.
 ///
@@ -50,21 +52,43 @@ pub struct ClusterChildren {
     instances: SortedMap<ProcessId, RegistryKey>,
     /// The newest instance of each child, which may have exited.
     newest: SortedMap<RegistryKey, ProcessId>,
-    /// Live instances that have a successor, and the time at which that started.
-    replaced: SortedMap<ProcessId, (ProcessId, u64)>,
-    /// The newest known revision of each child, and whether it need not run.
-    wanted: SortedMap<RegistryKey, (u64, bool)>,
+    /// Live instances that have a successor.
+    replaced: SortedMap<ProcessId, Successor>,
+    /// The newest known record of each child.
+    stored: SortedMap<RegistryKey, StoredChild>,
     /// The wanted children that had no instance at the last inspection, and since when.
     missing: SortedMap<RegistryKey, u64>,
-    inspected: u64,
+    inspected_at: u64,
+    /// The types of children that each live host can run.
     hosts: SortedMap<ProcessId, Vec<Label>>,
+    /// The longest session TTL of any host.
     session_ttl: Duration,
+    /// The open sessions.
     sessions: SortedSet<LeaseId>,
+    /// The active episodes.
     faults: SortedSet<u32>,
+    /// The nodes that are down, paused or stopping.
     down: BTreeSet<NodeId>,
-    drift: u64,
+    /// The sum of all drifts so far, healed or not.
+    drift_ppm: u64,
+    /// Whether the store has lost data or revoked a session, which ends the check.
     is_disabled: bool,
     clocks: ClockTolerance,
+}
+
+/// The instance that has replaced another.
+#[derive(Debug)]
+struct Successor {
+    process: ProcessId,
+    started_at: u64,
+}
+
+/// A child's record. Nodes report records out of order, so the greatest is kept.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct StoredChild {
+    revision: u64,
+    /// Whether the child need not run.
+    is_retired: bool,
 }
 
 impl ClusterChildren {
@@ -76,17 +100,41 @@ impl ClusterChildren {
             instances: SortedMap::new(),
             newest: SortedMap::new(),
             replaced: SortedMap::new(),
-            wanted: SortedMap::new(),
+            stored: SortedMap::new(),
             missing: SortedMap::new(),
-            inspected: 0,
+            inspected_at: 0,
             hosts: SortedMap::new(),
             session_ttl: Duration::ZERO,
             sessions: SortedSet::new(),
             faults: SortedSet::new(),
             down: BTreeSet::new(),
-            drift: 0,
+            drift_ppm: 0,
             is_disabled: false,
             clocks: ClockTolerance::new(),
+        }
+    }
+
+    /// Handles a new process. The events of instances are those of any process, so only their
+    /// paths identify them.
+    fn spawned(&mut self, time: u64, process: ProcessId, parent: Option<ProcessId>, path: &str) {
+        if path == HOST {
+            self.parents.insert(process, ());
+        }
+        let is_instance = parent.is_some_and(|parent| self.parents.contains_key(&parent));
+        let Some(child) = child_of_path(path).filter(|_| is_instance) else {
+            return;
+        };
+        self.missing.remove(&child);
+        self.instances.insert(process, child.clone());
+        let previous = self.newest.insert(child, process);
+        if let Some(previous) = previous.filter(|previous| self.instances.contains_key(previous)) {
+            self.replaced.insert(
+                previous,
+                Successor {
+                    process,
+                    started_at: time,
+                },
+            );
         }
     }
 
@@ -96,29 +144,8 @@ impl ClusterChildren {
             parent,
             path,
         }) = event
-            && let Some(rest) = path.strip_prefix(HOST)
         {
-            if rest.is_empty() {
-                self.parents.insert(*process, ());
-            }
-            let is_instance = parent.is_some_and(|parent| self.parents.contains_key(&parent));
-            if !is_instance {
-                return;
-            }
-            let Some((child_type, name)) =
-                rest.strip_prefix('/').and_then(|path| path.split_once('/'))
-            else {
-                return;
-            };
-            let child = RegistryKey::new(child_type, name);
-            self.missing.remove(&child);
-            self.instances.insert(*process, child.clone());
-            let previous = self.newest.insert(child, *process);
-            if let Some(previous) =
-                previous.filter(|previous| self.instances.contains_key(previous))
-            {
-                self.replaced.insert(previous, (*process, time));
-            }
+            self.spawned(time, *process, *parent, path);
         } else if let Event::Coordination(CoordinationEvent::Session(event)) = event {
             match event {
                 SessionEvent::Opened { session, .. } => self.sessions.insert(*session),
@@ -135,7 +162,7 @@ impl ClusterChildren {
             self.faults.insert(*episode);
             self.is_disabled |= *fault == Fault::Crash { wipe_disk: true };
             if let Fault::ClockDrift { rate_ppm } = fault {
-                self.drift = self.drift.saturating_add(rate_ppm.unsigned_abs());
+                self.drift_ppm = self.drift_ppm.saturating_add(rate_ppm.unsigned_abs());
             }
         } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = &record.event {
             self.faults.remove(episode);
@@ -150,27 +177,51 @@ impl ClusterChildren {
         } else {
             return;
         }
+        // Recovery starts anew after each disturbance.
         self.missing.clear();
     }
 
-    /// Looks for lost children, once per simulated second.
+    /// Reports the instances that have outlived the start of their successor for too long.
+    fn check_replaced(&self, now: u64, findings: &mut Findings) {
+        if self.drift_ppm > DRIFT_PPM_MAX {
+            return;
+        }
+        for (old, successor) in &self.replaced {
+            let Successor {
+                process: new,
+                started_at,
+            } = *successor;
+            // The timer that ends the session was set this long before, and is late on a slow node.
+            let timer = self.session_ttl.min(Duration::from_nanos(started_at));
+            let set_at = started_at - timer.as_nanos() as u64;
+            if now > self.clocks.latest(old.node, set_at, now, timer)
+                && let Some(child) = self.instances.get(old)
+            {
+                let after = Duration::from_nanos(now - started_at);
+                let detail = format!("{old} still runs {child} {after:?} after {new} started it");
+                findings.violated_by(ONE_INSTANCE, detail, [*old, new].map(Subject::Process));
+            }
+        }
+    }
+
+    /// Looks for lost children, at most once per [`INSPECTION_INTERVAL`].
     fn inspect(&mut self, now: u64, findings: &mut Findings) {
         let is_stable = self.faults.is_empty() && self.down.is_empty();
         if !is_stable
-            || Duration::from_nanos(now.saturating_sub(self.inspected)) < Duration::from_secs(1)
+            || Duration::from_nanos(now.saturating_sub(self.inspected_at)) < INSPECTION_INTERVAL
         {
             return;
         }
-        self.inspected = now;
+        self.inspected_at = now;
         let before = std::mem::take(&mut self.missing);
-        for (child, (_, is_retired)) in &self.wanted {
+        for (child, stored) in &self.stored {
             let newest = self.newest.get(child);
             let is_running = newest.is_some_and(|newest| self.instances.contains_key(newest));
             let has_host = self
                 .hosts
                 .values()
                 .any(|scopes| scopes.contains(&child.scope));
-            if *is_retired || is_running || !has_host {
+            if stored.is_retired || is_running || !has_host {
                 continue;
             }
             let since = before.get(child).copied().unwrap_or(now);
@@ -190,6 +241,20 @@ impl ClusterChildren {
     }
 }
 
+/// Returns the child whose instances have the path `HOST/TYPE/NAME`.
+fn child_of_path(path: &str) -> Option<RegistryKey> {
+    let (child_type, name) = path
+        .strip_prefix(HOST)?
+        .strip_prefix('/')?
+        .split_once('/')?;
+    Some(RegistryKey::new(child_type, name))
+}
+
+/// Returns whether the range `start..end` has any of the supervisor's keys.
+fn has_supervisor_keys(start: &[u8], end: Option<&[u8]>) -> bool {
+    start.starts_with(KEYS) || (start < KEYS && end.is_none_or(|end| KEYS < end))
+}
+
 impl Default for ClusterChildren {
     fn default() -> Self {
         Self::new()
@@ -204,19 +269,7 @@ impl Checker for ClusterChildren {
             return;
         }
         let now = record.time;
-        for (old, (new, since)) in &self.replaced {
-            // The timer that ends the session was set this long before, and is late on a slow node.
-            let timer = self.session_ttl.min(Duration::from_nanos(*since));
-            let set_at = since - timer.as_nanos() as u64;
-            if self.drift <= DRIFT_PPM_MAX
-                && now > self.clocks.latest(old.node, set_at, now, timer)
-                && let Some(child) = self.instances.get(old)
-            {
-                let after = Duration::from_nanos(now - since);
-                let detail = format!("{old} still runs {child} {after:?} after {new} started it");
-                findings.violated_by(ONE_INSTANCE, detail, [*old, *new].map(Subject::Process));
-            }
-        }
+        self.check_replaced(now, findings);
         self.clocks.observe(record);
         self.disturbance(record);
         if let TraceEvent::Core(event) = &record.event {
@@ -226,7 +279,7 @@ impl Checker for ClusterChildren {
         remove_terminated(&mut self.replaced, record);
         remove_terminated(&mut self.hosts, record);
         remove_terminated(&mut self.parents, record);
-        if !self.wanted.is_empty() {
+        if !self.stored.is_empty() {
             self.inspect(now, findings);
         }
     }
@@ -238,8 +291,12 @@ impl Checker for ClusterChildren {
             is_wanted,
         }) = evidence
         {
-            let known = self.wanted.entry(child.clone()).or_default();
-            *known = (*revision, !is_wanted).max(*known);
+            let reported = StoredChild {
+                revision: *revision,
+                is_retired: !is_wanted,
+            };
+            let known = self.stored.entry(child.clone()).or_default();
+            *known = reported.max(*known);
         } else if let Evidence::Cluster(ClusterEvidence::Hosts {
             process,
             child_type,
@@ -254,8 +311,7 @@ impl Checker for ClusterChildren {
                 CoordinationEvidence::Namespace(_) => false,
                 CoordinationEvidence::Revoking(lease) => self.sessions.contains(lease),
                 CoordinationEvidence::Deleting { start, end } => {
-                    let is_before_end = end.as_ref().is_none_or(|end| KEYS < &end[..]);
-                    start.starts_with(KEYS) || &start[..] < KEYS && is_before_end
+                    has_supervisor_keys(start, end.as_deref())
                 }
             };
         }

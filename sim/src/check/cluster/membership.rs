@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, MembershipEvent, ProcessEvent};
+use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
@@ -24,6 +25,12 @@ invariants! {
         "a member's incarnation never decreases";
 }
 
+/// The time after the last disturbance from which no live member may be suspected.
+const SUSPICIONS_END_WITHIN: Duration = Duration::from_secs(3);
+
+/// The time after the last disturbance by which every node that is down must have been removed.
+const DETECTED_WITHIN: Duration = Duration::from_secs(4);
+
 /// Checks the membership events of each node. A node may wrongly declare a live member
 /// dead; the checker only requires its events to be self-consistent.
 ///
@@ -38,13 +45,17 @@ invariants! {
 /// | healed nodes converge on an accurate membership view | after the liveness phase, a node of the healed quorum does not see the latest incarnations of the others as up and unsuspected; only if [enabled](Self::agreeing) | `the_core_agrees` |
 #[derive(Debug, Default)]
 pub struct Membership {
+    /// The optional checks. See the methods of the same names.
     agreeing: bool,
     punctual: bool,
-    /// The active faults, and the time of the last fault or deliberate change.
+    /// The active episodes.
     faults: SortedSet<u32>,
-    disturbed: u64,
+    /// The time of the last fault or deliberate change.
+    disturbed_at: u64,
     down: BTreeSet<NodeId>,
+    /// The latest incarnation of each node.
     started: SortedMap<NodeId, Incarnation>,
+    /// The healed quorum.
     core: Vec<NodeId>,
     views: SortedMap<NodeId, View>,
 }
@@ -53,6 +64,7 @@ pub struct Membership {
 #[derive(Debug, Default)]
 struct View {
     up: SortedMap<NodeId, Up>,
+    /// The highest incarnation of each node that has ever been up in this view.
     latest: SortedMap<NodeId, Incarnation>,
 }
 
@@ -60,6 +72,13 @@ struct View {
 struct Up {
     incarnation: Incarnation,
     suspected: bool,
+}
+
+/// A change of the suspicion of a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Suspicion {
+    Raised,
+    Cleared,
 }
 
 impl Membership {
@@ -87,9 +106,9 @@ impl Membership {
     }
 
     /// Returns whether there has been no disturbance for the given duration.
-    fn is_stable(&self, now: u64, since: Duration) -> bool {
-        let since = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
-        self.punctual && self.faults.is_empty() && now > self.disturbed.saturating_add(since)
+    fn is_stable(&self, now: u64, duration: Duration) -> bool {
+        let elapsed = Duration::from_nanos(now.saturating_sub(self.disturbed_at));
+        self.faults.is_empty() && elapsed > duration
     }
 
     /// Records events that may disrupt communication between members.
@@ -126,7 +145,7 @@ impl Membership {
             | TraceEvent::Net(_)
             | TraceEvent::Disk(_) => return,
         }
-        self.disturbed = record.time;
+        self.disturbed_at = record.time;
     }
 
     fn check_dead_are_removed(&self, findings: &mut Findings) {
@@ -152,10 +171,10 @@ impl Membership {
                 view.member_up(observer, node, incarnation, findings);
             }
             MembershipEvent::MemberSuspected { member } => {
-                view.suspect(observer, member.node, member.incarnation, true, findings);
+                view.suspicion(observer, *member, Suspicion::Raised, findings);
             }
             MembershipEvent::MemberRefuted { member } => {
-                view.suspect(observer, member.node, member.incarnation, false, findings);
+                view.suspicion(observer, *member, Suspicion::Cleared, findings);
             }
             MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
                 let removed = view.up.remove(&member.node);
@@ -216,14 +235,15 @@ impl View {
         }
     }
 
-    fn suspect(
+    fn suspicion(
         &mut self,
         observer: NodeId,
-        node: NodeId,
-        incarnation: Incarnation,
-        suspected: bool,
+        member: Member,
+        change: Suspicion,
         findings: &mut Findings,
     ) {
+        let Member { node, incarnation } = member;
+        let suspected = change == Suspicion::Raised;
         let up = self
             .up
             .get_mut(&node)
@@ -246,14 +266,16 @@ impl Checker for Membership {
         if let TraceEvent::Core(Event::Membership(
             MembershipEvent::MemberSuspected { member } | MembershipEvent::MemberDown { member },
         )) = &record.event
-            && self.is_stable(record.time, Duration::from_secs(3))
+            && self.punctual
+            && self.is_stable(record.time, SUSPICIONS_END_WITHIN)
             && !self.down.contains(&member.node)
         {
             let detail = format!("{:?} reports {member} as unresponsive", record.node);
             findings.violated(NO_FALSE_SUSPICION, detail);
         }
         if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event
-            && self.is_stable(record.time, Duration::from_secs(4))
+            && self.punctual
+            && self.is_stable(record.time, DETECTED_WITHIN)
         {
             self.check_dead_are_removed(findings);
         }

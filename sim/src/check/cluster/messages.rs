@@ -37,8 +37,8 @@ const HISTORY_MAX: usize = 8_192;
 /// | a message is delivered only to its addressee | a message reaches a process other than the one that it was addressed to | `to_the_addressee` |
 #[derive(Debug, Default)]
 pub struct RemoteMessages {
-    /// The recent requests of each sender, and the receiver of each that was delivered.
-    requests: SortedMap<Member, SortedMap<u64, Option<ProcessId>>>,
+    /// The outcomes of each sender's recent requests.
+    requests: SortedMap<Member, SortedMap<u64, Outcome>>,
     /// The last message of each sender that each live process has received.
     last: SortedMap<ProcessId, SortedMap<Member, u64>>,
     casts: SortedMap<Member, Casts>,
@@ -49,7 +49,16 @@ pub struct RemoteMessages {
     violation: Option<PendingViolation>,
 }
 
-/// The first violation, which is reported when the run ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// This process has accepted the request.
+    Delivered(ProcessId),
+    /// The sender has concluded that the request was not delivered.
+    NotDelivered,
+}
+
+/// The first violation since the last record. [`Checker::audit`] cannot report it, so it waits for
+/// the next record or the end of the run.
 #[derive(Debug)]
 struct PendingViolation {
     invariant: &'static str,
@@ -73,19 +82,46 @@ impl RemoteMessages {
         Self::default()
     }
 
-    fn confirmed(&mut self, from: Member, id: u64) {
-        let requests = self.requests.entry(from).or_default();
-        let is_forgotten = requests.len() == HISTORY_MAX && requests.keys().next() > Some(&id);
-        if !matches!(requests.get(&id), Some(Some(_))) && !is_forgotten && !self.is_incomplete {
-            let detail = format!("message {id} of {from} was confirmed, but never delivered");
-            self.violation.get_or_insert(PendingViolation {
-                invariant: SUCCESS_IS_DELIVERED,
-                detail,
-                subject: Subject::Node(from.node),
-            });
+    fn defer_violation(&mut self, invariant: &'static str, detail: String, subject: Subject) {
+        self.violation.get_or_insert(PendingViolation {
+            invariant,
+            detail,
+            subject,
+        });
+    }
+
+    fn report_violation(&mut self, findings: &mut Findings) {
+        if let Some(violation) = self.violation.take() {
+            findings.violated_by(violation.invariant, violation.detail, [violation.subject]);
         }
     }
 
+    fn confirmed(&mut self, from: Member, id: u64) {
+        let requests = self.requests.entry(from).or_default();
+        let is_delivered = matches!(requests.get(&id), Some(Outcome::Delivered(_)));
+        let is_forgotten = requests.len() == HISTORY_MAX && requests.keys().next() > Some(&id);
+        if !is_delivered && !is_forgotten && !self.is_incomplete {
+            let detail = format!("message {id} of {from} was confirmed, but never delivered");
+            self.defer_violation(SUCCESS_IS_DELIVERED, detail, Subject::Node(from.node));
+        }
+    }
+
+    fn cast_requested(&mut self, from: Member, id: u64, caller: Option<ProcessId>) {
+        let undelivered = &mut self.casts.entry(from).or_default().undelivered;
+        undelivered.insert(id, caller);
+        if undelivered.len() > HISTORY_MAX {
+            undelivered.pop_first();
+        }
+    }
+
+    /// Stops counting a request as a lost cast, if it is a cast.
+    fn forget_cast(&mut self, from: Member, id: u64) {
+        if let Some(casts) = self.casts.get_mut(&from) {
+            casts.undelivered.remove(&id);
+        }
+    }
+
+    /// Checks that a sender that has stopped has reported all its lost casts.
     fn check_casts(&mut self, from: Member) {
         let casts = self.casts.remove(&from).unwrap_or_default();
         let lost = casts.undelivered.len();
@@ -98,40 +134,57 @@ impl RemoteMessages {
                 casts.reported
             );
             let subject = caller.map_or(Subject::Node(from.node), Subject::Process);
-            self.violation.get_or_insert(PendingViolation {
-                invariant: LOSS_REPORTED,
-                detail,
-                subject,
-            });
+            self.defer_violation(LOSS_REPORTED, detail, subject);
         }
     }
 
-    /// Records the outcome of a request. `receiver` has accepted it, or else it was not delivered.
-    fn concluded(&mut self, from: Member, id: u64, receiver: Option<ProcessId>) {
+    /// Records the outcome of a request, and checks it against an earlier one.
+    fn concluded(&mut self, from: Member, id: u64, outcome: Outcome) {
+        use Outcome::{Delivered, NotDelivered};
         let requests = self.requests.entry(from).or_default();
-        let earlier = requests.insert(id, receiver);
-        let was_delivered = earlier.map(|receiver| receiver.is_some());
-        let problem = match (was_delivered, receiver.is_some()) {
-            (Some(true), true) => Some("was delivered twice"),
-            (Some(true), false) | (Some(false), true) => {
-                Some("was delivered, but its sender concluded that it was not")
-            }
-            (Some(false), false) | (None, _) => None,
-        };
+        let earlier = requests.insert(id, outcome);
         if requests.len() > HISTORY_MAX {
             requests.pop_first();
         }
-        if let Some(problem) = problem {
-            let detail = format!("message {id} of {from} {problem}");
-            let receiver = receiver.or(earlier.flatten());
-            let subject = receiver.map_or(Subject::Node(from.node), Subject::Process);
-            self.violation.get_or_insert(PendingViolation {
-                invariant: AT_MOST_ONCE,
-                detail,
-                subject,
-            });
+        let (receiver, problem) = match (earlier, outcome) {
+            (Some(Delivered(_)), Delivered(receiver)) => (receiver, "was delivered twice"),
+            (Some(Delivered(receiver)), NotDelivered)
+            | (Some(NotDelivered), Delivered(receiver)) => (
+                receiver,
+                "was delivered, but its sender concluded that it was not",
+            ),
+            (Some(NotDelivered), NotDelivered) | (None, _) => return,
+        };
+        let detail = format!("message {id} of {from} {problem}");
+        self.defer_violation(AT_MOST_ONCE, detail, Subject::Process(receiver));
+    }
+
+    fn delivered(
+        &mut self,
+        from: Member,
+        id: u64,
+        addressee: Option<ProcessId>,
+        receiver: ProcessId,
+    ) {
+        self.concluded(from, id, Outcome::Delivered(receiver));
+        self.forget_cast(from, id);
+        let last = self.last.entry(receiver).or_default().insert(from, id);
+        if let Some(last) = last.filter(|last| *last > id) {
+            let detail = format!("{receiver} received message {id} of {from} after {last}");
+            self.defer_violation(IN_ORDER, detail, Subject::Process(receiver));
+        }
+        if let Some(addressee) = addressee.filter(|addressee| *addressee != receiver) {
+            let detail = format!("{receiver} received message {id} of {from} to {addressee}");
+            self.defer_violation(TO_ADDRESSEE, detail, Subject::Process(receiver));
         }
     }
+}
+
+/// Returns the number of lost casts that an incident reports. The text is all that an operator
+/// receives, so the checker reads the same.
+fn reported_casts(incident: &str) -> Option<usize> {
+    let (count, _) = incident.split_once(" cast messages to ")?;
+    count.parse().ok()
 }
 
 impl Checker for RemoteMessages {
@@ -142,20 +195,20 @@ impl Checker for RemoteMessages {
         if let TraceEvent::Core(Event::Failure(FailureEvent::Incident { failure, what, .. })) =
             &record.event
             && let Some(failure) = failure
-            && let Some((count, _)) = what.split_once(" cast messages to ")
+            && let Some(count) = reported_casts(what)
         {
             let from = Member {
                 node: failure.node,
                 incarnation: failure.incarnation,
             };
             let reported = &mut self.casts.entry(from).or_default().reported;
-            *reported = reported.saturating_add(count.parse().unwrap_or(0));
+            *reported = reported.saturating_add(count);
         } else if let TraceEvent::Node(NodeEvent::Stopped { incarnation, .. }) = record.event
             && let Some(node) = record.node
         {
             self.check_casts(Member { node, incarnation });
         }
-        self.finish(findings);
+        self.report_violation(findings);
     }
 
     fn audit(&mut self, _time: u64, evidence: &Evidence) {
@@ -165,72 +218,45 @@ impl Checker for RemoteMessages {
         let Evidence::Cluster(evidence) = evidence else {
             return;
         };
-        if let ClusterEvidence::Requested { to, .. } = evidence {
-            self.is_incomplete |= !self.audited.contains(to);
-        }
-        if let ClusterEvidence::NotDelivered { from, id } = *evidence {
-            self.concluded(from, id, None);
-            // A cast is only concluded like this in order to send it again.
-            if let Some(casts) = self.casts.get_mut(&from) {
-                casts.undelivered.remove(&id);
+        match *evidence {
+            ClusterEvidence::Requested {
+                from,
+                id,
+                to,
+                caller,
+                is_cast,
+                ..
+            } => {
+                self.is_incomplete |= !self.audited.contains(&to);
+                if is_cast {
+                    self.cast_requested(from, id, caller);
+                }
             }
-        } else if let ClusterEvidence::TaskStarted { from, id, process } = *evidence {
-            self.concluded(from, id, Some(process));
-        } else if let ClusterEvidence::Confirmed { from, id } = *evidence {
-            self.confirmed(from, id);
-        } else if let ClusterEvidence::Requested {
-            from,
-            id,
-            caller,
-            is_cast: true,
-            ..
-        } = *evidence
-        {
-            let undelivered = &mut self.casts.entry(from).or_default().undelivered;
-            undelivered.insert(id, caller);
-            if undelivered.len() > HISTORY_MAX {
-                undelivered.pop_first();
+            ClusterEvidence::Delivered {
+                from,
+                id,
+                addressee,
+                receiver,
+            } => self.delivered(from, id, addressee, receiver),
+            ClusterEvidence::NotDelivered { from, id } => {
+                self.concluded(from, id, Outcome::NotDelivered);
+                // A cast is only concluded like this in order to send it again.
+                self.forget_cast(from, id);
             }
-        } else if let ClusterEvidence::Delivered {
-            from,
-            id,
-            addressee,
-            receiver,
-        } = *evidence
-        {
-            self.concluded(from, id, Some(receiver));
-            if let Some(casts) = self.casts.get_mut(&from) {
-                casts.undelivered.remove(&id);
+            ClusterEvidence::TaskStarted { from, id, process } => {
+                self.concluded(from, id, Outcome::Delivered(process));
             }
-            let subject = Subject::Process(receiver);
-            let last = self.last.entry(receiver).or_default().insert(from, id);
-            if let Some(last) = last.filter(|last| *last > id) {
-                let detail = format!("{receiver} received message {id} of {from} after {last}");
-                self.violation.get_or_insert(PendingViolation {
-                    invariant: IN_ORDER,
-                    detail,
-                    subject: subject.clone(),
-                });
-            }
-            if let Some(addressee) = addressee.filter(|addressee| *addressee != receiver) {
-                let detail = format!("{receiver} received message {id} of {from} to {addressee}");
-                self.violation.get_or_insert(PendingViolation {
-                    invariant: TO_ADDRESSEE,
-                    detail,
-                    subject,
-                });
-            }
+            ClusterEvidence::Confirmed { from, id } => self.confirmed(from, id),
+            ClusterEvidence::ExitObserved(_)
+            | ClusterEvidence::LinkClosed { .. }
+            | ClusterEvidence::View { .. }
+            | ClusterEvidence::TaskReleased { .. }
+            | ClusterEvidence::Hosts { .. }
+            | ClusterEvidence::ChildWanted { .. } => {}
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if let Some(PendingViolation {
-            invariant,
-            detail,
-            subject,
-        }) = self.violation.take()
-        {
-            findings.violated_by(invariant, detail, [subject]);
-        }
+        self.report_violation(findings);
     }
 }

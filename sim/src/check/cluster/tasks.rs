@@ -26,9 +26,11 @@ const BOUND: Duration = Duration::from_secs(7);
 /// The number of released requests that are remembered, in case their tasks start late.
 const HISTORY_MAX: usize = 8_192;
 
+/// A live task that another node has started.
 #[derive(Debug)]
 struct Running {
     caller: Member,
+    /// The caller's request.
     id: u64,
     /// The time since which no caller has been waiting.
     abandoned: Option<u64>,
@@ -46,10 +48,15 @@ struct Running {
 #[derive(Debug)]
 pub struct RemoteTasks {
     running: SortedMap<ProcessId, Running>,
+    /// The requests whose callers have stopped waiting. The ID comes first, so that the lowest IDs
+    /// are evicted.
     released: SortedSet<(u64, Member)>,
+    /// The incarnations that have crashed or stopped.
     down: SortedSet<Member>,
+    /// All live processes.
     live: SortedMap<ProcessId, ()>,
-    /// A live process whose exit a monitor has reported.
+    /// A live process whose exit a monitor has reported. [`Checker::audit`] cannot report it, so it
+    /// waits for the next record.
     misreported: Option<ProcessId>,
     clocks: ClockTolerance,
 }
@@ -65,6 +72,25 @@ impl RemoteTasks {
             live: SortedMap::new(),
             misreported: None,
             clocks: ClockTolerance::new(),
+        }
+    }
+
+    /// Removes and reports the abandoned tasks that should have been killed by `now`.
+    fn report_orphans(&mut self, now: u64, findings: &mut Findings) {
+        let clocks = &self.clocks;
+        let orphans = self.running.extract_if(.., |process, task| {
+            task.abandoned.is_some_and(|since| {
+                // Either node may be late, so apply the caller's tolerance and then the task's.
+                let caller_delay = clocks.latest(task.caller.node, since, now, BOUND) - since;
+                let bound = Duration::from_nanos(caller_delay).max(BOUND);
+                now > clocks.latest(process.node, since, now, bound)
+            })
+        });
+        for (process, task) in orphans {
+            let caller = task.caller;
+            let after = Duration::from_nanos(task.abandoned.map_or(0, |since| now - since));
+            let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
+            findings.violated_by(NO_REMOTE_ORPHAN, detail, [Subject::Process(process)]);
         }
     }
 
@@ -85,23 +111,8 @@ impl Checker for RemoteTasks {
     checker_metadata!(name: "remote_tasks", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let clocks = &self.clocks;
         let now = record.time;
-        self.running.retain(|process, task| {
-            let Some(since) = task.abandoned else {
-                return true;
-            };
-            let caller_delay = clocks.latest(task.caller.node, since, now, BOUND) - since;
-            let bound = Duration::from_nanos(caller_delay).max(BOUND);
-            let is_late = now > clocks.latest(process.node, since, now, bound);
-            if is_late {
-                let caller = task.caller;
-                let after = Duration::from_nanos(now - since);
-                let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
-                findings.violated_by(NO_REMOTE_ORPHAN, detail, [Subject::Process(*process)]);
-            }
-            !is_late
-        });
+        self.report_orphans(now, findings);
         self.clocks.observe(record);
         if let Some(process) = self.misreported.take() {
             let detail = format!("a monitor reported the exit of {process}, which is running");
