@@ -62,7 +62,7 @@ impl Disk {
         snapshot: Option<LogPosition>,
         found: &[LogEntry],
     ) -> Option<LogEntry> {
-        let mut disk = Self {
+        let recovered = Self {
             entries: found
                 .iter()
                 .map(|entry| (entry.at.index, entry.clone()))
@@ -70,7 +70,10 @@ impl Disk {
             snapshot,
             applied: snapshot.map(|last| last.index),
         };
-        std::mem::swap(self, &mut disk);
-        disk.entries.into_values().find(|entry| !self.holds(entry))
+        let before = std::mem::replace(self, recovered);
+        before
+            .entries
+            .into_values()
+            .find(|entry| !self.holds(entry))
     }
 }

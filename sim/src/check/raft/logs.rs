@@ -24,11 +24,26 @@ invariants! {
         "a leader commits in its term before changing the membership";
 }
 
-/// The term and the leader of an entry.
-type Author = (u64, NodeId);
+/// The leadership under which an entry was written. Later ones compare greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Author {
+    term: u64,
+    leader: NodeId,
+}
 
 const fn author(position: LogPosition) -> Author {
-    (position.term, position.leader)
+    Author {
+        term: position.term,
+        leader: position.leader,
+    }
+}
+
+/// The first copy of an entry that any node stored.
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    content: u64,
+    /// The author of the preceding entry, if that node's log still had it.
+    predecessor: Option<Author>,
 }
 
 /// The state of one store across all nodes.
@@ -40,8 +55,7 @@ struct Log {
     lost: SortedMap<NodeId, Disk>,
     /// The nodes whose files were corrupted. They may restart without some entries.
     corrupted: BTreeSet<NodeId>,
-    /// The content at each position, and the author of the preceding entry.
-    written: SortedMap<LogPosition, (u64, Option<Author>)>,
+    written: SortedMap<LogPosition, Written>,
     /// The entries that some node has treated as committed, without gaps.
     committed: SortedMap<u64, LogEntry>,
     /// For each of those entries, the latest leader that may have committed it.
@@ -84,6 +98,7 @@ impl RaftLogs {
 }
 
 impl Log {
+    /// Stores entries on a node's disk, and checks them against all other logs.
     fn wrote(&mut self, node: NodeId, entries: &[LogEntry], findings: &mut Findings) {
         let disk = self.disks.entry(node).or_default();
         for entry in entries {
@@ -93,14 +108,19 @@ impl Log {
                 .checked_sub(1)
                 .and_then(|index| disk.entry(index))
                 .map(|entry| author(entry.at));
-            let first = (entry.content, before);
-            let (content, follows) = *self.written.entry(entry.at).or_insert(first);
-            let differs = before.zip(follows).is_some_and(|(one, other)| one != other);
-            if content != entry.content || differs {
+            let first = *self.written.entry(entry.at).or_insert(Written {
+                content: entry.content,
+                predecessor: before,
+            });
+            let follows_another = before
+                .zip(first.predecessor)
+                .is_some_and(|(one, other)| one != other);
+            if first.content != entry.content || follows_another {
                 let detail = format!("{node} differs from another log at {}", at(entry.at));
                 findings.violated(LOG_MATCHING, detail);
             }
             let index = entry.at.index;
+            // A leader before the one that committed the entry may still replicate another one.
             if let Some(committed) = self
                 .committed
                 .get(&index)
@@ -139,10 +159,12 @@ impl Log {
     }
 
     fn led(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
-        if Some((term, node)) <= self.latest_leader {
+        let leadership = Some(Author { term, leader: node });
+        // A leader that is already superseded need not have the entries of its successors.
+        if leadership <= self.latest_leader {
             return;
         }
-        self.latest_leader = Some((term, node));
+        self.latest_leader = leadership;
         let disk = self.disks.entry(node).or_default();
         if let Some((_, last)) = self.committed.last_key_value()
             && !disk.holds(last)
@@ -288,6 +310,7 @@ impl Log {
     ) {
         self.truncated_committed.remove(&node);
         let disk = self.disks.entry(node).or_default();
+        // A corrupted disk may lose entries. Like those of a wiped one, they still count as stored.
         let before = self.corrupted.contains(&node).then(|| disk.clone());
         let lost = disk.open(snapshot, entries);
         if let Some(before) = before {

@@ -72,7 +72,8 @@ impl RaftTerms {
 
 impl Votes {
     fn led(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
-        if self.led.insert(node, term) == Some(term) {
+        let previous = self.led.insert(node, term);
+        if previous == Some(term) {
             let detail = format!("{node} becomes leader twice in term {term}");
             findings.violated(LEADS_ONCE_PER_TERM, detail);
         }
@@ -82,6 +83,7 @@ impl Votes {
         };
         let no_votes = BTreeSet::new();
         let voted = self.voted.get(&candidacy).unwrap_or(&no_votes);
+        // A joint configuration requires a majority of each of its sets.
         let mut sets = self.needed.get(&candidacy).into_iter().flatten();
         if sets.any(|set| set.intersection(voted).count() * 2 <= set.len()) {
             let voted: Vec<String> = voted.iter().map(ToString::to_string).collect();
@@ -109,6 +111,7 @@ impl Votes {
         }
         self.last.insert(node, vote);
         self.voted.entry(vote).or_default().insert(node);
+        // A candidate uses the latest configuration in its log, whether committed or not.
         let configuration = self.changes.get(&node).and_then(|all| all.values().last());
         if candidate == node
             && let Some(voters) = configuration

@@ -43,6 +43,14 @@ pub struct Agreement {
     core: Vec<NodeId>,
 }
 
+/// The part of a registration that views must agree on.
+#[derive(PartialEq, Eq)]
+struct Row<'a> {
+    key: &'a RegistryKey,
+    process: ProcessId,
+    metadata: &'a Metadata,
+}
+
 impl Agreement {
     /// Creates a checker for the registry with the given name.
     pub fn of(registry: impl Into<Label>) -> Self {
@@ -77,16 +85,25 @@ impl Agreement {
             };
             let left = self.rows(left, &disputed);
             let right = self.rows(right, &disputed);
-            let difference = left
-                .iter()
-                .map(|row| (one, row, &right))
-                .chain(right.iter().map(|row| (other, row, &left)))
-                .find(|(_, row, rows)| !rows.contains(row));
-            if let Some((node, (key, process, metadata), _)) = difference {
+            let only_left = left.iter().find(|row| !right.contains(row));
+            let only_right = || right.iter().find(|row| !left.contains(row));
+            let difference = only_left
+                .map(|row| (one, row))
+                .or_else(|| Some((other, only_right()?)));
+            if let Some((
+                node,
+                Row {
+                    key,
+                    process,
+                    metadata,
+                },
+            )) = difference
+            {
                 let detail =
                     format!("of {one} and {other} only {node} sees {key} of {process} {metadata}");
                 findings.violated(CONVERGES, detail);
             } else if left.len() != right.len() {
+                // A process can join a group several times, so equal sets can differ in size.
                 let left = left.len();
                 let right = right.len();
                 let detail = format!("{one} sees {left} registrations, {other} sees {right}");
@@ -95,6 +112,7 @@ impl Agreement {
         }
     }
 
+    /// Reports the first registration in a node's view that is stale.
     fn check_rows(&self, node: NodeId, view: &View, findings: &mut Findings) {
         for (key, held) in view.iter() {
             let process = held.process;
@@ -132,16 +150,17 @@ impl Agreement {
             .collect()
     }
 
-    fn rows<'a>(
-        &self,
-        view: &'a View,
-        disputed: &SortedSet<RegistryKey>,
-    ) -> Vec<(&'a RegistryKey, ProcessId, &'a Metadata)> {
+    /// Returns the registrations of a view on which the core must agree.
+    fn rows<'a>(&self, view: &'a View, disputed: &SortedSet<RegistryKey>) -> Vec<Row<'a>> {
         let rows = view
             .iter()
             .filter(|(key, held)| !disputed.contains(key) && !self.is_outside(held.process.node));
-        rows.map(|(key, held)| (key, held.process, &held.metadata))
-            .collect()
+        rows.map(|(key, held)| Row {
+            key,
+            process: held.process,
+            metadata: &held.metadata,
+        })
+        .collect()
     }
 }
 

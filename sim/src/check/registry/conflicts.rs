@@ -36,7 +36,9 @@ type Name = (Label, RegistryKey);
 #[derive(Default)]
 pub struct Conflicts {
     alive: SortedSet<ProcessId>,
+    /// The live processes that have ever held each name.
     claims: SortedMap<Name, SortedMap<ProcessId, Claimant>>,
+    /// The names of each process in `claims`.
     names: SortedMap<ProcessId, SortedSet<Name>>,
     /// Losses for which only one of the two events has been emitted.
     unpaired: SortedSet<(ProcessId, Name)>,
@@ -83,7 +85,8 @@ impl Conflicts {
                 ..
             } if node == Some(process.node) => {
                 let name = (registry.clone(), key.clone());
-                if self.lost.remove(&(*process, name.clone())) {
+                let was_lost = self.lost.remove(&(*process, name.clone()));
+                if was_lost {
                     let detail = format!("{process} lost {key} and regained it without a request");
                     findings.violated(LOST_NAME_NOT_RESTORED, detail);
                 }
@@ -110,7 +113,7 @@ impl Conflicts {
                         let detail = format!("{process} lost {key} to itself");
                         findings.violated(NO_SELF_CONFLICT, detail);
                     }
-                    self.toggle(*process, name.clone());
+                    self.pair_loss(*process, name.clone());
                 }
                 self.claim(*process, name, claim);
             }
@@ -122,7 +125,7 @@ impl Conflicts {
             } => {
                 let name = (registry.clone(), key.clone());
                 self.lost.insert((*loser, name.clone()));
-                self.toggle(*loser, name);
+                self.pair_loss(*loser, name);
             }
             RegistryEvent::RegistryStarted { .. }
             | RegistryEvent::ScopeOpened { .. }
@@ -152,9 +155,12 @@ impl Conflicts {
         claimant.has_released |= claim == Claim::Released;
     }
 
-    fn toggle(&mut self, loser: ProcessId, name: Name) {
+    /// Records one of the two events of a loss, the removal and `ConflictLost`. The first one waits
+    /// in `unpaired` for the second.
+    fn pair_loss(&mut self, loser: ProcessId, name: Name) {
         let loss = (loser, name);
-        if !self.unpaired.remove(&loss) {
+        let is_second = self.unpaired.remove(&loss);
+        if !is_second {
             self.unpaired.insert(loss);
         }
     }
@@ -206,20 +212,19 @@ impl Conflicts {
         let mut losers = Vec::new();
         let mut last = first;
         loop {
-            let again = losers.contains(&last);
+            let is_cycle = losers.contains(&last);
             losers.push(last);
-            match claims.get(&last) {
-                Some(Claimant {
-                    claim: Claim::Lost(winner),
-                    has_released: false,
-                }) if !again => last = *winner,
-                Some(Claimant {
-                    has_released: false,
-                    ..
-                }) if again => return Some(losers),
-                // The winner never held the name, so the loss is invalid.
-                None if self.alive.contains(&last) => return Some(losers),
-                Some(_) | None => return None,
+            if is_cycle {
+                return Some(losers);
+            }
+            let Some(claimant) = claims.get(&last) else {
+                // A live winner never held the name, so the loss is invalid. One that has exited
+                // may have held it.
+                return self.alive.contains(&last).then_some(losers);
+            };
+            match claimant.claim {
+                Claim::Lost(winner) if !claimant.has_released => last = winner,
+                Claim::Lost(_) | Claim::Holds | Claim::Released => return None,
             }
         }
     }

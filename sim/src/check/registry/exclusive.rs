@@ -18,7 +18,7 @@ invariants! {
         "a unique name has at most one holder in the cluster";
 }
 
-/// The backend that provides this guarantee.
+/// The backend that provides this guarantee. Events identify a backend by its name.
 const BACKEND: &str = "consistent";
 
 /// Time allowed for a resumed node to detect that its session expired, in nanoseconds.
@@ -49,8 +49,23 @@ pub struct Exclusive {
     views: Views,
     /// The claims whose release has been announced.
     leaving: SortedSet<Claim>,
-    /// Paused and recently resumed nodes, with the time until which they are exempt.
-    paused: SortedMap<NodeId, u64>,
+    /// The latest pause of each node.
+    paused: SortedMap<NodeId, Pause>,
+}
+
+enum Pause {
+    Ongoing,
+    EndedAt(u64),
+}
+
+impl Pause {
+    /// Returns whether the node may not have detected the expiry of its session by `time`.
+    const fn exempts(&self, time: u64) -> bool {
+        match self {
+            Self::Ongoing => true,
+            Self::EndedAt(resumed) => time <= *resumed + RESUME_GRACE,
+        }
+    }
 }
 
 impl Exclusive {
@@ -110,9 +125,13 @@ impl Exclusive {
             return;
         }
         let others = self.views.iter().filter(|(other, name, view)| {
-            let is_running = self.paused.get(other).is_none_or(|until| *until < time);
+            let is_running = self
+                .paused
+                .get(other)
+                .is_none_or(|pause| !pause.exempts(time));
             *other != node && *name == registry && is_shared(view) && is_running
         });
+        // The view of a holder's own node is authoritative. Others may lag behind a release.
         let holders = others.flat_map(|(other, _, view)| {
             let held = view.held(key).iter().map(|held| held.process);
             held.filter(move |holder| holder.node == other)
@@ -143,10 +162,10 @@ impl Checker for Exclusive {
                 self.on_registry_event(node, record.time, event, findings);
             }
             TraceEvent::Node(NodeEvent::Paused) => {
-                self.paused.insert(node, u64::MAX);
+                self.paused.insert(node, Pause::Ongoing);
             }
             TraceEvent::Node(NodeEvent::Resumed) => {
-                self.paused.insert(node, record.time + RESUME_GRACE);
+                self.paused.insert(node, Pause::EndedAt(record.time));
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
                 self.paused.remove(&node);

@@ -25,6 +25,7 @@ invariants! {
 #[derive(Default)]
 pub struct Handover {
     views: Views,
+    /// The latest process of each child, by supervisor and child ID.
     latest: SortedMap<(ProcessId, Label), ProcessId>,
 }
 
@@ -41,12 +42,9 @@ impl Handover {
     /// Removes the children of an exited supervisor.
     fn remove_supervisor(&mut self, supervisor: ProcessId) {
         let from = (supervisor, Label::from(""));
-        let children: Vec<_> = self
-            .latest
-            .range(from..)
-            .map(|(key, _)| key.clone())
-            .take_while(|(parent, _)| *parent == supervisor)
-            .collect();
+        let children = self.latest.range(from..).map(|(key, _)| key);
+        let children = children.take_while(|(parent, _)| *parent == supervisor);
+        let children: Vec<_> = children.cloned().collect();
         for key in children {
             self.latest.remove(&key);
         }

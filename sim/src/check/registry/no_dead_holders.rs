@@ -50,37 +50,27 @@ impl NoDeadHolders {
     }
 
     /// Checks that a process unregistered as exited does exit next.
-    fn exiting(&mut self, record: &Record, findings: &mut Findings) {
+    fn check_exit_follows(&mut self, record: &Record, findings: &mut Findings) {
         let Some(node) = record.node else { return };
-        let unregistered = if let TraceEvent::Core(Event::Registry(event)) = &record.event {
-            if let RegistryEvent::NameUnregistered {
-                process,
-                cause: Cause::Exited,
-                ..
-            } = event
-                && process.node == node
-            {
-                Some(*process)
-            } else {
-                // Several registries may report the same exit.
+        let previous;
+        // The process whose exit this record is a part of.
+        let mut current = None;
+        if let TraceEvent::Core(Event::Registry(event)) = &record.event {
+            // Several registries may report the same exit, with other events in between.
+            let Some(process) = unregistered_on_exit(event).filter(|it| it.node == node) else {
                 return;
-            }
+            };
+            previous = self.exiting.insert(node, process);
+            current = Some(process);
         } else {
-            None
-        };
-        let before = match unregistered {
-            Some(process) => self.exiting.insert(node, process),
-            None => self.exiting.remove(&node),
-        };
-        let exits = |process| {
-            unregistered == Some(process)
-                || matches!(
-                    &record.event,
-                    TraceEvent::Core(Event::Process(ProcessEvent::Exited { process: exited, .. }))
-                        if *exited == process
-                )
-        };
-        if let Some(process) = before.filter(|process| !exits(*process)) {
+            previous = self.exiting.remove(&node);
+            if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) =
+                record.event
+            {
+                current = Some(process);
+            }
+        }
+        if let Some(process) = previous.filter(|_| previous != current) {
             let detail = format!("{process} was unregistered as exited, but is alive");
             findings.violated(NO_FALSE_EXIT, detail);
         }
@@ -116,11 +106,25 @@ impl NoDeadHolders {
     }
 }
 
+/// Returns the process that an event unregisters because it has exited.
+const fn unregistered_on_exit(event: &RegistryEvent) -> Option<ProcessId> {
+    if let RegistryEvent::NameUnregistered {
+        process,
+        cause: Cause::Exited,
+        ..
+    } = event
+    {
+        Some(*process)
+    } else {
+        None
+    }
+}
+
 impl Checker for NoDeadHolders {
     checker_metadata!(name: "registry_endings", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        self.exiting(record, findings);
+        self.check_exit_follows(record, findings);
         if let TraceEvent::Core(Event::Process(event)) = &record.event {
             self.process(event, findings);
         } else if let TraceEvent::Core(Event::Registry(event)) = &record.event {

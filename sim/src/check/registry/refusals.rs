@@ -26,6 +26,7 @@ invariants! {
 #[derive(Default)]
 pub struct Refusals {
     views: Views,
+    /// Every registration that a process has ever had on its own node.
     held: SortedSet<(ProcessId, RegistryKey)>,
 }
 

@@ -1,12 +1,13 @@
 //! One node's view of one registry, built from its events.
 
-use crate::check::framework::invariants;
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
 use steadfast::runtime::NodeId;
+
+use crate::check::framework::invariants;
 
 invariants! {
     ONE_HOLDER = "a_name_has_one_holder": "a unique name has at most one holder";
@@ -70,7 +71,8 @@ impl View {
         match event {
             E::RegistryStarted { backend, .. } => *self = Self::of_backend(backend),
             E::ScopeOpened { scope, keys, .. } => {
-                if self.scopes.insert(scope.clone(), *keys).is_some() {
+                let previous = self.scopes.insert(scope.clone(), *keys);
+                if previous.is_some() {
                     let detail = format!("scope {scope} was opened again");
                     found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
                 }
@@ -195,9 +197,11 @@ impl View {
             found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
         }
         let held = self.names.entry(key.clone()).or_default();
-        if keys != Some(&Keys::Duplicate)
-            && let Some(other) = held.pop()
-        {
+        let displaced = match keys {
+            Some(Keys::Duplicate) => None,
+            Some(Keys::Unique) | None => held.pop(),
+        };
+        if let Some(other) = displaced {
             let holder = other.process;
             let detail = format!("{process} registered as {key}, held by {holder}");
             found.push(inconsistency(ONE_HOLDER, detail));
@@ -247,18 +251,17 @@ impl View {
         let is_exact = |held: &Registration| {
             held.process == process && held.revision.is_none_or(|known| known == revision)
         };
-        let held = self.names.get_mut(key);
-        let taken = held.and_then(|held| {
-            let exact = held.iter().position(is_exact);
-            let other = || held.iter().position(|held| held.process == process);
-            Some((exact.is_some(), held.remove(exact.or_else(other)?)))
-        });
-        let Some((exact, removed)) = taken else {
+        // A process can hold a name several times, and the revision identifies the registration.
+        let held = self.held(key);
+        let exact = held.iter().position(is_exact);
+        let index = exact.or_else(|| held.iter().position(|held| held.process == process));
+        let (Some(index), Some(held)) = (index, self.names.get_mut(key)) else {
             let detail = format!("{key} of {process} was removed ({cause}), but was not held");
             found.push(inconsistency(REGISTRATION_EXISTS, detail));
             return;
         };
-        if !exact {
+        let removed = held.remove(index);
+        if exact.is_none() {
             let known = removed.revision.unwrap_or(0);
             let detail = format!("{key} was removed with revision {revision}, but had {known}");
             found.push(inconsistency(REMOVAL_REVISION, detail));
@@ -270,7 +273,8 @@ impl View {
     }
 
     fn close(&mut self, scope: &Label, found: &mut Vec<Inconsistency>) {
-        if self.scopes.remove(scope).is_none() {
+        let removed = self.scopes.remove(scope);
+        if removed.is_none() {
             let detail = format!("scope {scope} was closed, but was not open");
             found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
         }

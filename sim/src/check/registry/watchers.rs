@@ -39,13 +39,14 @@ invariants! {
 #[derive(Default)]
 pub struct Watchers {
     views: Views,
+    /// The open subscriptions, by node and number.
     watches: SortedMap<(NodeId, u64), Watch>,
 }
 
 struct Watch {
     registry: Label,
     scope: Label,
-    asked: Asked,
+    query: Asked,
     /// The undelivered changes, oldest first.
     pending: VecDeque<Heard>,
 }
@@ -67,7 +68,7 @@ impl Watchers {
             key,
             process,
             revision,
-            now,
+            metadata,
             change,
         }) = update(event)
         else {
@@ -76,6 +77,7 @@ impl Watchers {
         let name = registry(event);
         let view = self.views.view(node, name);
         let held = view.map_or(&[][..], |view| view.held(key));
+        // A backend switch renumbers revisions, so an unknown one matches any other.
         let is_same = |held: &&Registration| {
             let same = revision.is_none() || held.revision.is_none() || held.revision == revision;
             held.process == process && same
@@ -83,9 +85,11 @@ impl Watchers {
         let before = held.iter().find(is_same).map(|held| held.metadata.clone());
         let watches = self.watches.range_mut((node, 0)..=(node, u64::MAX));
         for (_, watch) in watches {
-            let means = |metadata: &Metadata| watch.asked.means(key, process, metadata);
-            let is_relevant = now.is_some_and(means)
-                || (!matches!(change, Heard::Registered(_)) && before.as_ref().is_some_and(means));
+            let matches = |metadata: &Metadata| watch.query.means(key, process, metadata);
+            // A subscriber also receives the change with which a registration stops matching.
+            let is_relevant = metadata.is_some_and(matches)
+                || (!matches!(change, Heard::Registered(_))
+                    && before.as_ref().is_some_and(matches));
             if is_relevant && watch.registry == *name && watch.scope == key.scope {
                 watch.pending.push_back(change.clone());
             }
@@ -112,7 +116,7 @@ impl Watchers {
                 let started = Watch {
                     registry,
                     scope,
-                    asked,
+                    query: asked,
                     pending: VecDeque::new(),
                 };
                 self.watches.insert((node, watch), started);
@@ -176,7 +180,7 @@ struct Update<'a> {
     /// The revision of a removed registration; `None` if it remains.
     revision: Option<u64>,
     /// The metadata after the change.
-    now: Option<&'a Metadata>,
+    metadata: Option<&'a Metadata>,
     change: Heard,
 }
 
@@ -205,7 +209,7 @@ fn update(event: &RegistryEvent) -> Option<Update<'_>> {
             key,
             process: *process,
             revision: Some(*revision),
-            now: None,
+            metadata: None,
             change: Heard::Unregistered {
                 name: key.name.clone(),
                 process: *process,
@@ -238,7 +242,7 @@ impl<'a> Update<'a> {
             key,
             process,
             revision: None,
-            now: Some(metadata),
+            metadata: Some(metadata),
             change: change(Row {
                 name: key.name.clone(),
                 process,
