@@ -124,7 +124,10 @@ fn report<V: Vocabulary>(
     mut findings: Vec<FileFinding>,
     weakness: Option<&str>,
 ) -> FileReport {
-    if let (true, Some(weakness)) = (findings.is_empty(), weakness) {
+    // A weak history matters only if it shows no anomaly.
+    if findings.is_empty()
+        && let Some(weakness) = weakness
+    {
         findings.push(FileFinding {
             invariant: VACUOUS,
             explanation: weakness.to_owned(),

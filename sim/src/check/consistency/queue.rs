@@ -146,6 +146,8 @@ pub(super) fn check(
     final_reader: Option<&str>,
 ) -> Vec<Anomaly> {
     let mut queues = BTreeMap::<&str, Contents<'_>>::new();
+    // A program that acknowledges messages, with a `dequeue` that names one, only receives them with
+    // its other dequeues.
     let acknowledgers: BTreeSet<_> = operations
         .iter()
         .filter(|it| matches!(&it.call, Call::Dequeue(message) if !message.is_null()))
@@ -153,9 +155,9 @@ pub(super) fn check(
         .collect();
     for operation in operations {
         let queue = queues.entry(&operation.key).or_default();
-        if operation.call != Call::Dequeue(Value::Null)
-            || !acknowledgers.contains(&(&operation.key, program(operation)))
-        {
+        let only_receives = operation.call == Call::Dequeue(Value::Null)
+            && acknowledgers.contains(&(&operation.key, program(operation)));
+        if !only_receives {
             queue.add(operation, final_reader);
         } else if let Outcome::Ok(Value::List(messages)) = &operation.outcome {
             for message in messages {
@@ -169,6 +171,7 @@ pub(super) fn check(
             anomalies.push(anomaly);
         }
     }
+    // A reused value puts all other anomalies in doubt, and a hidden loss is only a possibility.
     anomalies.compact_sort_by_key(|it| (it.invariant != REUSED_VALUE, it.invariant == HIDDEN_LOSS));
     anomalies
 }
@@ -237,6 +240,7 @@ impl<'a> Contents<'a> {
         }
         let missing = self.messages.values().filter(|it| it.is_missing()).count();
         let removals = &self.blind_removals;
+        // An indeterminate dequeue explains at most one missing message, and a drain any number.
         let is_certain =
             missing > removals.len() && removals.iter().all(|it| it.call != Call::Drain);
         let (invariant, text) = match (is_certain, removals.len()) {
@@ -271,12 +275,8 @@ impl<'a> Contents<'a> {
         let mut words: Vec<String> = listed.map(|(value, _)| value.to_string()).collect();
         words.extend(selected.get(MESSAGES_MAX).map(|_| "…".to_owned()));
         let (count, total) = (selected.len(), self.messages.len());
-        let operations = (first
-            .enqueues
-            .iter()
-            .chain(&first.deliveries)
-            .chain(&first.receipts))
-        .copied();
+        let operations = first.enqueues.iter().chain(&first.deliveries);
+        let operations = operations.chain(&first.receipts).copied();
         Some(Anomaly {
             invariant,
             summary: format!("{text}: {} ({count} of {total})", words.join(", ")),

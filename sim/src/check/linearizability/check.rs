@@ -67,6 +67,8 @@ pub fn check_every_key<M: Model>(model: &M, history: &HistoryOf<M>, bounds: Boun
     model.judge(history, bounds, true)
 }
 
+/// Implements [`Model::judge`]. With `every`, it continues after a non-linearizable key and
+/// collects the orders.
 pub(super) fn check_keys<M: Model>(
     model: &M,
     history: &HistoryOf<M>,
@@ -94,7 +96,8 @@ pub(super) fn check_keys<M: Model>(
         steps: 0,
         memory_bytes: 0,
     };
-    let (mut witnesses, mut unexplained) = (Vec::new(), Vec::new());
+    let mut witnesses = Vec::new();
+    let mut unexplained = Vec::new();
     let mut unknown: Option<UnknownReason> = None;
     let mut orders = BTreeMap::new();
     for (key, operations) in objects {
@@ -108,8 +111,8 @@ pub(super) fn check_keys<M: Model>(
             SearchResult::Linearizable => {}
             SearchResult::Illegal if witnesses.len() == EXPLAINED_MAX => unexplained.push(key),
             SearchResult::Illegal => {
-                let between = (result.farthest, result.illegal_at);
-                witnesses.push(explain(model, key, &operations, between, bounds));
+                let between = result.farthest..=result.illegal_at;
+                witnesses.push(explain(model, key, &operations, &between, bounds));
                 if !every {
                     break;
                 }
@@ -141,9 +144,10 @@ pub(super) fn check_keys<M: Model>(
 /// The result for one object.
 struct KeyResult {
     found: SearchResult,
+    /// The last completion that a search reached. The history before it is linearizable.
     farthest: u64,
-    /// The position of a completion at which the history is certainly not linearizable, if
-    /// known.
+    /// The position of a completion at which the history is certainly not linearizable, or
+    /// [`NEVER`] if none is known.
     illegal_at: u64,
     steps: u64,
     memory_bytes: usize,

@@ -16,6 +16,7 @@ const OPERATIONS_MAX: usize = 100_000;
 pub(in crate::check) struct Recorded<V: Vocabulary> {
     pub(in crate::check) name: &'static str,
     history: HistoryOf<V>,
+    /// Whether an event was invalid, after which no more are added.
     is_unreadable: bool,
 }
 
@@ -35,11 +36,14 @@ impl<V: Vocabulary> Recorded<V> {
         record: &Record,
         findings: &mut Findings,
     ) {
-        if let Some(text) = record.note()
-            && !self.is_unreadable
-            && let Some(entry) = findings.history_entry(record, self.name)
-            && let Err(reason) = entry.and_then(|entry| self.add(vocabulary, record, &entry))
-        {
+        let Some(text) = record.note().filter(|_| !self.is_unreadable) else {
+            return;
+        };
+        let Some(entry) = findings.history_entry(record, self.name) else {
+            return;
+        };
+        let added = entry.and_then(|entry| self.add(vocabulary, record, &entry));
+        if let Err(reason) = added {
             self.is_unreadable = true;
             let event = text.strip_prefix("history ").unwrap_or(text);
             findings.violated(VALID_EVENTS, format!("{event}: {reason}"));
@@ -64,6 +68,7 @@ impl<V: Vocabulary> Recorded<V> {
             position: record.index,
             time: Some(record.time),
         };
+        // A process that invokes again will never complete its pending operation.
         if entry.is_invocation() {
             self.history.abandon(&entry.process);
         }

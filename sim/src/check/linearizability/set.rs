@@ -143,7 +143,7 @@ pub(in crate::check) fn check(
     for operation in operations {
         sets.entry(&operation.key).or_default().push(operation);
     }
-    let violations = sets.values().map(|set| judge(set, reader, unit));
+    let violations = sets.values().map(|set| check_set(set, reader, unit));
     violations.filter_map(Result::err).collect()
 }
 
@@ -151,17 +151,22 @@ pub(in crate::check) fn check(
 pub(in crate::check) fn weakness(operations: &[SetOperation]) -> Option<&'static str> {
     let mut added = BTreeSet::new();
     for operation in operations {
-        if let (Call::Add(value), Outcome::Ok(_)) = (&operation.call, &operation.outcome)
-            && !added.insert((&operation.key, value))
-        {
-            return Some("a value was acknowledged twice, which would hide its loss");
+        if let (Call::Add(value), Outcome::Ok(_)) = (&operation.call, &operation.outcome) {
+            let is_new = added.insert((&operation.key, value));
+            if !is_new {
+                return Some("a value was acknowledged twice, which would hide its loss");
+            }
         }
     }
     added.is_empty().then_some("no addition was acknowledged")
 }
 
 /// Checks the operations of one set, which are in the order of their invocations.
-fn judge(operations: &[&SetOperation], reader: Option<&str>, unit: &str) -> Result<(), Violation> {
+fn check_set(
+    operations: &[&SetOperation],
+    reader: Option<&str>,
+    unit: &str,
+) -> Result<(), Violation> {
     let mut additions = Vec::new();
     let mut reads = Vec::new();
     // The number of additions of each value that may have taken effect.
@@ -216,7 +221,7 @@ fn judge(operations: &[&SetOperation], reader: Option<&str>, unit: &str) -> Resu
             });
         }
     }
-    // This comes last, because it is no verdict for a file.
+    // This comes last, so that it hides no loss: for a file, it only makes the verdict unknown.
     if let Some((_, addition)) = unread {
         let text = "no final read starts after this addition, so its loss would go unnoticed";
         return Err(Violation {

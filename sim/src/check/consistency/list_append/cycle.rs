@@ -93,6 +93,8 @@ fn graph<'a>(dependencies: &'a Dependencies<'a>, layer: Layer) -> Graph<'a> {
     for (rank, &id) in timeline.iter().enumerate() {
         ranks[id] = rank;
     }
+    // Each transaction has three nodes. Only the snapshot layer uses the first; in the others, the
+    // snapshot is the commit.
     let node = |rank: usize, part: usize| NodeIndex::new(groups.len() + 3 * rank + part);
     let snapshot = |id: usize| node(ranks[id], usize::from(layer != Layer::Snapshot));
     let commit = |id: usize| node(ranks[id], 1);
@@ -156,6 +158,7 @@ fn shortest_cycle<'a>(graph: &Graph<'a>) -> Option<Vec<Dependency<'a>>> {
     let mut best = search.cycle_ending_at(*components.first()?.iter().max()?, usize::MAX)?;
     let budget = STEPS_MIN + STEPS_PER_EDGE * graph.edge_count();
     for node in graph.node_indices() {
+        // No cycle has fewer than two transactions.
         if best.len() == 2 || search.steps > budget {
             break;
         }
@@ -201,6 +204,7 @@ impl<'a> Search<'a, '_> {
             node = edge.target();
             arrivals.insert(node, edge);
         }
+        // Follow the arrivals backwards from `end`, until the edge that leaves it.
         let edges = std::iter::successors(arrivals.get(&end), |edge| {
             arrivals
                 .get(&edge.source())

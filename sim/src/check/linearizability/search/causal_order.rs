@@ -48,9 +48,15 @@ struct Causes<'a, 'b, M: Model> {
     compared: Cell<u64>,
 }
 
-/// Operations that observed a state, keyed by the operation that caused it. `None` is the
-/// initial state.
-type Observers = SortedMap<Option<usize>, Vec<usize>>;
+/// The origin of a state.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    InitialState,
+    Operation(usize),
+}
+
+/// Operations that observed a state, keyed by its cause.
+type Observers = SortedMap<Cause, Vec<usize>>;
 
 /// Returns `true` if a linearization was found from the causes of the results. `false` is
 /// inconclusive.
@@ -104,9 +110,9 @@ impl<M: Model> Causes<'_, '_, M> {
         }
     }
 
-    /// Returns the operation that caused the state observed by another: `Some(None)` for
-    /// the initial state, and `None` if the cause is ambiguous.
-    fn cause(&self, index: usize, observed: &M::State) -> Option<Option<usize>> {
+    /// Returns the cause of the state that an operation observed, or `None` if it is ambiguous or
+    /// the comparisons have used up their budget.
+    fn cause(&self, index: usize, observed: &M::State) -> Option<Cause> {
         let Interval { invoked, ended } = self.interval(index);
         let overwrite = self.changes.last_overwrite(invoked);
         let since = overwrite.map_or(0, |overwrite| overwrite.invoked);
@@ -116,7 +122,9 @@ impl<M: Model> Causes<'_, '_, M> {
             .map(|change| change.operation)
             .filter(|other| *other != index && self.can_cause(*other, observed));
         match (causes.next(), causes.next()) {
-            (cause, None) if self.compared.get() < COMPARED_MAX => Some(cause),
+            (cause, None) if self.compared.get() < COMPARED_MAX => {
+                Some(cause.map_or(Cause::InitialState, Cause::Operation))
+            }
             _ => None,
         }
     }
@@ -143,7 +151,7 @@ impl<M: Model> Causes<'_, '_, M> {
             if let Some(observed) = self.observed_state(index) {
                 let cause = self.cause(index, &observed)?;
                 // An indeterminate operation took effect if its effect was observed.
-                if let Some(writer) = cause
+                if let Cause::Operation(writer) = cause
                     && self.response(writer).is_none()
                     && !observers.contains_key(&cause)
                 {
@@ -154,10 +162,11 @@ impl<M: Model> Causes<'_, '_, M> {
                 roots.push(index);
             }
         }
-        let mut epochs = vec![self.epoch(None, &observers)?];
+        let mut epochs = vec![self.epoch(Cause::InitialState, &observers)?];
+        // The initial state exists from the start, as if its write had completed then.
         epochs[0].ended = 0;
         for root in roots {
-            epochs.push(self.epoch(Some(root), &observers)?);
+            epochs.push(self.epoch(Cause::Operation(root), &observers)?);
         }
         // The remaining operations were never observed; each directly precedes an
         // overwrite.
@@ -174,18 +183,19 @@ impl<M: Model> Causes<'_, '_, M> {
         merge_epochs(epochs)
     }
 
-    /// Builds the epoch that starts with `root`, or with the initial state.
-    fn epoch(&mut self, root: Option<usize>, observers: &Observers) -> Option<Epoch> {
+    /// Builds the epoch that starts with `root`.
+    fn epoch(&mut self, root: Cause, observers: &Observers) -> Option<Epoch> {
         let mut epoch = Epoch {
             ended: NEVER,
             ..Epoch::default()
         };
         let mut state = self.model.initial();
-        if let Some(root) = root {
+        if let Cause::Operation(root) = root {
             state = self.add(&mut epoch, &state, root)?;
         }
-        let mut cause = root;
-        loop {
+        // An observer that changes the state can be the cause of further ones.
+        let mut next_cause = Some(root);
+        while let Some(cause) = next_cause {
             // Nearest states first, and reads of a state before its updates.
             let mut waiting = observers.get(&cause).cloned().unwrap_or_default();
             waiting.sort_by_cached_key(|index| {
@@ -197,7 +207,7 @@ impl<M: Model> Causes<'_, '_, M> {
                     self.interval(*index).invoked,
                 )
             });
-            cause = None;
+            next_cause = None;
             for index in waiting {
                 let observed = self.observed_state(index)?;
                 while state != observed {
@@ -205,14 +215,12 @@ impl<M: Model> Causes<'_, '_, M> {
                     state = self.add(&mut epoch, &state, step)?;
                 }
                 state = self.add(&mut epoch, &state, index)?;
-                if observers.contains_key(&Some(index)) {
-                    cause = Some(index);
+                if observers.contains_key(&Cause::Operation(index)) {
+                    next_cause = Some(Cause::Operation(index));
                 }
             }
-            if cause.is_none() {
-                return Some(epoch);
-            }
         }
+        Some(epoch)
     }
 
     /// Returns an operation that moves `state` towards `observed`, which `reader` observed.
@@ -268,20 +276,25 @@ impl<M: Model> Causes<'_, '_, M> {
         let placed = order
             .iter()
             .filter(|index| self.response(**index).is_some());
+        if required.count() != placed.count() {
+            return false;
+        }
         let mut is_used = vec![false; self.operations.len()];
         let mut state = self.model.initial();
         let mut latest = 0;
-        let mut is_valid = required.count() == placed.count();
         for &index in order {
             let Interval { invoked, ended } = self.interval(index);
             latest = latest.max(invoked);
-            is_valid &= !std::mem::replace(&mut is_used[index], true) && ended > latest;
-            match self.step(&state, index) {
-                Some(next) if is_valid => state = next,
-                Some(_) | None => return false,
+            if is_used[index] || ended <= latest {
+                return false;
             }
+            is_used[index] = true;
+            let Some(next) = self.step(&state, index) else {
+                return false;
+            };
+            state = next;
         }
-        is_valid
+        true
     }
 }
 

@@ -1,4 +1,8 @@
 //! Depth-first search for a linearization.
+//!
+//! The search *places* one operation after another, each invoked before the first completion among
+//! the remaining ones, and backtracks if none is valid. A memo of the visited configurations keeps
+//! it from exploring the same remainder twice.
 
 use steadfast::__private::collections::{CompactSort, SortedSet};
 
@@ -26,9 +30,24 @@ enum Placed {
 #[derive(Debug, Clone, Copy)]
 enum Cursor {
     Required(Option<Event>),
-    Lasting { class: usize, enables: bool },
-    Expiring { index: usize, enables: bool },
+    Lasting { class: usize, pass: Pass },
+    Expiring { index: usize, pass: Pass },
     Done,
+}
+
+/// One of the two passes over the optional operations. Each operation is placed in only one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Those that immediately enable a required operation.
+    Enabling,
+    Remaining,
+}
+
+/// An operation to try in the current configuration.
+struct Candidate {
+    operation: Placed,
+    /// The pass that has selected it, if it is optional.
+    pass: Option<Pass>,
 }
 
 /// One placement, with the data needed to undo it.
@@ -61,11 +80,13 @@ pub(crate) struct Search<'a, M: Model> {
     low: usize,
     /// The last word of `bits` that has a one, plus one.
     high: usize,
+    /// The number of required operations that are not placed.
     remaining: usize,
     /// The latest invocation among the placed operations.
     latest: u64,
     steps: u64,
     farthest: u64,
+    /// Reusable buffers for the arguments of [`Memo::insert`].
     words: Vec<u32>,
     spent: Vec<u32>,
     watch: Option<Watch>,
@@ -196,35 +217,37 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     pub(crate) fn run(&mut self) -> SearchResult {
-        let outcome = self
-            .push(Placed::Nothing, self.state)
-            .and_then(|()| self.descend());
-        match outcome {
-            Ok(found) => found,
-            Err(bound) => SearchResult::Unknown(bound),
-        }
+        self.push(Placed::Nothing, self.state)
+            .and_then(|()| self.descend())
+            .unwrap_or_else(SearchResult::Unknown)
     }
 
     fn descend(&mut self) -> Result<SearchResult, Bound> {
         while self.remaining > 0 {
-            let Some((placed, enables)) = self.candidate() else {
-                if !self.pop() {
+            let Some(Candidate { operation, pass }) = self.candidate() else {
+                self.pop();
+                if self.stack.is_empty() {
                     return Ok(SearchResult::Illegal);
                 }
                 continue;
             };
-            if let Some(next) = self.try_step(placed)?
-                && (enables.is_none() || enables == Some(self.enables_required(next)?))
-            {
-                self.push(placed, next)?;
+            let Some(next) = self.try_step(operation)? else {
+                continue;
+            };
+            let belongs_to_pass = match pass {
+                None => true,
+                Some(Pass::Enabling) => self.enables_required(next)?,
+                Some(Pass::Remaining) => !self.enables_required(next)?,
+            };
+            if belongs_to_pass {
+                self.push(operation, next)?;
             }
         }
         Ok(SearchResult::Linearizable)
     }
 
-    /// Returns the next candidate in the current configuration, and whether it must or must
-    /// not enable a required operation (`None` if either is allowed).
-    fn candidate(&mut self) -> Option<(Placed, Option<bool>)> {
+    /// Returns the next candidate in the current configuration, and advances its cursor.
+    fn candidate(&mut self) -> Option<Candidate> {
         let frame = self.stack.last_mut()?;
         loop {
             match frame.cursor {
@@ -232,31 +255,42 @@ impl<'a, M: Model> Search<'a, M> {
                     if let Some(operation) = event.and_then(Pending::invocation) {
                         let next = event.and_then(|event| self.pending.after(event));
                         frame.cursor = Cursor::Required(next);
-                        return Some((Placed::Required(operation), None));
+                        return Some(Candidate {
+                            operation: Placed::Required(operation),
+                            pass: None,
+                        });
                     }
                     frame.cursor = Cursor::Lasting {
                         class: 0,
-                        enables: true,
+                        pass: Pass::Enabling,
                     };
                 }
-                Cursor::Lasting { class, enables } => {
+                Cursor::Lasting { class, pass } => {
                     let Some((found, class)) = self.optional.lasting(class, frame.frontier) else {
                         let index = self.optional.begin(self.latest);
-                        frame.cursor = Cursor::Expiring { index, enables };
+                        frame.cursor = Cursor::Expiring { index, pass };
                         continue;
                     };
-                    frame.cursor = Cursor::Lasting { class, enables };
-                    return Some((Placed::Optional(found), Some(enables)));
+                    frame.cursor = Cursor::Lasting { class, pass };
+                    return Some(Candidate {
+                        operation: Placed::Optional(found),
+                        pass: Some(pass),
+                    });
                 }
-                Cursor::Expiring { index, enables } => {
+                Cursor::Expiring { index, pass } => {
                     let found = self.optional.expiring(index, frame.frontier, self.latest);
                     if let Some((found, index)) = found {
-                        frame.cursor = Cursor::Expiring { index, enables };
-                        return Some((Placed::Optional(found), Some(enables)));
+                        frame.cursor = Cursor::Expiring { index, pass };
+                        return Some(Candidate {
+                            operation: Placed::Optional(found),
+                            pass: Some(pass),
+                        });
                     }
-                    frame.cursor = if enables && !self.is_greedy {
-                        let enables = false;
-                        Cursor::Lasting { class: 0, enables }
+                    frame.cursor = if pass == Pass::Enabling && !self.is_greedy {
+                        Cursor::Lasting {
+                            class: 0,
+                            pass: Pass::Remaining,
+                        }
                     } else {
                         Cursor::Done
                     };
@@ -280,7 +314,7 @@ impl<'a, M: Model> Search<'a, M> {
         let Some(item) = self.item(candidate) else {
             return Ok(None);
         };
-        self.step()?;
+        self.count_step()?;
         let after_optional = self
             .stack
             .last()
@@ -300,7 +334,8 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(Some(self.states.number(next)))
     }
 
-    fn step(&mut self) -> Result<(), Bound> {
+    /// Counts one step, and fails if none is left.
+    fn count_step(&mut self) -> Result<(), Bound> {
         if self.steps >= self.bounds.steps {
             let steps = self.bounds.steps;
             return Err(Bound::Steps { steps });
@@ -314,7 +349,7 @@ impl<'a, M: Model> Search<'a, M> {
     fn enables_required(&mut self, state: u32) -> Result<bool, Bound> {
         let mut event = self.pending.first();
         while let Some(operation) = event.and_then(Pending::invocation) {
-            self.step()?;
+            self.count_step()?;
             let item = &self.items[self.required[operation as usize]];
             let state = self.states.get(state);
             if !self.model.overwrites(item.call, item.answer)
@@ -338,9 +373,9 @@ impl<'a, M: Model> Search<'a, M> {
                 // alternatives need no search, and the previous frame keeps `Cursor::Done`.
                 Some(operation) => self.place(Placed::Required(operation), self.state),
                 None => {
-                    if self.insert()?
-                        && let Some(frame) = self.stack.last_mut()
-                    {
+                    // A redundant configuration keeps `Cursor::Done`, and is popped next.
+                    let is_new = self.insert()?;
+                    if is_new && let Some(frame) = self.stack.last_mut() {
                         frame.frontier = frontier;
                         frame.cursor = Cursor::Required(self.pending.first());
                     }
@@ -370,6 +405,7 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(None)
     }
 
+    /// Records the progress up to `frontier`, and the data for the watched operation.
     fn visit(&mut self, frontier: u64) {
         self.farthest = self.farthest.max(frontier);
         let Some(watch) = &mut self.watch else {
@@ -419,10 +455,10 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Undoes the last placement. Returns whether any frame remains.
-    fn pop(&mut self) -> bool {
+    /// Undoes the last placement.
+    fn pop(&mut self) {
         let Some(frame) = self.stack.pop() else {
-            return false;
+            return;
         };
         self.state = frame.state_before;
         self.latest = frame.latest_before;
@@ -438,7 +474,6 @@ impl<'a, M: Model> Search<'a, M> {
             }
             Placed::Optional(operation) => self.optional.unplace(operation),
         }
-        !self.stack.is_empty()
     }
 
     /// Records the current configuration and returns whether it needs to be explored.

@@ -8,18 +8,26 @@ use super::problem::{Item, NEVER};
 use crate::check::linearizability::Model;
 
 /// Operations that may or may not take effect, numbered by the position at which they
-/// expire. Those that never expire are called *lasting* and come last.
+/// expire. One *expires* when an operation that was invoked after its end is placed. Those that
+/// never expire are called *lasting* and come last.
+///
+/// The methods take the search's progress as `latest`, the latest invocation among the placed
+/// operations, and `frontier`, the first completion among the unplaced required ones. An operation
+/// is *available* if it is not placed, was invoked before `frontier`, and does not end before
+/// `latest`.
 ///
 /// Lasting operations with the same call form a class. A class is placed in invocation
 /// order, because its earliest member can substitute for any other.
 pub(crate) struct Optional {
+    /// The item index and the invocation position of each operation, by number.
     items: Vec<usize>,
     invoked: Vec<u64>,
     /// The end positions of the expiring operations, ascending.
     ends: Vec<u64>,
     /// The expiring operations, in invocation order.
     by_invocation: Vec<u32>,
-    /// The prefix maxima of `by_invocation`.
+    /// The prefix maxima of `by_invocation`. They ascend, so a binary search can skip a prefix that
+    /// has entirely expired.
     prefix_maxima: Vec<u32>,
     /// For each class, the range of operation numbers not yet placed.
     classes: Vec<Range<u32>>,
@@ -128,6 +136,7 @@ impl Optional {
         .map(|(index, number)| (*number, index + 1))
     }
 
+    /// Marks an available operation as placed. A lasting one must be the next of its class.
     pub(crate) fn place(&mut self, operation: u32) {
         let index = self.placed.partition_point(|placed| *placed < operation);
         self.placed.insert(index, operation);
@@ -137,6 +146,7 @@ impl Optional {
         }
     }
 
+    /// Undoes the latest [`place`](Self::place).
     pub(crate) fn unplace(&mut self, operation: u32) {
         let index = self.placed.partition_point(|placed| *placed < operation);
         self.placed.remove(index);

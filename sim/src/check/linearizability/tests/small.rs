@@ -230,8 +230,8 @@ fn assert_witness_is_accurate<M: Model>(model: &M, operations: &Operations<'_, M
         return;
     }
     let farthest = search.farthest();
-    let between = (farthest, NEVER);
-    let witness = explain(model, "".into(), operations, between, Bounds::default());
+    let between = farthest..=NEVER;
+    let witness = explain(model, "".into(), operations, &between, Bounds::default());
     let (_, end) = witness.window;
     let is_linearizable_until = |end, keep: &[usize]| -> bool {
         has_order(

@@ -1,5 +1,7 @@
 //! Computes the witness for a non-linearizable history.
 
+use std::ops::RangeInclusive;
+
 use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 
@@ -28,21 +30,23 @@ fn limit_steps(bounds: Bounds) -> Bounds {
 }
 
 /// Explains why an object's operations are not linearizable. The history may be
-/// linearizable up to the first position in `between`, and is certainly not up to the
-/// second.
+/// linearizable up to the start of `between`, and is certainly not up to its end.
 pub(crate) fn explain<'a, M: Model>(
     model: &'a M,
     key: Label,
     operations: &Operations<'a, M>,
-    between: (u64, u64),
+    between: &RangeInclusive<u64>,
     bounds: Bounds,
 ) -> Witness {
-    let (culprit, earliest) = find_culprit(model, operations, between, bounds);
+    let Culprit {
+        index: culprit,
+        is_earliest,
+    } = find_culprit(model, operations, between, bounds);
     let end = end_position(operations[culprit]);
     let conflict = minimal_conflict(model, operations, end, bounds);
     let facts = conflict.facts.iter().map(|index| operations[*index]);
     let start = facts.map(|fact| fact.invoked.position).min().unwrap_or(end);
-    let others = concurrent_changes(model, operations, &conflict.facts, (start, end));
+    let others = concurrent_changes(model, operations, &conflict.facts, start, end);
     let shown = |indices: &[usize]| -> Vec<Fact> {
         let last = &indices[indices.len().saturating_sub(SHOWN_MAX)..];
         last.iter()
@@ -52,7 +56,7 @@ pub(crate) fn explain<'a, M: Model>(
     let mut witness = Witness {
         key,
         culprit: Fact::new(operations[culprit]),
-        earliest,
+        earliest: is_earliest,
         possible: Vec::new(),
         possible_count: None,
         facts: shown(&conflict.facts),
@@ -68,24 +72,31 @@ pub(crate) fn explain<'a, M: Model>(
     witness
 }
 
-/// Returns the operation whose completion first makes the history non-linearizable, and
-/// whether it is known to be the first. Linearizability is prefix-closed, so bisection
+/// An operation whose completion ends a non-linearizable prefix of the history.
+struct Culprit {
+    index: usize,
+    /// Whether every shorter prefix is known to be linearizable.
+    is_earliest: bool,
+}
+
+/// Finds the first culprit within the step limit. Linearizability is prefix-closed, so bisection
 /// applies. The culprit is usually among the first candidates, so the stride starts small.
 fn find_culprit<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
-    (farthest, illegal_at): (u64, u64),
+    between: &RangeInclusive<u64>,
     bounds: Bounds,
-) -> (usize, bool) {
+) -> Culprit {
     let mut ends: Vec<(u64, usize)> = operations
         .iter()
         .enumerate()
         .filter(|(_, operation)| matches!(operation.outcome, Outcome::Ok(_)))
         .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
-        .filter(|(end, _)| (farthest..=illegal_at).contains(end))
+        .filter(|(end, _)| between.contains(end))
         .collect();
     ends.compact_sort();
     let mut steps_left = CULPRIT_STEPS_MAX.min(bounds.steps);
+    // Each attempt gets only a part of the remaining steps, so that later prefixes get some too.
     let mut check_prefix = |index: usize| {
         let (end, _) = ends[index];
         let share = steps_left / REFUTE_STEPS_DIVISOR;
@@ -125,16 +136,20 @@ fn find_culprit<'a, M: Model>(
         stride *= 2;
         middle = usize::midpoint(first, last).min(first + stride);
     }
-    (ends.get(last).map_or(0, |(_, index)| *index), is_earliest)
+    Culprit {
+        index: ends.get(last).map_or(0, |(_, index)| *index),
+        is_earliest,
+    }
 }
 
 /// Returns the operations outside `facts` that may have had an effect and overlap the
-/// window.
+/// window from `start` to `end`.
 fn concurrent_changes<M: Model>(
     model: &M,
     operations: &Operations<'_, M>,
     facts: &[usize],
-    (start, end): (u64, u64),
+    start: u64,
+    end: u64,
 ) -> Vec<usize> {
     let is_concurrent_change = |index: &usize| {
         let operation = operations[*index];

@@ -33,6 +33,7 @@ struct Shrinking<'a, 'b, M: Model> {
     operations: &'b Operations<'a, M>,
     end: u64,
     bounds: Bounds,
+    /// For each operation, whether its result is still required.
     kept: Vec<bool>,
     steps_left: u64,
 }
@@ -107,9 +108,8 @@ fn shrink<'a, M: Model>(
 }
 
 impl<M: Model> Shrinking<'_, '_, M> {
-    /// Returns whether the kept results contradict each other, or `None` if a bound was
-    /// hit.
-    fn contradicts(&mut self) -> Option<bool> {
+    /// Searches for a linearization in which only the kept results are required.
+    fn search(&mut self) -> SearchResult {
         let items = items_until(self.model, self.operations, self.end, |index| {
             self.kept[index]
         });
@@ -122,11 +122,7 @@ impl<M: Model> Shrinking<'_, '_, M> {
         // Include the setup cost.
         let all = steps + items.len() as u64 * STEPS_PER_ITEM;
         self.steps_left -= all.min(self.steps_left);
-        match found {
-            SearchResult::Linearizable => Some(false),
-            SearchResult::Illegal => Some(true),
-            SearchResult::Unknown(_) => None,
-        }
+        found
     }
 
     /// Weakens results, oldest first and in chunks of decreasing size, as long as the rest
@@ -137,6 +133,7 @@ impl<M: Model> Shrinking<'_, '_, M> {
         let mut chunk_size = facts.len() / 2;
         let mut minimal = facts.len() <= 1;
         while chunk_size > 0 {
+            // Only the last pass, which tests single results, establishes minimality.
             minimal = true;
             for part in facts.chunks(chunk_size) {
                 let part: Vec<usize> = part
@@ -153,13 +150,13 @@ impl<M: Model> Shrinking<'_, '_, M> {
                 for fact in &part {
                     self.kept[*fact] = false;
                 }
-                let remains = self.contradicts();
-                if remains != Some(true) {
+                let found = self.search();
+                if found != SearchResult::Illegal {
                     for fact in &part {
                         self.kept[*fact] = true;
                     }
                 }
-                minimal &= remains.is_some();
+                minimal &= !matches!(found, SearchResult::Unknown(_));
             }
             chunk_size /= 2;
         }
