@@ -1,7 +1,9 @@
 //! The output of a program, which becomes evidence or notes in the trace.
 
 use std::cell::{Cell, RefCell};
+use std::cmp::Ordering;
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 
 use steadfast_sim::__private::host::{printable, record_output, without_controls};
 
@@ -25,16 +27,24 @@ const RECORDED_MAX: u32 = 20_000;
 /// The output of a program.
 #[derive(Default)]
 pub(super) struct Console {
+    /// The unfinished lines of each [`Stream`].
     lines: [RefCell<Lines>; 3],
     /// The end of each stream, in which the text that marks a host as ready may have begun.
     tails: [RefCell<Vec<u8>>; 3],
     last_errors: RefCell<VecDeque<String>>,
     /// The second of the last write, and the number of ordinary lines in that second.
     second: Cell<u64>,
-    recorded: Cell<u32>,
-    /// Whether the device for assertions has been opened, and whether it has been written to.
-    pub(super) has_opened_assertions: Cell<bool>,
-    has_written_assertions: Cell<bool>,
+    lines_in_second: Cell<u32>,
+    assertions: Cell<AssertionDevice>,
+}
+
+/// The use that a program has made of the device for assertions. It only advances.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum AssertionDevice {
+    #[default]
+    Unused,
+    Opened,
+    Written,
 }
 
 impl Console {
@@ -53,16 +63,23 @@ impl Console {
                 .take()
                 .flush(&evidence(reader, stream));
             for line in lines {
+                // A host can end in the middle of an object, which the reader would reject.
                 let reader = reader.filter(|reader| !reader.is_truncated(&line.bytes));
                 self.record(kernel, reader, stream, &line);
             }
         }
     }
 
+    /// Records that the program has opened the device for assertions.
+    pub(super) fn open_assertions(&self) {
+        self.assertions
+            .update(|state| state.max(AssertionDevice::Opened));
+    }
+
     /// Returns whether the program appears to keep assertions in a buffer.
     pub(super) fn may_hold_assertions(&self) -> bool {
         let is_mid_line = !self.lines[Stream::Assertions as usize].borrow().is_empty();
-        is_mid_line || self.has_opened_assertions.get() && !self.has_written_assertions.get()
+        is_mid_line || self.assertions.get() == AssertionDevice::Opened
     }
 
     /// Appends the last lines of standard error to the description of an exit.
@@ -73,11 +90,10 @@ impl Console {
             .fold(exit, |text, line| format!("{text}; {line}"))
     }
 
+    /// Processes the bytes of a write. They are discarded if they exceed a limit on output.
     pub(super) fn write(&self, call: Call<'_>, stream: Stream, bytes: &[u8]) {
         let kernel = call.kernel;
-        if !admit_output(&kernel.runtime, kernel.program.name, stream, bytes)
-            || !is_within_limits(kernel, bytes)
-        {
+        if enforce_limits(kernel, stream, bytes).is_break() {
             return;
         }
         let reader = kernel.program.process.reader.as_ref();
@@ -85,11 +101,13 @@ impl Console {
             let mut tail = self.tails[stream as usize].borrow_mut();
             reader.watch(&kernel.runtime, kernel.program.name, &mut tail, bytes);
         }
-        self.has_written_assertions
-            .update(|has| has || stream == Stream::Assertions);
+        if stream == Stream::Assertions {
+            self.assertions.set(AssertionDevice::Written);
+        }
         let second = time::readings(kernel)[MONOTONIC] / SECOND;
-        if self.second.replace(second) != second {
-            self.recorded.set(0);
+        if second != self.second.get() {
+            self.second.set(second);
+            self.lines_in_second.set(0);
         }
         let mut lines = self.lines[stream as usize].borrow_mut();
         if kernel.machine.has(Feature::UnmixedValues) {
@@ -108,18 +126,17 @@ impl Console {
     fn record(&self, kernel: &Kernel, reader: Option<&Reader>, stream: Stream, line: &Line) {
         let name = kernel.program.name;
         let text = String::from_utf8_lossy(&line.bytes);
-        let reader = reader.filter(|_| !line.is_rest || stream == Stream::Assertions);
-        if reader.is_some_and(|reader| reader.consume(&kernel.runtime, name, stream, &text)) {
-            return;
+        // The rest of a log message is no event, even if it starts like one. The device for
+        // assertions receives no log messages.
+        let may_be_evidence = !line.is_rest || stream == Stream::Assertions;
+        if may_be_evidence && let Some(reader) = reader {
+            let is_consumed = reader.consume(&kernel.runtime, name, stream, &text);
+            if is_consumed {
+                return;
+            }
         }
         for part in parts(&text) {
-            match self.recorded.replace(self.recorded.get() + 1) {
-                ..RECORDED_MAX => record_output(&kernel.runtime, name, &clean(kernel, part)),
-                RECORDED_MAX => kernel.runtime.note(format!(
-                    "{name} has printed {RECORDED_MAX} lines in this second; the rest are omitted"
-                )),
-                _ => {}
-            }
+            self.record_ordinary(kernel, part);
             if stream == Stream::Errors {
                 let mut lines = self.last_errors.borrow_mut();
                 lines.push_back(clean(kernel, part));
@@ -127,6 +144,20 @@ impl Console {
                     lines.pop_front();
                 }
             }
+        }
+    }
+
+    /// Records a line in the trace, unless this second already has [`RECORDED_MAX`] lines.
+    fn record_ordinary(&self, kernel: &Kernel, line: &str) {
+        let name = kernel.program.name;
+        let earlier = self.lines_in_second.get();
+        self.lines_in_second.set(earlier + 1);
+        match earlier.cmp(&RECORDED_MAX) {
+            Ordering::Less => record_output(&kernel.runtime, name, &clean(kernel, line)),
+            Ordering::Equal => kernel.runtime.note(format!(
+                "{name} has printed {RECORDED_MAX} lines in this second; the rest are omitted"
+            )),
+            Ordering::Greater => {}
         }
     }
 }
@@ -140,15 +171,20 @@ fn clean(kernel: &Kernel, text: &str) -> String {
     }
 }
 
+/// Returns the predicate for the JSON objects of `stream` that are meant for the simulator.
 fn evidence(reader: Option<&Reader>, stream: Stream) -> impl Fn(&[u8]) -> bool {
     move |object| reader.is_some_and(|reader| reader.is_evidence(stream, object))
 }
 
-/// Counts the bytes of a write, and fails the run if it has printed too much.
-fn is_within_limits(kernel: &Kernel, bytes: &[u8]) -> bool {
+/// Counts a write towards the limits on output. If it exceeds one, ends the run and breaks.
+fn enforce_limits(kernel: &Kernel, stream: Stream, bytes: &[u8]) -> ControlFlow<()> {
     let Kernel {
         runtime, program, ..
     } = kernel;
+    let is_admitted = admit_output(runtime, program.name, stream, bytes);
+    if !is_admitted {
+        return ControlFlow::Break(());
+    }
     let newlines = String::from_utf8_lossy(bytes).matches('\n').count();
     let lines = {
         let mut state = kernel.machine.persistent_state();
@@ -157,7 +193,14 @@ fn is_within_limits(kernel: &Kernel, bytes: &[u8]) -> bool {
     };
     if lines > LINES_MAX {
         Reader::refuse_volume(runtime, program.name, &format!("{LINES_MAX} lines"));
-        return false;
+        return ControlFlow::Break(());
     }
-    program.process.reader.is_none() || Reader::admit(runtime, program.name, bytes.len() - newlines)
+    // Only a workload limits the number of bytes.
+    if program.process.reader.is_some() {
+        let is_admitted = Reader::admit(runtime, program.name, bytes.len() - newlines);
+        if !is_admitted {
+            return ControlFlow::Break(());
+        }
+    }
+    ControlFlow::Continue(())
 }

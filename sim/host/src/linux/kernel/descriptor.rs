@@ -29,6 +29,10 @@ use crate::workload::Stream;
 /// The limit on the descriptors of a process.
 pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
 
+/// The number of threads that block on one open file at a time; the others wait for their turn.
+/// A simulated socket keeps a limited number of wakers.
+const BLOCKED_MAX: u32 = 32;
+
 /// The flags of `open` that stay with the open file.
 const STATUS_FLAGS: i32 = libc::O_ACCMODE
     | libc::O_APPEND
@@ -224,8 +228,23 @@ impl Description {
             .with(libc::EPOLLWRNORM, events.mask & libc::EPOLLOUT != 0)
     }
 
+    /// Waits for exclusive use of the offset.
+    pub(super) async fn lock_offset(&self) -> Entered<'_> {
+        self.enter(1).await
+    }
+
+    /// Waits until the caller may block on this file. A call with a deadline enters at once,
+    /// because waiting here could outlast it.
+    pub(super) async fn enter_to_wait(&self, deadline: Option<u64>) -> Entered<'_> {
+        let limit = match deadline {
+            Some(_) => u32::MAX,
+            None => BLOCKED_MAX,
+        };
+        self.enter(limit).await
+    }
+
     /// Waits until fewer than `limit` threads hold a guard of this file, and returns one.
-    pub(super) async fn enter(&self, limit: u32) -> Entered<'_> {
+    async fn enter(&self, limit: u32) -> Entered<'_> {
         poll_fn(|context| {
             if self.users.get() < limit {
                 return Poll::Ready(());

@@ -57,7 +57,7 @@ pub(super) async fn list(call: Call<'_>, descriptor: i32, address: u64, room: u3
     if matches!(&description.object, Object::Installed(file) if !file.node.is_directory()) {
         return fail(Errno::ENOTDIR);
     }
-    let _offset = description.enter(1).await;
+    let _offset = description.lock_offset().await;
     let offset = &description.offset;
     if offset.get() == 0 {
         let is_on_disk = matches!(description.object, Object::File(_))

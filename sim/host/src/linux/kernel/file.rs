@@ -78,7 +78,7 @@ async fn position(
 ) -> Outcome<(u64, impl Sized)> {
     let guard = match at {
         Some(_) => None,
-        None => Some(description.enter(1).await),
+        None => Some(description.lock_offset().await),
     };
     let offset = at.unwrap_or(description.offset.get());
     let is_aligned = offset.is_multiple_of(SECTOR) && data.is_aligned(SECTOR as usize);
@@ -118,13 +118,22 @@ pub(super) async fn read(
     Ok(bytes.len() as i64)
 }
 
-/// Writes to a file. `syncs` has the effect of `O_DSYNC` for this write.
+/// The durability of one write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Durability {
+    /// The flags of the open file decide.
+    AsOpened,
+    /// It is synced, as with `O_DSYNC`.
+    Synced,
+}
+
+/// Writes to a file. `at` is the offset of `pwrite`.
 pub(super) async fn write(
     call: Call<'_>,
     description: &Description,
     data: Data<'_>,
     at: Option<u64>,
-    syncs: bool,
+    durability: Durability,
 ) -> Outcome {
     let file = File::from_description(description, Errno::ESPIPE)?;
     let (offset, _guard) = position(description, data, at).await?;
@@ -144,7 +153,7 @@ pub(super) async fn write(
         description.offset.set(end);
     }
     let written = end - bytes.len() as u64..end;
-    if syncs || description.has(libc::O_DSYNC) {
+    if durability == Durability::Synced || description.has(libc::O_DSYNC) {
         file.file.sync_range(written).await?;
     } else if description.has(libc::O_DIRECT) {
         mark_direct(&file.file, written);
@@ -154,8 +163,10 @@ pub(super) async fn write(
 
 pub(super) async fn seek(call: Call<'_>, descriptor: i32, distance: i64, whence: i32) -> Outcome {
     let description = call.description(descriptor)?;
-    description.len().ok_or(Errno::ESPIPE)?;
-    let _offset = description.enter(1).await;
+    if !description.is_seekable() {
+        return fail(Errno::ESPIPE);
+    }
+    let _offset = description.lock_offset().await;
     let len = description.len().unwrap_or(0);
     let is_inside = (distance as u64) < len;
     let offset = match whence {

@@ -11,9 +11,9 @@ use super::address::Address;
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
 use super::control::{self, Passed};
 use super::descriptor::{Description, Object};
-use super::file;
+use super::file::{self, Durability};
 use super::signal::{self, Info};
-use super::socket::{BLOCKED_MAX, Protocol, Socket};
+use super::socket::{Protocol, Socket};
 use crate::platform::memory::Buffers;
 
 /// The maximum number of bytes in one attempt to write to a socket or pipe. It exceeds their
@@ -124,7 +124,7 @@ async fn write_data(
     at: Option<u64>,
 ) -> Outcome {
     if at.is_some() || description.is_seekable() {
-        return file::write(call, description, data, at, false).await;
+        return file::write(call, description, data, at, Durability::AsOpened).await;
     }
     send(call, description, data, 0, Envelope::default()).await
 }
@@ -283,12 +283,7 @@ async fn receive(
     flags: i32,
 ) -> Outcome<(i64, Received)> {
     let deadline = description.deadline(call.kernel, flags, libc::SO_RCVTIMEO);
-    let limit = if deadline.is_none() {
-        BLOCKED_MAX
-    } else {
-        u32::MAX
-    };
-    let _entered = description.enter(limit).await;
+    let _entered = description.enter_to_wait(deadline).await;
     let peeks = flags & libc::MSG_PEEK != 0;
     let waits_for_all = flags & libc::MSG_WAITALL != 0;
     let mut done = 0;

@@ -242,7 +242,7 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
         Place::Open(description) => return descriptor::add(kernel, description, flags, 0),
         Place::Device(device) => {
             if let Device::Output(Stream::Assertions) = device {
-                kernel.program.console.has_opened_assertions.set(true);
+                kernel.program.console.open_assertions();
             }
             Object::Device(device)
         }

@@ -20,10 +20,6 @@ use super::pipe::Pipe;
 use super::tcp::Tcp;
 use super::udp::Udp;
 
-/// The number of threads that block on one socket at a time; the others wait for their turn.
-/// A simulated socket keeps a limited number of wakers.
-pub(super) const BLOCKED_MAX: u32 = 32;
-
 /// The default of `net.core.somaxconn`.
 const BACKLOG_MAX: u32 = 4_096;
 
@@ -277,12 +273,7 @@ pub(super) async fn accept(
     let description = call.description(descriptor)?;
     let socket = Socket::from_description(&description)?;
     let deadline = description.deadline(call.kernel, 0, libc::SO_RCVTIMEO);
-    let limit = if deadline.is_none() {
-        BLOCKED_MAX
-    } else {
-        u32::MAX
-    };
-    let _entered = description.enter(limit).await;
+    let _entered = description.enter_to_wait(deadline).await;
     let (protocol, peer) = match &socket.protocol {
         Protocol::Tcp(listener) => {
             let (tcp, peer) = call
