@@ -36,11 +36,19 @@ pub(super) fn unsupported<T>(call: Call<'_>, request: Request, feature: &str) ->
     Err(Failure::Ended)
 }
 
-/// Reports a thread that does not end its turn. `reads_clock` means that it has done so repeatedly.
-pub(super) fn spinning<T>(call: Call<'_>, reads_clock: bool) -> Outcome<T> {
+/// The behaviour of a thread that does not end its turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Spin {
+    Plain,
+    /// It has read a clock repeatedly.
+    OnClock,
+}
+
+/// Reports a thread that does not end its turn.
+pub(super) fn spinning<T>(call: Call<'_>, spin: Spin) -> Outcome<T> {
     let limit = call.kernel.program.process.spin_limit;
     let site = locate(call);
-    let advice = if reads_clock {
+    let advice = if spin == Spin::OnClock {
         "it has read the clock repeatedly, and computation takes no simulated time: if it measures \
          its own speed, configure a fixed amount of work; otherwise raise `spin_limit`"
     } else {

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use super::call::{Call, Failure, Outcome, Request};
 use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
 use super::legacy::Feature;
+use super::report::Spin;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
 use super::time::{self, MONOTONIC, WALL};
@@ -41,6 +43,14 @@ const TURN_TIME: u64 = 1_000;
 /// of jitter entropy refuse a counter that does not vary.
 const JITTER_MAX: u64 = 256;
 
+/// The calls that no other thread can observe.
+const PRIVATE_CALLS: [i64; 4] = [
+    libc::SYS_rt_sigreturn,
+    libc::SYS_set_robust_list,
+    libc::SYS_sigaltstack,
+    request::DIVERT,
+];
+
 /// The calls with which libraries read a file that they have opened.
 const READING_CALLS: [i64; 6] = [
     libc::SYS_close,
@@ -52,13 +62,32 @@ const READING_CALLS: [i64; 6] = [
 ];
 
 /// The reason why a thread's turn has ended.
-pub(super) enum Turn {
+enum Turn {
     Call(Request),
     /// It has read the time stamp counter many times, or has entered the handler of a fault.
     Yield,
     /// It measures its own speed, and its reading of a clock takes this time.
     Measurement(Duration),
     Cycle(Cycle),
+}
+
+/// The way in which a call affects its thread's turn.
+#[derive(Clone, Copy)]
+enum Cost {
+    /// It uses an open file of `/proc`, and neither ends the turn nor counts as CPU time. A seed's
+    /// schedule is thus the same whether or not a file that a runtime probes is simulated.
+    Free,
+    /// No other thread can observe it, so it need not end the turn.
+    Private,
+    /// Other tasks may run after it.
+    Ordinary,
+}
+
+/// Whether a call had to wait for its result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Immediate,
+    Blocked,
 }
 
 /// A guard that counts a task of a process.
@@ -73,6 +102,7 @@ impl Drop for Task {
 
 /// Runs a thread until it or its process ends.
 pub(super) fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) -> impl Future<Output = ()> {
+    // The task counts before its first poll, and until it is dropped even if it is never polled.
     kernel.tasks.update(|count| count + 1);
     let task = Task(kernel);
     async move {
@@ -93,6 +123,7 @@ async fn run_until_end(kernel: &Rc<Kernel>, thread: &Thread) {
             return Poll::Ready(());
         }
         thread.waker.borrow_mut().clone_from(context.waker());
+        // The main thread's task also drives the timer of `alarm` and `setitimer`.
         while thread.id == kernel.id && kernel.alarm.read(kernel, context).is_ready() {
             signal::send(kernel, Info::from_kernel(libc::SIGALRM));
         }
@@ -111,17 +142,24 @@ async fn serve(call: Call<'_>) -> Outcome<()> {
         }
         let turn = resume(call, &mut calibration)?;
         if !matches!(turn, Turn::Measurement(_)) {
-            calibration.end_turn(matches!(turn, Turn::Yield) || is_reading_clock(call.thread));
+            let is_at_reading = matches!(turn, Turn::Yield) || is_reading_clock(call.thread);
+            calibration.end_turn(is_at_reading);
         }
         let completion = match turn {
             Turn::Measurement(pause) => {
                 call.kernel.runtime.sleep(pause).await;
                 Completion::Preempted
             }
-            Turn::Call(request) if divert(call, request)? => continue,
-            Turn::Call(request) => perform(call, request, &mut pace).await?,
+            Turn::Call(request) => {
+                let is_diverted = divert(call, request)?;
+                if is_diverted {
+                    continue;
+                }
+                perform(call, request, &mut pace).await?
+            }
             Turn::Yield => {
-                pace.wait(call, libc::SYS_sched_yield, false).await;
+                pace.wait(call, libc::SYS_sched_yield, Progress::Immediate)
+                    .await;
                 Completion::Preempted
             }
             Turn::Cycle(cycle) => {
@@ -133,7 +171,8 @@ async fn serve(call: Call<'_>) -> Outcome<()> {
     }
 }
 
-/// Sends a linked program to its `main` instead of the test harness, if this is the moment.
+/// Sends a linked program to its `main` instead of the test harness. The `poll` with which the
+/// standard library checks the standard descriptors is the moment for that. Returns whether it has.
 fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
     let mut executable = call.kernel.executable.borrow_mut();
     let diversion = executable
@@ -147,28 +186,24 @@ fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
     Ok(true)
 }
 
+/// Serves a call, and then lets other tasks run if its [`Cost`] requires that.
 async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<Completion> {
     // Earlier, the C library's many uses of `cpuid` would each stop the thread.
     let has_called = std::mem::replace(&mut call.kernel.executable.borrow_mut().has_called, true);
     if !has_called && call.kernel.machine.has(Feature::HiddenRandomness) {
         call.thread.tracee.hide_hardware_randomness();
     }
-    // No other thread can observe these calls, so they need not end the turn.
-    let is_private = call.kernel.executable.borrow().is_loading()
-        || [
-            libc::SYS_rt_sigreturn,
-            libc::SYS_set_robust_list,
-            libc::SYS_sigaltstack,
-            request::DIVERT,
-        ]
-        .contains(&request.number);
-    let is_free = pace.is_free(call, request);
+    // Both depend on state that the call may change, such as the descriptor that it closes.
+    let cost = pace.charge(call, request);
     let moment = moment::of(call, request);
-    let mut polls = 0;
+    let mut progress = Progress::Immediate;
     let mut serving = pin!(dispatch(call, request));
     let outcome = poll_fn(|context| {
-        polls += 1;
-        serving.as_mut().poll(context)
+        let polled = serving.as_mut().poll(context);
+        if polled.is_pending() {
+            progress = Progress::Blocked;
+        }
+        polled
     });
     let completion = match outcome.await {
         Ok(result) => {
@@ -188,11 +223,14 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
     if call.kernel.has_ended() {
         return Err(Failure::Ended);
     }
-    if is_free {
-        call.thread.cpu_time.update(|time| time - TURN_TIME);
-        call.kernel.cpu_time.update(|time| time - TURN_TIME);
-    } else if !is_private {
-        pace.wait(call, request.number, polls > 1).await;
+    match cost {
+        Cost::Free => {
+            // This undoes the charge in `resume`.
+            call.thread.cpu_time.update(|time| time - TURN_TIME);
+            call.kernel.cpu_time.update(|time| time - TURN_TIME);
+        }
+        Cost::Private => {}
+        Cost::Ordinary => pace.wait(call, request.number, progress).await,
     }
     Ok(completion)
 }
@@ -204,7 +242,7 @@ async fn wait_in_cycle(call: Call<'_>, cycle: &Cycle) -> Outcome<()> {
     let mut waited = Duration::ZERO;
     while cycle.persists(call.memory) && !call.thread.signals.is_interrupted() {
         if waited >= limit {
-            return report::spinning(call, false);
+            return report::spinning(call, Spin::Plain);
         }
         call.kernel.runtime.sleep(pause).await;
         waited += pause;
@@ -224,58 +262,17 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     for (clock, reading) in clocks.times.iter().zip(time::readings(kernel)) {
         clock.store(reading, Relaxed);
     }
-    // The stub stops the thread once the counter exceeds the maximum, so the counter is ahead of
-    // the number of readings by as much as the observed one is early.
-    let lead_for = |observed: u32| (READINGS_MAX + 1).saturating_sub(observed);
-    let mut lead = if kernel.machine.has(Feature::Calibration) {
-        lead_for(calibration.first_reading())
-    } else {
-        0
-    };
-    clocks.readings.store(lead, Relaxed);
+    let first_observed = kernel
+        .machine
+        .has(Feature::Calibration)
+        .then(|| calibration.first_reading());
+    let readings = Readings::set(&clocks.readings, 0, first_observed);
     if kernel.shares_memory.get() {
         kernel.runtime.files().expect_mapped_writes();
     }
     thread.cpu_time.update(|time| time + TURN_TIME);
     kernel.cpu_time.update(|time| time + TURN_TIME);
-    let turn = loop {
-        match run_until_stop(call, kernel.program.process.spin_limit) {
-            Ok(Stop::Call) if lead > 0 && is_reading_clock(thread) => {}
-            Ok(Stop::Call) => break Turn::Call(Request::from_registers(thread)),
-            Ok(Stop::Cycle(cycle)) => break Turn::Cycle(cycle),
-            Ok(Stop::TimeStamp) => {
-                read_time_stamp(call);
-                if clocks.readings.fetch_add(1, Relaxed) < READINGS_MAX {
-                    continue;
-                } else if lead == 0 {
-                    break Turn::Yield;
-                }
-            }
-            Ok(Stop::Fault(signal, information)) => {
-                if !signal::handle_fault(call, signal, &information) {
-                    return report::fault(call, signal);
-                }
-                break Turn::Yield;
-            }
-            Ok(Stop::Timeout) => {
-                let readings = clocks.readings.load(Relaxed).wrapping_sub(lead);
-                return report::spinning(call, readings > 1);
-            }
-            Err(_) => {
-                kernel.fail(
-                    invariants::NO_PROCESS_DIES,
-                    "was killed from outside the simulation",
-                );
-                return Err(Failure::Ended);
-            }
-        }
-        let readings = READINGS_MAX + 1 - lead;
-        lead = match calibration.observe(call) {
-            Verdict::Continue(later) => later.map_or(0, |later| lead_for(readings + later)),
-            Verdict::Pause(pause) => break Turn::Measurement(pause),
-        };
-        clocks.readings.store(readings + lead, Relaxed);
-    };
+    let turn = run_turn(call, calibration, readings)?;
     // Reading a clock makes its faults effective.
     if clocks.was_read[MONOTONIC].swap(false, Relaxed) {
         kernel.runtime.now();
@@ -284,6 +281,93 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
         kernel.runtime.unix_time();
     }
     Ok(turn)
+}
+
+/// Runs the thread through the stops that do not end its turn: readings of the time stamp counter,
+/// and readings that `calibration` observes without a pause.
+fn run_turn(
+    call: Call<'_>,
+    calibration: &mut Calibration,
+    mut readings: Readings<'_>,
+) -> Outcome<Turn> {
+    let Call { kernel, thread, .. } = call;
+    loop {
+        let Ok(stop) = run_until_stop(call, kernel.program.process.spin_limit) else {
+            let detail = "was killed from outside the simulation";
+            kernel.fail(invariants::NO_PROCESS_DIES, detail);
+            return Err(Failure::Ended);
+        };
+        let observed = match stop {
+            Stop::Call => match readings.observed {
+                Some(observed) if is_reading_clock(thread) => observed,
+                Some(_) | None => return Ok(Turn::Call(Request::from_registers(thread))),
+            },
+            Stop::TimeStamp => {
+                read_time_stamp(call);
+                let stops = readings.count_time_stamp();
+                match readings.observed {
+                    _ if !stops => continue,
+                    Some(observed) => observed,
+                    None => return Ok(Turn::Yield),
+                }
+            }
+            Stop::Cycle(cycle) => return Ok(Turn::Cycle(cycle)),
+            Stop::Fault(signal, information) => {
+                let is_handled = signal::handle_fault(call, signal, &information);
+                return if is_handled {
+                    Ok(Turn::Yield)
+                } else {
+                    report::fault(call, signal)
+                };
+            }
+            Stop::Timeout if readings.taken() > 1 => return report::spinning(call, Spin::OnClock),
+            Stop::Timeout => return report::spinning(call, Spin::Plain),
+        };
+        match calibration.observe(call) {
+            Verdict::Continue(later) => {
+                let next = later.map(|later| observed + later);
+                readings = Readings::set(readings.counter, observed, next);
+            }
+            Verdict::Pause(pause) => return Ok(Turn::Measurement(pause)),
+        }
+    }
+}
+
+/// The count of a thread's clock readings in one turn.
+///
+/// The stub stops the thread when the shared counter exceeds [`READINGS_MAX`]. To stop it at an
+/// earlier reading, the counter runs ahead of the true count.
+struct Readings<'a> {
+    counter: &'a AtomicU32,
+    /// The number of the reading at which the thread stops to be observed. Without one, it stops
+    /// only to yield.
+    observed: Option<u32>,
+}
+
+impl<'a> Readings<'a> {
+    /// Sets the counter of a thread that has `taken` readings, so that it stops at `observed`.
+    fn set(counter: &'a AtomicU32, taken: u32, observed: Option<u32>) -> Self {
+        // The turn ends before any later reading.
+        let observed = observed.filter(|observed| *observed <= READINGS_MAX);
+        let readings = Self { counter, observed };
+        counter.store(taken + readings.lead(), Relaxed);
+        readings
+    }
+
+    /// Returns the amount by which the counter is ahead.
+    fn lead(&self) -> u32 {
+        self.observed
+            .map_or(0, |observed| READINGS_MAX + 1 - observed)
+    }
+
+    fn taken(&self) -> u32 {
+        self.counter.load(Relaxed).wrapping_sub(self.lead())
+    }
+
+    /// Counts an `rdtsc`, which bypasses the stub. Returns whether the stub would stop the thread.
+    fn count_time_stamp(&self) -> bool {
+        self.counter.fetch_add(1, Relaxed) >= READINGS_MAX
+    }
 }
 
 /// Returns whether a thread has stopped in the stub because of its number of readings.
@@ -317,14 +401,14 @@ struct Pace {
     calls: u32,
     /// The number of pauses since the thread last blocked.
     pauses: u32,
-    /// The number of consecutive [free](Self::is_free) calls.
+    /// The number of consecutive [free](Cost::Free) calls.
     free_calls: u32,
 }
 
 impl Pace {
-    /// Returns whether a call uses an open file of `/proc`, and takes no time. A seed's schedule is
-    /// thus the same whether or not a file that a runtime probes is simulated.
-    fn is_free(&mut self, call: Call<'_>, request: Request) -> bool {
+    /// Returns the cost of a call. At most [`BURST`] consecutive calls are free, so that a thread
+    /// which polls such a file lets time pass.
+    fn charge(&mut self, call: Call<'_>, request: Request) -> Cost {
         let is_in_proc = |description: Rc<Description>| {
             let Object::Installed(file) = &description.object else {
                 return false;
@@ -336,23 +420,33 @@ impl Pace {
             && call
                 .description(request.arguments[0] as i32)
                 .is_ok_and(is_in_proc);
-        self.free_calls = if is_free { self.free_calls + 1 } else { 0 };
-        is_free
-    }
-
-    /// Lets other tasks run after a call.
-    async fn wait(&mut self, call: Call<'_>, number: i64, has_blocked: bool) {
-        match self.pause(number, has_blocked) {
-            Some(pause) => call.kernel.runtime.sleep(pause).await,
-            None if has_blocked => {}
-            None => yield_now().await,
+        if is_free {
+            self.free_calls += 1;
+            return Cost::Free;
+        }
+        self.free_calls = 0;
+        if call.kernel.executable.borrow().is_loading() || PRIVATE_CALLS.contains(&request.number) {
+            Cost::Private
+        } else {
+            Cost::Ordinary
         }
     }
 
-    fn pause(&mut self, number: i64, has_blocked: bool) -> Option<Duration> {
+    /// Lets other tasks run after a call.
+    async fn wait(&mut self, call: Call<'_>, number: i64, progress: Progress) {
+        match (self.next_pause(number, progress), progress) {
+            (Some(pause), _) => call.kernel.runtime.sleep(pause).await,
+            // They have run during the call.
+            (None, Progress::Blocked) => {}
+            (None, Progress::Immediate) => yield_now().await,
+        }
+    }
+
+    /// Counts a call, and returns the sleep that is due after it.
+    fn next_pause(&mut self, number: i64, progress: Progress) -> Option<Duration> {
         // Blocked calls count too: two threads may wake each other without any time passing.
         self.calls = (self.calls + 1) % BURST;
-        if has_blocked {
+        if progress == Progress::Blocked {
             self.pauses = 0;
         }
         let shortest = match (number, self.calls) {
@@ -361,6 +455,7 @@ impl Pace {
             _ => return None,
         };
         let pause = shortest * (1 << self.pauses);
+        // Ten doublings take even the shortest pause to the maximum.
         self.pauses = (self.pauses + 1).min(10);
         Some(pause.min(PAUSE_MAX))
     }
