@@ -282,9 +282,16 @@ impl Drop for Entered<'_> {
     }
 }
 
-/// The descriptor table of a process, with the `FD_CLOEXEC` flag of each entry.
+/// The descriptor table of a process.
 #[derive(Default, Clone)]
-pub(super) struct Descriptors(BTreeMap<i32, (Rc<Description>, bool)>);
+pub(super) struct Descriptors(BTreeMap<i32, Slot>);
+
+#[derive(Clone)]
+struct Slot {
+    description: Rc<Description>,
+    /// The `FD_CLOEXEC` flag.
+    closes_on_exec: bool,
+}
 
 impl Descriptors {
     /// Creates a table with standard input, output and error.
@@ -294,16 +301,14 @@ impl Descriptors {
             Device::Output(Stream::Output),
             Device::Output(Stream::Errors),
         ];
-        let open = |device| {
-            (
-                Description::new(Object::Device(device), libc::O_RDWR, pollers),
-                false,
-            )
+        let open = |device| Slot {
+            description: Description::new(Object::Device(device), libc::O_RDWR, pollers),
+            closes_on_exec: false,
         };
         Self((0..).zip(devices.map(open)).collect())
     }
 
-    /// Returns the size that Linux would have given the table.
+    /// Returns the size that Linux would have given the table, in whole words of its bit sets.
     pub(super) fn capacity(&self) -> i32 {
         self.0.last_key_value().map_or(0, |(last, _)| last | 63) + 1
     }
@@ -313,11 +318,19 @@ impl Descriptors {
     }
 
     pub(super) fn all(&self) -> Vec<Rc<Description>> {
-        self.0.values().map(|(open, _)| open.clone()).collect()
+        self.0
+            .values()
+            .map(|slot| slot.description.clone())
+            .collect()
     }
 
     pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
-        Ok(self.0.get(&descriptor).ok_or(Errno::EBADF)?.0.clone())
+        Ok(self
+            .0
+            .get(&descriptor)
+            .ok_or(Errno::EBADF)?
+            .description
+            .clone())
     }
 }
 
@@ -326,17 +339,21 @@ pub(super) fn add(kernel: &Kernel, open: Rc<Description>, flags: i32, lowest: i3
     let table = &mut kernel.descriptors.borrow_mut().0;
     let taken = table.range(lowest..).zip(lowest..);
     let free = lowest + taken.take_while(|((used, _), next)| *used == next).count() as i32;
-    if free as u64 >= kernel.descriptor_limit.get()[0] {
+    if free as u64 >= kernel.descriptor_limit.get().soft {
         return fail(Errno::EMFILE);
     }
-    table.insert(free, (open, flags & libc::O_CLOEXEC != 0));
+    let slot = Slot {
+        description: open,
+        closes_on_exec: flags & libc::O_CLOEXEC != 0,
+    };
+    table.insert(free, slot);
     Ok(free.into())
 }
 
 pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
     let kernel = call.kernel;
     let closed = kernel.descriptors.borrow_mut().0.remove(&descriptor);
-    let (description, _) = closed.ok_or(Errno::EBADF)?;
+    let Slot { description, .. } = closed.ok_or(Errno::EBADF)?;
     if let Object::File(file) = &description.object {
         // Closing any descriptor of a file releases the process's record locks on it.
         kernel
@@ -356,17 +373,17 @@ pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
     Ok(0)
 }
 
-/// Returns the descriptors for whose number and `FD_CLOEXEC` flag `predicate` holds.
-fn select(call: Call<'_>, predicate: impl Fn(i32, bool) -> bool) -> Vec<i32> {
+fn select(call: Call<'_>, predicate: impl Fn(i32, &Slot) -> bool) -> Vec<i32> {
     let table = &call.kernel.descriptors.borrow().0;
     let selected = table
         .iter()
-        .filter(|(number, (_, flag))| predicate(**number, *flag));
+        .filter(|(number, slot)| predicate(**number, slot));
     selected.map(|(number, _)| *number).collect()
 }
 
+/// Closes the descriptors that have `FD_CLOEXEC`.
 pub(super) fn close_for_execution(call: Call<'_>) {
-    for descriptor in select(call, |_, closes| closes) {
+    for descriptor in select(call, |_, slot| slot.closes_on_exec) {
         drop(close(call, descriptor));
     }
 }
@@ -379,7 +396,7 @@ pub(super) fn close_range(call: Call<'_>, first: u32, last: u32, flags: u32) -> 
         if flags == 0 {
             close(call, descriptor)?;
         } else {
-            close_on_exec(call, descriptor, Some(true))?;
+            set_close_on_exec(call, descriptor, true)?;
         }
     }
     Ok(0)
@@ -404,12 +421,18 @@ pub(super) fn duplicate_to(call: Call<'_>, descriptor: i32, new: i32, flags: i32
     duplicate(call, descriptor, flags, new)
 }
 
-/// Returns the `FD_CLOEXEC` flag, after setting it to `new`.
-fn close_on_exec(call: Call<'_>, descriptor: i32, new: Option<bool>) -> Outcome {
+/// Implements `F_GETFD`.
+fn descriptor_flags(call: Call<'_>, descriptor: i32) -> Outcome {
+    let descriptors = call.kernel.descriptors.borrow();
+    let slot = descriptors.0.get(&descriptor).ok_or(Errno::EBADF)?;
+    Ok(slot.closes_on_exec.into())
+}
+
+fn set_close_on_exec(call: Call<'_>, descriptor: i32, is_on: bool) -> Outcome {
     let mut descriptors = call.kernel.descriptors.borrow_mut();
-    let (_, flag) = descriptors.0.get_mut(&descriptor).ok_or(Errno::EBADF)?;
-    *flag = new.unwrap_or(*flag);
-    Ok((*flag).into())
+    let slot = descriptors.0.get_mut(&descriptor).ok_or(Errno::EBADF)?;
+    slot.closes_on_exec = is_on;
+    Ok(0)
 }
 
 fn set_asynchronous(call: Call<'_>, description: &Description, is_on: bool) {
@@ -431,8 +454,8 @@ pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argumen
     match command {
         libc::F_DUPFD => duplicate(call, descriptor, 0, value),
         libc::F_DUPFD_CLOEXEC => duplicate(call, descriptor, libc::O_CLOEXEC, value),
-        libc::F_GETFD => close_on_exec(call, descriptor, None),
-        libc::F_SETFD => close_on_exec(call, descriptor, Some(value & 1 != 0)).and(Ok(0)),
+        libc::F_GETFD => descriptor_flags(call, descriptor),
+        libc::F_SETFD => set_close_on_exec(call, descriptor, value & libc::FD_CLOEXEC != 0),
         libc::F_GETFL => Ok(description.flags.get().into()),
         libc::F_SETFL => {
             for flag in [libc::O_APPEND, libc::O_DIRECT, libc::O_NONBLOCK] {
@@ -487,8 +510,8 @@ pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64)
             .write(address, &[0; size_of::<libc::winsize>()])?,
         libc::FIOASYNC => set_asynchronous(call, &description, call.memory.int(address)? != 0),
         libc::FIONBIO => description.set(libc::O_NONBLOCK, call.memory.int(address)? != 0),
-        libc::FIOCLEX => drop(close_on_exec(call, descriptor, Some(true))),
-        libc::FIONCLEX => drop(close_on_exec(call, descriptor, Some(false))),
+        libc::FIOCLEX => return set_close_on_exec(call, descriptor, true),
+        libc::FIONCLEX => return set_close_on_exec(call, descriptor, false),
         libc::FIONREAD => {
             let available = match &description.object {
                 Object::Socket(socket) => socket.available(),

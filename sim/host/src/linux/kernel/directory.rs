@@ -8,6 +8,7 @@ use nix::errno::Errno;
 use super::call::{Call, Outcome, fail};
 use super::descriptor::Object;
 use super::metadata::Metadata;
+use super::paths::Follow;
 use super::{Kernel, procfs};
 
 /// The length of the fields before the name in a `dirent64`.
@@ -39,7 +40,7 @@ async fn entries(kernel: &Kernel, path: &Path, is_on_disk: bool) -> Outcome<Vec<
             Some("..") => path.parent().unwrap_or(path).to_owned(),
             Some(_) | None => path.join(&name),
         };
-        let Metadata { inode, mode, .. } = Metadata::peek(kernel, &file, false)?;
+        let Metadata { inode, mode, .. } = Metadata::peek(kernel, &file, Follow::Never)?;
         let kind = (mode >> 12) as u8;
         Some(Entry { name, inode, kind })
     };
@@ -59,6 +60,7 @@ pub(super) async fn list(call: Call<'_>, descriptor: i32, address: u64, room: u3
     }
     let _offset = description.lock_offset().await;
     let offset = &description.offset;
+    // Later reads continue in the same listing, so a change cannot repeat or skip other entries.
     if offset.get() == 0 {
         let is_on_disk = matches!(description.object, Object::File(_))
             || call.kernel.runtime.files().peek(path).is_some();
@@ -81,6 +83,7 @@ pub(super) async fn list(call: Call<'_>, descriptor: i32, address: u64, room: u3
             break;
         }
         offset.update(|offset| offset + 1);
+        // `d_ino`, `d_off`, `d_reclen`, `d_type` and `d_name`.
         bytes.extend(entry.inode.to_ne_bytes());
         bytes.extend(offset.get().to_ne_bytes());
         bytes.extend((len as u16).to_ne_bytes());

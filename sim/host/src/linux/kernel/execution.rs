@@ -53,10 +53,10 @@ async fn find(kernel: &Kernel, mut name: OsString) -> Outcome<Target> {
     let mut prefix = Vec::new();
     for _ in 0..=SCRIPTS_MAX {
         let mut path = paths::normalize(kernel, name.as_ref(), Follow::Always)?;
-        if let Place::Open(description) = Place::locate(kernel, &path, true) {
+        if let Place::Open(description) = Place::locate(kernel, &path, Follow::Always) {
             path = description.path().ok_or(Errno::EACCES)?;
         }
-        match Place::locate(kernel, &path, true) {
+        match Place::locate(kernel, &path, Follow::Always) {
             Place::Installed(node) => {
                 let file = kernel.program.image.executable(&path, &node)?;
                 return Ok(Target {

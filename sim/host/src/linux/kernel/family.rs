@@ -91,6 +91,7 @@ impl Zombie {
 pub(super) fn announce(kernel: &Kernel, exit: Exit) {
     let machine = &kernel.machine;
     kernel.family.is_borrowing.set(false);
+    // `init` inherits the children, and reaps those that have ended.
     machine
         .zombies
         .borrow_mut()
@@ -147,17 +148,13 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
             return Err(Failure::Ended);
         }
     };
-    let owner = if is_thread {
-        kernel.clone()
+    let (owner, signals) = if is_thread {
+        (kernel.clone(), call.thread.signals.for_thread())
     } else {
-        Kernel::add(&kernel.program, Some(kernel))
+        let process = Kernel::add(&kernel.program, Some(kernel));
+        (process, call.thread.signals.for_process())
     };
-    let thread = Thread::add(
-        &owner,
-        tracee,
-        registers,
-        call.thread.signals.inherited(!is_thread),
-    );
+    let thread = Thread::add(&owner, tracee, registers, signals);
     let id = thread.id;
     // Linux ignores invalid addresses here.
     if has(libc::CLONE_PARENT_SETTID) {
@@ -225,19 +222,28 @@ async fn lend_memory(child: &Kernel) {
     .await;
 }
 
-/// Waits for a child that `target` selects, as in `wait4`. Returns `None` with `WNOHANG` if all
-/// are running.
-async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombie>> {
+/// The children that a wait selects.
+#[derive(Clone, Copy)]
+enum Children {
+    All,
+    Process(i32),
+    Group(i32),
+    /// Those in the caller's group, which can change during the wait.
+    OwnGroup,
+}
+
+/// Waits for a child to end. Returns `None` with `WNOHANG` if all are running.
+async fn wait(call: Call<'_>, children: Children, options: i32) -> Outcome<Option<Zombie>> {
     let Kernel {
         machine, family, ..
     } = &**call.kernel;
     let is_selected = |id: i32, parent: i32, group: i32| {
         parent == call.kernel.id
-            && match target {
-                0 => group == family.group.get(),
-                -1 => true,
-                ..-1 => -group == target,
-                1.. => id == target,
+            && match children {
+                Children::All => true,
+                Children::Process(wanted) => id == wanted,
+                Children::Group(wanted) => group == wanted,
+                Children::OwnGroup => group == family.group.get(),
             }
     };
     let reap = |_: &mut Context<'_>| {
@@ -266,9 +272,16 @@ async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombi
 
 pub(super) async fn wait4(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [target, address, options, usage, ..] = arguments;
-    let Some(zombie) = wait(call, target as i32, options as i32).await? else {
+    let children = match target as i32 {
+        -1 => Children::All,
+        0 => Children::OwnGroup,
+        id @ 1.. => Children::Process(id),
+        group @ ..-1 => Children::Group(group.wrapping_neg()),
+    };
+    let Some(zombie) = wait(call, children, options as i32).await? else {
         return Ok(0);
     };
+    // The encoding that `WEXITSTATUS` and `WTERMSIG` read.
     let status = match zombie.exit {
         Exit::Code(code) => i32::from(code) << 8,
         Exit::Signal(signal) => signal,
@@ -283,14 +296,15 @@ pub(super) async fn wait4(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
 
 pub(super) async fn waitid(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [kind, id, address, options, ..] = arguments;
-    let target = match (kind as u32, id as i32) {
+    let children = match (kind as u32, id as i32) {
         _ if options as i32 & libc::WEXITED == 0 => return unsupported("job control"),
-        (libc::P_ALL, _) => -1,
-        (libc::P_PID, id @ 1..) => id,
-        (libc::P_PGID, id @ 0..) => -id,
+        (libc::P_ALL, _) => Children::All,
+        (libc::P_PID, id @ 1..) => Children::Process(id),
+        (libc::P_PGID, 0) => Children::OwnGroup,
+        (libc::P_PGID, id @ 1..) => Children::Group(id),
         _ => return fail(Errno::EINVAL),
     };
-    let zombie = wait(call, target, options as i32).await?;
+    let zombie = wait(call, children, options as i32).await?;
     if address != 0 {
         let bytes = zombie.map_or([0; 128], |zombie| zombie.info().bytes());
         call.memory.write(address, &bytes)?;

@@ -31,6 +31,38 @@ const TILES: u64 = 1 << 18;
 
 const DIRECTION_FLAG: u64 = 0x400;
 
+/// The length of `siginfo_t`.
+const INFORMATION_LEN: u64 = 128;
+
+/// The stack of `sigaltstack`. The default value is disabled.
+#[derive(Clone, Copy, Default)]
+pub(super) struct AlternateStack {
+    pub(super) start: u64,
+    pub(super) len: u64,
+}
+
+impl AlternateStack {
+    pub(super) const fn is_enabled(self) -> bool {
+        self.len > 0
+    }
+
+    pub(super) const fn contains(self, address: u64) -> bool {
+        address.wrapping_sub(self.start) < self.len
+    }
+
+    /// Returns the `stack_t` that a thread with this stack pointer sees.
+    pub(super) const fn words(self, pointer: u64) -> [u64; 3] {
+        let flags = if !self.is_enabled() {
+            libc::SS_DISABLE
+        } else if self.contains(pointer) {
+            libc::SS_ONSTACK
+        } else {
+            0
+        };
+        [self.start, flags as u64, self.len]
+    }
+}
+
 /// A signal handler that is about to run.
 pub(super) struct Handler<'a> {
     pub(super) function: u64,
@@ -40,8 +72,7 @@ pub(super) struct Handler<'a> {
     pub(super) information: &'a [u8; 128],
     /// The address below which the frame is built.
     pub(super) top: u64,
-    /// The `stack_t` of the alternate stack.
-    pub(super) stack: [u64; 3],
+    pub(super) stack: AlternateStack,
     /// The signal mask to restore.
     pub(super) mask: u64,
 }
@@ -79,11 +110,12 @@ pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
     if u64::from_ne_bytes(field(&floats, COMPONENTS_AT)) & TILES == 0 {
         floats.truncate(TILES_AT);
     }
+    // `xsave` needs an alignment of 64 bytes, and the calling convention one of 16.
     let floats_at = handler.top.wrapping_sub(floats.len() as u64) & !63;
     let context_len = 8 * CONTEXT_WORDS as u64;
-    let context_at = floats_at.wrapping_sub(context_len + 128) & !15;
+    let context_at = floats_at.wrapping_sub(context_len + INFORMATION_LEN) & !15;
     let mut context = [0; CONTEXT_WORDS];
-    context[STACK..REGISTERS].copy_from_slice(&handler.stack);
+    context[STACK..REGISTERS].copy_from_slice(&handler.stack.words(registers.rsp));
     context[REGISTERS..][..18].copy_from_slice(&in_context(&mut registers).map(|word| *word));
     context[FLOATS] = floats_at;
     context[FLOATS_LEN] = floats_len;
@@ -93,9 +125,9 @@ pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
     let mut bytes: Vec<u8> = words.flat_map(u64::to_ne_bytes).collect();
     bytes.extend(handler.information);
     registers.rsp = context_at.wrapping_sub(8);
-    let [start, _, len] = handler.stack;
-    let is_alternate = (1..=len).contains(&handler.top.wrapping_sub(start));
-    if is_alternate && registers.rsp <= start {
+    // A frame that overflows the alternate stack must not overwrite the memory below it.
+    let is_alternate = handler.stack.contains(handler.top.wrapping_sub(1));
+    if is_alternate && registers.rsp <= handler.stack.start {
         return Err(Errno::EFAULT);
     }
     bytes.resize(floats_at.wrapping_sub(registers.rsp) as usize, 0);
@@ -103,6 +135,7 @@ pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
     call.memory.write(registers.rsp, &bytes)?;
     registers.rip = handler.function;
     registers.rax = 0;
+    // The arguments are the signal, the `siginfo_t` and the `ucontext_t`.
     registers.rdi = handler.information[0].into();
     registers.rsi = context_at + context_len;
     registers.rdx = context_at;
@@ -137,7 +170,7 @@ pub(super) fn interrupt(call: Call<'_>, function: u64, top: u64) -> nix::Result<
         restorer: SIGNAL_RETURN,
         information: &[0; 128],
         top,
-        stack: [0, libc::SS_DISABLE as u64, 0],
+        stack: AlternateStack::default(),
         mask: 0,
     };
     enter(call, &handler)

@@ -17,6 +17,22 @@ pub(super) const MEMORY: u64 = 8 << 30;
 
 pub(super) const RELEASE: &str = "6.1.0";
 
+/// The limit on a resource, as in `rlimit`.
+#[derive(Clone, Copy)]
+pub(super) struct Limit {
+    pub(super) soft: u64,
+    pub(super) hard: u64,
+}
+
+impl Limit {
+    const fn fixed(value: u64) -> Self {
+        Self {
+            soft: value,
+            hard: value,
+        }
+    }
+}
+
 /// Writes the output of a call that returns 0.
 pub(super) fn output(call: Call<'_>, address: u64, bytes: &[u8]) -> Outcome {
     call.memory.write(address, bytes)?;
@@ -44,6 +60,7 @@ pub(super) fn system_information(call: Call<'_>, address: u64) -> Outcome {
     output(call, address, &bytes)
 }
 
+/// Implements `sched_getaffinity`, which returns the length of its mask: one word.
 pub(super) fn affinity(call: Call<'_>, room: u64, address: u64) -> Outcome {
     if room < 8 {
         return fail(Errno::EINVAL);
@@ -54,19 +71,22 @@ pub(super) fn affinity(call: Call<'_>, room: u64, address: u64) -> Outcome {
 
 /// Implements `prlimit`. Only a change to the limit on descriptors has an effect.
 pub(super) fn limit(call: Call<'_>, resource: u32, new: u64, old: u64) -> Outcome {
-    let limits = match resource {
+    let before = match resource {
         libc::RLIMIT_NOFILE => call.kernel.descriptor_limit.get(),
-        libc::RLIMIT_STACK => [STACK_LIMIT; 2],
-        _ => [libc::RLIM_INFINITY; 2],
+        libc::RLIMIT_STACK => Limit::fixed(STACK_LIMIT),
+        _ => Limit::fixed(libc::RLIM_INFINITY),
     };
     if resource == libc::RLIMIT_NOFILE && new != 0 {
-        match call.memory.words(new)? {
-            [soft, hard] if soft > hard => return fail(Errno::EINVAL),
-            [_, hard] if hard > limits[1] => return fail(Errno::EPERM),
-            new => call.kernel.descriptor_limit.set(new),
+        let [soft, hard] = call.memory.words(new)?;
+        if soft > hard {
+            return fail(Errno::EINVAL);
+        } else if hard > before.hard {
+            return fail(Errno::EPERM);
         }
+        call.kernel.descriptor_limit.set(Limit { soft, hard });
     }
-    call.memory.write_optional(old, &limits)?;
+    call.memory
+        .write_optional(old, &[before.soft, before.hard])?;
     Ok(0)
 }
 
@@ -80,10 +100,15 @@ pub(super) fn user_ids(call: Call<'_>, addresses: [u64; 3]) -> Outcome {
 
 /// Implements `setuid` and its relatives, which cannot change anything.
 pub(super) fn set_user_ids(ids: &[u64]) -> Outcome {
+    // An ID of -1 requests no change.
     let is_unchanged = ids
         .iter()
         .all(|id| [USER, u32::MAX].contains(&(*id as u32)));
-    Ok(is_unchanged.then_some(0).ok_or(Errno::EPERM)?)
+    if is_unchanged {
+        Ok(0)
+    } else {
+        fail(Errno::EPERM)
+    }
 }
 
 /// Implements `getrusage`. All CPU time counts as that of the user.
@@ -97,7 +122,7 @@ pub(super) fn usage(call: Call<'_>, whose: i32, address: u64) -> Outcome {
     output(
         call,
         address,
-        &structure::<libc::rusage>(&[(0, time.as_flattened())]),
+        &structure::<libc::rusage>(&[(offset_of!(libc::rusage, ru_utime), time.as_flattened())]),
     )
 }
 

@@ -19,6 +19,7 @@ use steadfast_sim::SimRuntime;
 use super::call::{Outcome, fail};
 use super::identity::USER;
 use super::lookups::Lookups;
+use super::paths::Follow;
 use super::{Kernel, resolver};
 use crate::Process;
 use crate::process::Source;
@@ -118,7 +119,7 @@ fn next_link(link: &Path) -> Option<PathBuf> {
 fn is_public_configuration(real: &Path) -> bool {
     let is_public = |path: &Path| {
         path.metadata()
-            .is_ok_and(|status| status.mode() & 0o004 != 0)
+            .is_ok_and(|status| status.mode() & libc::S_IROTH != 0)
     };
     real.parent()
         .is_some_and(|parent| parent.starts_with("/etc"))
@@ -259,13 +260,15 @@ impl Image {
         running
     }
 
+    /// Adds the rest of the installation of an executable in `PREFIX/bin` or `PREFIX/sbin`.
     fn reveal_prefix(&self, executable: &Path) {
         if let Some(directory) = executable.parent()
             && (directory.ends_with("bin") || directory.ends_with("sbin"))
             && let Some(prefix) = directory.parent()
             && prefix != "/"
-            && self.prefixes.borrow_mut().insert(prefix.to_owned())
+            && !self.prefixes.borrow().contains(prefix)
         {
+            self.prefixes.borrow_mut().insert(prefix.to_owned());
             for name in BESIDE_EXECUTABLE {
                 self.reveal(&prefix.join(name));
             }
@@ -280,8 +283,8 @@ impl Image {
         self.is_linked && path == self.executable
     }
 
-    /// Looks up a normalized path. `follows` applies to a link at its end.
-    pub(super) fn find(&self, kernel: &Kernel, path: &Path, follows: bool) -> Option<Node> {
+    /// Looks up a normalized path.
+    pub(super) fn find(&self, kernel: &Kernel, path: &Path, follow: Follow) -> Option<Node> {
         let path = &plain(path);
         let mut generated = GENERATED.iter();
         if let Some((_, generate)) = generated.find(|(known, _)| path.as_os_str() == *known) {
@@ -292,7 +295,7 @@ impl Image {
             return Some(Node::Real(OWN_EXECUTABLE.into(), status));
         }
         if self.contains(path) {
-            let node = unmonitored(|| self.find_real(path, follows));
+            let node = unmonitored(|| self.find_real(path, follow));
             if node.is_none() {
                 self.searched.borrow_mut().insert(path.into());
             }
@@ -303,7 +306,7 @@ impl Image {
         leads_on.then_some(Node::Directory)
     }
 
-    fn find_real(&self, path: &Path, follows: bool) -> Option<Node> {
+    fn find_real(&self, path: &Path, follow: Follow) -> Option<Node> {
         let found = self.lookups.find(path)?;
         let real = &found.canonical;
         // Links can lead out of the image, for example to private keys. But distributions also
@@ -319,7 +322,9 @@ impl Image {
             }
             self.reveal(real);
         }
-        if !follows && let Some(target) = &found.link {
+        if follow != Follow::Always
+            && let Some(target) = &found.link
+        {
             return Some(Node::Link(target.clone()));
         }
         let status = &found.status;
@@ -407,7 +412,7 @@ impl Image {
 
 /// Returns whether a real file is configuration that not every user can read. No process opens it.
 pub(super) fn is_private(real: &Path, status: &Metadata) -> bool {
-    status.mode() & 0o004 == 0 && real.starts_with("/etc")
+    status.mode() & libc::S_IROTH == 0 && real.starts_with("/etc")
 }
 
 /// An open file or directory of the image.

@@ -37,11 +37,34 @@ impl Watchers {
 /// An `inotify` instance.
 #[derive(Default)]
 pub(super) struct Watcher {
-    /// The ID and the mask of each watch, by inode.
-    watches: RefCell<BTreeMap<u64, (i32, u32)>>,
+    /// The watches by inode.
+    watches: RefCell<BTreeMap<u64, Watch>>,
     watches_added: Cell<i32>,
+    /// The unread events, each [encoded](encode).
     queue: RefCell<VecDeque<Vec<u8>>>,
     arrivals: Cell<u64>,
+}
+
+#[derive(Clone, Copy)]
+struct Watch {
+    id: i32,
+    /// The `IN_*` events and flags.
+    mask: u32,
+}
+
+/// Returns an `inotify_event`, whose name is padded to a multiple of the header's length.
+fn encode(id: i32, event: u32, cookie: u32, name: &OsStr) -> Vec<u8> {
+    const HEADER_LEN: usize = size_of::<libc::inotify_event>();
+    let len = if name.is_empty() {
+        0
+    } else {
+        (name.len() + 1).next_multiple_of(HEADER_LEN)
+    };
+    let header = [id as u32, event, cookie, len as u32];
+    let mut bytes = header.map(u32::to_ne_bytes).concat();
+    bytes.extend(name.as_encoded_bytes());
+    bytes.resize(HEADER_LEN + len, 0);
+    bytes
 }
 
 impl Watcher {
@@ -69,21 +92,12 @@ impl Watcher {
 
     fn push(&self, id: i32, event: u32, cookie: u32, name: &OsStr) {
         let mut queue = self.queue.borrow_mut();
-        let len = if name.is_empty() {
-            0
+        // A full queue has room only for the event that reports the overflow.
+        let bytes = if queue.len() < QUEUE_MAX {
+            encode(id, event, cookie, name)
         } else {
-            (name.len() + 1).next_multiple_of(16)
+            encode(-1, libc::IN_Q_OVERFLOW, 0, OsStr::new(""))
         };
-        let mut bytes = [id as u32, event, cookie, len as u32]
-            .map(u32::to_ne_bytes)
-            .concat();
-        bytes.extend(name.as_encoded_bytes());
-        bytes.resize(16 + len, 0);
-        if queue.len() >= QUEUE_MAX {
-            bytes = [u32::MAX, libc::IN_Q_OVERFLOW, 0, 0]
-                .map(u32::to_ne_bytes)
-                .concat();
-        }
         // Equal events in a row are merged.
         if queue.back() != Some(&bytes) && queue.len() <= QUEUE_MAX {
             queue.push_back(bytes);
@@ -92,7 +106,7 @@ impl Watcher {
     }
 
     fn notify(&self, inode: u64, event: u32, cookie: u32, name: &OsStr) {
-        let Some((id, mask)) = self.watches.borrow().get(&inode).copied() else {
+        let Some(Watch { id, mask }) = self.watches.borrow().get(&inode).copied() else {
             return;
         };
         let is_wanted = mask & event & libc::IN_ALL_EVENTS != 0;
@@ -105,8 +119,9 @@ impl Watcher {
     }
 
     fn remove(&self, inode: u64) {
-        if let Some((id, _)) = self.watches.borrow_mut().remove(&inode) {
-            self.push(id, libc::IN_IGNORED, 0, OsStr::new(""));
+        let removed = self.watches.borrow_mut().remove(&inode);
+        if let Some(watch) = removed {
+            self.push(watch.id, libc::IN_IGNORED, 0, OsStr::new(""));
         }
     }
 }
@@ -165,23 +180,24 @@ fn instance(call: Call<'_>, descriptor: i32) -> nix::Result<Rc<Watcher>> {
 
 pub(super) fn add_watch(call: Call<'_>, descriptor: i32, path: u64, mask: u32) -> Outcome {
     let watcher = instance(call, descriptor)?;
-    let follows = mask & libc::IN_DONT_FOLLOW == 0;
-    let path = At::cwd(path).resolve(call, Follow::when(follows))?;
-    let file = Metadata::peek(call.kernel, &path, follows).ok_or(Errno::ENOENT)?;
+    let follow = Follow::when(mask & libc::IN_DONT_FOLLOW == 0);
+    let path = At::cwd(path).resolve(call, follow)?;
+    let file = Metadata::peek(call.kernel, &path, follow).ok_or(Errno::ENOENT)?;
     if mask & libc::IN_ONLYDIR != 0 && file.mode & libc::S_IFMT != libc::S_IFDIR {
         return fail(Errno::ENOTDIR);
     }
     let mut watches = watcher.watches.borrow_mut();
-    let (id, known) = watches.entry(file.inode).or_insert_with(|| {
+    let watch = watches.entry(file.inode).or_insert_with(|| {
         watcher.watches_added.update(|count| count + 1);
-        (watcher.watches_added.get(), 0)
+        let id = watcher.watches_added.get();
+        Watch { id, mask: 0 }
     });
-    *known = if mask & libc::IN_MASK_ADD == 0 {
-        mask
+    if mask & libc::IN_MASK_ADD == 0 {
+        watch.mask = mask;
     } else {
-        *known | mask
-    };
-    Ok((*id).into())
+        watch.mask |= mask;
+    }
+    Ok(watch.id.into())
 }
 
 pub(super) fn remove_watch(call: Call<'_>, descriptor: i32, id: i32) -> Outcome {
@@ -189,7 +205,7 @@ pub(super) fn remove_watch(call: Call<'_>, descriptor: i32, id: i32) -> Outcome 
     let watches = watcher.watches.borrow();
     let inode = watches
         .iter()
-        .find(|(_, watch)| watch.0 == id)
+        .find(|(_, watch)| watch.id == id)
         .map(|(inode, _)| *inode);
     drop(watches);
     watcher.remove(inode.ok_or(Errno::EINVAL)?);

@@ -71,14 +71,15 @@ pub(super) async fn symlink(call: Call<'_>, target: u64, at: At) -> Outcome {
 /// Implements `readlinkat`.
 pub(super) async fn read(call: Call<'_>, at: At, buffer: u64, room: u64) -> Outcome {
     let path = at.resolve(call, Follow::IfSlash)?;
-    let target =
-        if let Place::Installed(Node::Link(target)) = Place::locate(call.kernel, &path, false) {
-            target
-        } else {
-            let target = target_on_disk(call.kernel, &path);
-            metadata::access(call, at, libc::F_OK, libc::AT_SYMLINK_NOFOLLOW).await?;
-            target.ok_or(Errno::EINVAL)?
-        };
+    let target = if let Place::Installed(Node::Link(target)) =
+        Place::locate(call.kernel, &path, Follow::Never)
+    {
+        target
+    } else {
+        let target = target_on_disk(call.kernel, &path);
+        metadata::access(call, at, libc::F_OK, libc::AT_SYMLINK_NOFOLLOW).await?;
+        target.ok_or(Errno::EINVAL)?
+    };
     let target = target.as_os_str().as_encoded_bytes();
     let len = target.len().min(room as usize);
     call.memory.write(buffer, &target[..len])?;

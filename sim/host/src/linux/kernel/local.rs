@@ -177,7 +177,7 @@ impl Local {
     pub(super) fn connect(&self, kernel: &Kernel, name: &[u8]) -> Poll<Outcome> {
         let key = match path_of(kernel, name, Follow::Always)? {
             Some(path) => Name::Inode(
-                Metadata::peek(kernel, &path, true)
+                Metadata::peek(kernel, &path, Follow::Always)
                     .ok_or(Errno::ENOENT)?
                     .inode,
             ),

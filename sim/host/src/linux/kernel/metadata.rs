@@ -25,11 +25,16 @@ use crate::platform::memory::structure;
 
 const BLOCK: u64 = 4_096;
 
-/// The device numbers of the simulated disk, the image, `/proc` and `/dev`.
-const DISK: u8 = 1;
-const IMAGE: u8 = 2;
-const PROC: u8 = 3;
-const DEVICES: u8 = 4;
+/// The file system that a file belongs to. The discriminant is its device number.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mount {
+    /// Pipes, sockets and other objects without a path.
+    Anonymous = 0,
+    Disk = 1,
+    Image = 2,
+    Proc = 3,
+    Devices = 4,
+}
 
 /// The attributes of the files on one disk. Inodes are never reused.
 #[derive(Default)]
@@ -49,8 +54,8 @@ struct Attributes {
 /// has created dates from its first use.
 fn update<T>(kernel: &Kernel, inode: u64, change: impl FnOnce(&mut Attributes, u64) -> T) -> T {
     let now = time::readings(kernel)[WALL];
-    let mut lasting = kernel.machine.persistent_state();
-    let inodes = lasting.inodes.entry(kernel.runtime.node().0).or_default();
+    let mut state = kernel.machine.persistent_state();
+    let inodes = state.inodes.entry(kernel.runtime.node().0).or_default();
     let attributes = inodes.0.entry(inode).or_insert(Attributes {
         mode: None,
         created: now,
@@ -84,7 +89,8 @@ pub(super) fn entry_changed(kernel: &Kernel, path: &Path, event: u32, cookie: u3
         .and_then(|parent| kernel.runtime.files().peek(parent))
     {
         update(kernel, parent, |attributes, now| {
-            [attributes.modified, attributes.changed] = [now; 2];
+            attributes.modified = now;
+            attributes.changed = now;
         });
     }
     inotify::announce(kernel, path, None, event, cookie);
@@ -109,8 +115,8 @@ pub(super) fn special_kind(kernel: &Kernel, path: &Path) -> Option<u32> {
     if files.link_target(inode).is_some() {
         return Some(libc::S_IFLNK);
     }
-    let lasting = kernel.machine.persistent_state();
-    let inodes = lasting.inodes.get(&kernel.runtime.node().0)?;
+    let state = kernel.machine.persistent_state();
+    let inodes = state.inodes.get(&kernel.runtime.node().0)?;
     Some(inodes.0.get(&inode)?.mode? & libc::S_IFMT)
 }
 
@@ -121,7 +127,7 @@ pub(super) fn installed_inode(path: &Path) -> u64 {
 
 /// The metadata that a process sees.
 pub(super) struct Metadata {
-    device: u8,
+    mount: Mount,
     pub(super) inode: u64,
     pub(super) mode: u32,
     len: u64,
@@ -132,7 +138,7 @@ pub(super) struct Metadata {
 impl Metadata {
     fn special(kind: u32, inode: u64) -> Self {
         Self {
-            device: 0,
+            mount: Mount::Anonymous,
             inode,
             mode: kind | 0o666,
             len: 0,
@@ -144,7 +150,7 @@ impl Metadata {
     fn of_device(device: Device) -> Self {
         // grep prints nothing if its output has the inode of `/dev/null`.
         Self {
-            device: DEVICES,
+            mount: Mount::Devices,
             ..Self::special(libc::S_IFCHR, 1 + device.number())
         }
     }
@@ -168,7 +174,7 @@ impl Metadata {
             mode => libc::S_IFREG | mode.unwrap_or(0o644),
         };
         Self {
-            device: DISK,
+            mount: Mount::Disk,
             inode,
             mode,
             len: match target {
@@ -182,10 +188,10 @@ impl Metadata {
     }
 
     fn installed(path: &Path, node: &Node) -> Self {
-        let device = if path.starts_with("/proc") {
-            PROC
+        let mount = if path.starts_with("/proc") {
+            Mount::Proc
         } else {
-            IMAGE
+            Mount::Image
         };
         let mut times = Attributes::default();
         let (path, mode, len) = match node {
@@ -200,7 +206,7 @@ impl Metadata {
             Node::Directory => (path, libc::S_IFDIR | 0o755, BLOCK),
         };
         Self {
-            device,
+            mount,
             inode: installed_inode(path),
             mode,
             len,
@@ -228,8 +234,8 @@ impl Metadata {
     }
 
     /// Looks up a normalized path without using the disk.
-    pub(super) fn peek(kernel: &Kernel, path: &Path, follows: bool) -> Option<Self> {
-        match Place::locate(kernel, path, follows) {
+    pub(super) fn peek(kernel: &Kernel, path: &Path, follow: Follow) -> Option<Self> {
+        match Place::locate(kernel, path, follow) {
             Place::Device(device) => Some(Self::of_device(device)),
             Place::Open(description) => Some(Self::of_description(kernel, &description)),
             Place::Installed(node) => Some(Self::installed(path, &node)),
@@ -254,26 +260,33 @@ impl Metadata {
                 path.unwrap_or_default(),
             ));
         }
-        let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
+        let follow = Follow::when(flags & libc::AT_SYMLINK_NOFOLLOW == 0);
         let path = if is_empty {
             kernel.directory.borrow().clone()
         } else {
-            at.resolve(call, Follow::when(follows))?
+            at.resolve(call, follow)?
         };
-        let found = Self::peek(kernel, &path, follows);
+        let found = Self::peek(kernel, &path, follow);
         let uses_disk = match &found {
             // The path can also be that of a descriptor.
-            Some(found) => found.device == DISK && kernel.runtime.files().peek(&path).is_some(),
-            None => matches!(Place::locate(kernel, &path, false), Place::Disk),
+            Some(found) => {
+                found.mount == Mount::Disk && kernel.runtime.files().peek(&path).is_some()
+            }
+            None => matches!(Place::locate(kernel, &path, Follow::Never), Place::Disk),
         };
         if uses_disk {
+            // The result is known, but the lookup is an operation of the disk, which can fail.
             kernel.runtime.files().status(&path).await?;
         }
         Ok((found.ok_or(Errno::ENOENT)?, path))
     }
 
     const fn owner(&self) -> u32 {
-        if self.device == IMAGE { 0 } else { USER }
+        if matches!(self.mount, Mount::Image) {
+            0
+        } else {
+            USER
+        }
     }
 }
 
@@ -284,7 +297,7 @@ fn time_bytes(time: u64) -> Vec<u8> {
 pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
     let (file, _) = Metadata::at(call, at, flags).await?;
     let bytes = structure::<stat>(&[
-        (offset_of!(stat, st_dev), &[file.device]),
+        (offset_of!(stat, st_dev), &[file.mount as u8]),
         (offset_of!(stat, st_ino), &file.inode.to_ne_bytes()),
         (offset_of!(stat, st_nlink), &file.links.to_ne_bytes()),
         (offset_of!(stat, st_mode), &file.mode.to_ne_bytes()),
@@ -309,7 +322,7 @@ pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address:
     let mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
     let bytes = structure::<statx>(&[
         (offset_of!(statx, stx_mask), &mask.to_ne_bytes()),
-        (offset_of!(statx, stx_dev_minor), &[file.device]),
+        (offset_of!(statx, stx_dev_minor), &[file.mount as u8]),
         (offset_of!(statx, stx_ino), &file.inode.to_ne_bytes()),
         (offset_of!(statx, stx_nlink), &file.links.to_ne_bytes()),
         (
@@ -371,8 +384,8 @@ pub(super) async fn file_system(call: Call<'_>, at: At, flags: i32, address: u64
 /// Implements `access`, and with `F_OK` the calls that only need the file to exist.
 pub(super) async fn access(call: Call<'_>, at: At, wanted: i32, flags: i32) -> Outcome {
     let (file, _) = Metadata::at(call, at, flags).await?;
-    let is_read_only =
-        matches!(file.device, IMAGE | PROC) && file.mode & libc::S_IFMT != libc::S_IFDIR;
+    let is_read_only = matches!(file.mount, Mount::Image | Mount::Proc)
+        && file.mode & libc::S_IFMT != libc::S_IFDIR;
     if wanted & libc::W_OK != 0 && is_read_only {
         fail(Errno::EROFS)
     } else if wanted & libc::X_OK != 0 && file.mode & 0o111 == 0 {
@@ -383,7 +396,7 @@ pub(super) async fn access(call: Call<'_>, at: At, wanted: i32, flags: i32) -> O
 }
 
 pub(super) fn check_executable(kernel: &Kernel, path: &Path) -> nix::Result<()> {
-    let file = Metadata::peek(kernel, path, true).ok_or(Errno::ENOENT)?;
+    let file = Metadata::peek(kernel, path, Follow::Always).ok_or(Errno::ENOENT)?;
     let is_executable = file.mode & libc::S_IFMT == libc::S_IFREG && file.mode & 0o111 != 0;
     if !is_executable {
         return Err(Errno::EACCES);
@@ -398,9 +411,9 @@ async fn change(
     change: impl FnOnce(&mut Attributes, &Metadata, u64),
 ) -> Outcome {
     let (file, path) = Metadata::at(call, at, flags).await?;
-    if matches!(file.device, IMAGE | PROC) {
+    if matches!(file.mount, Mount::Image | Mount::Proc) {
         return fail(Errno::EROFS);
-    } else if file.device == DISK {
+    } else if file.mount == Mount::Disk {
         update(call.kernel, file.inode, |attributes, now| {
             change(attributes, &file, now);
         });
@@ -418,18 +431,17 @@ pub(super) async fn set_mode(call: Call<'_>, at: At, flags: i32, mode: u32) -> O
 
 /// Implements `utimensat`. The time of the last access is not stored.
 pub(super) async fn set_times(call: Call<'_>, at: At, times: u64, flags: i32) -> Outcome {
-    let modified = match times {
+    // The time of the modification is the second of two `timespec`s.
+    let [seconds, nanoseconds] = match times {
         0 => [0, libc::UTIME_NOW as u64],
-        _ => call.memory.words(times.wrapping_add(16))?,
+        _ => call
+            .memory
+            .words(times.wrapping_add(size_of::<libc::timespec>() as u64))?,
     };
-    let set = |attributes: &mut Attributes, _: &Metadata, now| match modified[1] as i64 {
+    let set = |attributes: &mut Attributes, _: &Metadata, now| match nanoseconds as i64 {
         libc::UTIME_OMIT => {}
         libc::UTIME_NOW => attributes.modified = now,
-        _ => {
-            attributes.modified = modified[0]
-                .saturating_mul(SECOND)
-                .saturating_add(modified[1]);
-        }
+        _ => attributes.modified = seconds.saturating_mul(SECOND).saturating_add(nanoseconds),
     };
     change(call, at, flags | libc::AT_EMPTY_PATH, set).await
 }

@@ -72,6 +72,7 @@ use steadfast_sim::SimRuntime;
 use self::aio::Contexts;
 use self::descriptor::{DESCRIPTORS_MAX, Descriptors, Pollers};
 use self::family::Family;
+use self::identity::Limit;
 use self::locks::Owner;
 use self::machine::Machine;
 use self::program::{Executable, Program};
@@ -131,8 +132,7 @@ struct Kernel {
     /// The number of tasks of its threads. They can outlast the threads.
     tasks: Cell<u32>,
     descriptors: RefCell<Descriptors>,
-    /// The soft and the hard limit on descriptors.
-    descriptor_limit: Cell<[u64; 2]>,
+    descriptor_limit: Cell<Limit>,
     signals: ProcessSignals,
     alarm: Timer,
     aio: Contexts,
@@ -166,7 +166,10 @@ impl Kernel {
             threads_started: Cell::new(0),
             tasks: Cell::new(0),
             descriptors: RefCell::new(Descriptors::standard(&machine.pollers)),
-            descriptor_limit: Cell::new([DESCRIPTORS_MAX as u64, 1 << 20]),
+            descriptor_limit: Cell::new(Limit {
+                soft: DESCRIPTORS_MAX as u64,
+                hard: 1 << 20,
+            }),
             signals: parent
                 .map(|parent| parent.signals.inherited())
                 .unwrap_or_default(),

@@ -74,6 +74,6 @@ fn open(call: Call<'_>, at: At, flags: i32) -> Option<Moment> {
     if call.kernel.runtime.files().peek(&path).is_some() {
         return (flags & libc::O_TRUNC != 0).then_some(Moment::Disk("truncate", path));
     }
-    let place = Place::locate(call.kernel, &path, true);
+    let place = Place::locate(call.kernel, &path, Follow::Always);
     matches!(place, Place::Disk | Place::Absent).then_some(Moment::Disk("creation", path))
 }

@@ -33,7 +33,7 @@ const PATH_FLAGS: i32 = libc::O_PATH | libc::O_CLOEXEC | libc::O_DIRECTORY | lib
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Follow {
     Always,
-    /// Only if the path ends with a slash.
+    /// Only if the path ends with a slash, which a normalized one never does.
     IfSlash,
     Never,
 }
@@ -100,6 +100,7 @@ pub(super) fn normalize(kernel: &Kernel, path: &Path, follow: Follow) -> nix::Re
     normalize_from(kernel, directory, path, follow, &mut 0)
 }
 
+/// Resolves `path` from the directory `whole`. `followed` counts the links of the whole resolution.
 fn normalize_from(
     kernel: &Kernel,
     mut whole: PathBuf,
@@ -142,7 +143,7 @@ fn normalize_from(
 
 /// Checks that a path is a directory, and resolves the links in an installed one.
 fn canonical_directory(kernel: &Kernel, path: PathBuf) -> nix::Result<PathBuf> {
-    match Place::locate(kernel, &path, true) {
+    match Place::locate(kernel, &path, Follow::Always) {
         Place::Installed(Node::Real(real, status)) if status.is_dir() => Ok(real),
         Place::Installed(Node::Directory) => Ok(path),
         Place::Installed(_) | Place::Device(_) => Err(Errno::ENOTDIR),
@@ -169,24 +170,26 @@ pub(super) enum Place {
 }
 
 impl Place {
-    /// Locates a normalized path. `follows` applies to a link at its end.
-    pub(super) fn locate(kernel: &Kernel, path: &Path, follows: bool) -> Self {
+    /// Locates a normalized path.
+    pub(super) fn locate(kernel: &Kernel, path: &Path, follow: Follow) -> Self {
         let files = kernel.runtime.files();
         let image = &kernel.program.image;
         if let Some(device) = Device::at(path) {
             return Self::Device(device);
         } else if files.peek(path).is_some() {
             return Self::Disk;
-        } else if let Some(place) = procfs::find(kernel, path, follows) {
+        } else if let Some(place) = procfs::find(kernel, path, follow) {
             return place;
-        } else if let Some(node) = image.find(kernel, path, follows) {
+        } else if let Some(node) = image.find(kernel, path, follow) {
             return Self::Installed(node);
         }
         // The standard library and `malloc` look there for the machine's limits.
         let is_unsimulated = path.starts_with("/proc") || path.starts_with("/sys");
         let parents = path.ancestors().skip(1);
         let mut off_disk = parents.take_while(|parent| files.peek(parent).is_none());
-        if is_unsimulated || off_disk.any(|parent| image.find(kernel, parent, true).is_some()) {
+        if is_unsimulated
+            || off_disk.any(|parent| image.find(kernel, parent, Follow::Always).is_some())
+        {
             return Self::Absent;
         }
         Self::Disk
@@ -195,7 +198,7 @@ impl Place {
 
 /// Prepares the creation of a path on the disk. A parent in the image is created there too.
 pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
-    match (Place::locate(kernel, path, false), path.parent()) {
+    match (Place::locate(kernel, path, Follow::Never), path.parent()) {
         (Place::Device(_) | Place::Installed(_) | Place::Open(_), _) => fail(Errno::EEXIST),
         (Place::Absent, _) if path.starts_with("/proc") => fail(Errno::ENOENT),
         (Place::Absent, Some(parent)) => {
@@ -208,7 +211,7 @@ pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
 
 /// Checks that a path can be changed, and returns its inode if it exists.
 pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
-    match Place::locate(kernel, path, false) {
+    match Place::locate(kernel, path, Follow::Never) {
         Place::Device(_) | Place::Installed(_) | Place::Open(_) => fail(Errno::EROFS),
         Place::Absent => fail(Errno::ENOENT),
         Place::Disk => Ok(kernel.runtime.files().peek(path).map(|(inode, _)| inode)),
@@ -226,20 +229,26 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
     };
     let has = |flag: i32| flags & flag == flag;
     let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
-    let follows = !has(libc::O_NOFOLLOW) && !is_exclusive;
-    let mut path = at.resolve(call, Follow::when(follows))?;
+    let follow = Follow::when(!has(libc::O_NOFOLLOW) && !is_exclusive);
+    let mut path = at.resolve(call, follow)?;
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
-    } else if follows && reopens {
+    } else if follow == Follow::Always && reopens {
         path = behind_descriptor(kernel, path);
     }
-    let object = match Place::locate(kernel, &path, follows) {
-        Place::Open(description)
-            if reopens && let Some(object) = reopen(call, &description, flags).await? =>
-        {
-            object
+    let object = match Place::locate(kernel, &path, follow) {
+        Place::Open(description) => {
+            let reopened = if reopens {
+                reopen(call, &description, flags).await?
+            } else {
+                None
+            };
+            match reopened {
+                Some(object) => object,
+                // The new descriptor is a duplicate.
+                None => return descriptor::add(kernel, description, flags, 0),
+            }
         }
-        Place::Open(description) => return descriptor::add(kernel, description, flags, 0),
         Place::Device(device) => {
             if let Device::Output(Stream::Assertions) = device {
                 kernel.program.console.open_assertions();
@@ -269,7 +278,7 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
 
 /// Replaces a path such as `/dev/fd/3` with that of the file on the disk, if it still has one.
 pub(super) fn behind_descriptor(kernel: &Kernel, path: PathBuf) -> PathBuf {
-    let Some(Place::Open(open)) = procfs::find(kernel, &path, true) else {
+    let Some(Place::Open(open)) = procfs::find(kernel, &path, Follow::Always) else {
         return path;
     };
     let linked = open.on_disk().and_then(|file| file.linked_path(kernel));
@@ -405,6 +414,7 @@ async fn rename_on_disk(kernel: &Kernel, from: &Path, to: &Path) -> Outcome<()> 
     let files = kernel.runtime.files();
     let inode = |path| files.peek(path).map(|(inode, _)| inode);
     let is_tracked = kernel.machine.has(Feature::RenameTracking);
+    // The inode whose paths have yet to be updated. A rename onto one of its own links moves nothing.
     let mut pending = inode(from).filter(|moved| is_tracked && Some(*moved) != inode(to));
     let mut renaming = pin!(files.rename(from, to));
     let follow = |path: &mut PathBuf| {
@@ -415,7 +425,8 @@ async fn rename_on_disk(kernel: &Kernel, from: &Path, to: &Path) -> Outcome<()> 
     poll_fn(|context| {
         let renamed = renaming.as_mut().poll(context);
         // Other threads see the new name before the call returns.
-        if pending.take_if(|moved| Some(*moved) == inode(to)).is_some() {
+        if pending.is_some() && pending == inode(to) {
+            pending = None;
             for process in kernel.machine.select(|_| true) {
                 follow(&mut process.directory.borrow_mut());
             }

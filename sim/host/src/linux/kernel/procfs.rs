@@ -19,7 +19,7 @@ use super::identity::{MEMORY, RELEASE, USER};
 use super::image::{Installed, Node};
 use super::legacy::Feature;
 use super::metadata::installed_inode;
-use super::paths::Place;
+use super::paths::{Follow, Place};
 use super::thread::Thread;
 use super::time::{self, MONOTONIC, SECOND, WALL};
 use crate::platform::memory::field;
@@ -71,8 +71,9 @@ fn directory(names: impl IntoIterator<Item: ToString>) -> Option<Entry> {
     Some(Entry::Directory(names.collect()))
 }
 
-/// Locates a normalized path. `follows` applies to a link at its end.
-pub(super) fn find(kernel: &Kernel, path: &Path, follows: bool) -> Option<Place> {
+/// Locates a normalized path.
+pub(super) fn find(kernel: &Kernel, path: &Path, follow: Follow) -> Option<Place> {
+    let follows = follow == Follow::Always;
     Some(Place::Installed(match look_up(kernel, path)? {
         // It stays in normalized paths, so that `Process::file` can provide files below it.
         _ if path == "/proc/self" && !follows => Node::Link(kernel.id.to_string().into()),
@@ -288,6 +289,7 @@ fn memory_map(process: &Kernel, thread: &Thread) -> Option<String> {
 
 /// Replaces the IDs in the real kernel's copy of an auxiliary vector.
 fn with_simulated_user(mut vector: Vec<u8>) -> Vec<u8> {
+    // Each entry is a word with its type, and a word with its value.
     for entry in vector.chunks_exact_mut(16) {
         if (libc::AT_UID..=libc::AT_EGID).contains(&u64::from_ne_bytes(field(entry, 0))) {
             entry[8..].copy_from_slice(&u64::from(USER).to_ne_bytes());
@@ -314,19 +316,31 @@ fn name(process: &Kernel, thread: &Thread) -> String {
 }
 
 fn statistics(process: &Kernel, thread: &Thread) -> String {
-    // The indexes are the numbers of the fields in proc_pid_stat(5).
-    let mut fields = [0; 53];
-    fields[4] = process.family.parent.get() as u64;
-    fields[5] = process.family.group.get() as u64;
-    fields[6] = process.family.session.get() as u64;
-    fields[14] = process.cpu_time.get() / TICK;
-    fields[18] = 20;
-    fields[20] = process.threads.borrow().len() as u64;
-    fields[22] = process.started / TICK;
-    fields[23] = RESIDENT;
-    fields[24] = RESIDENT_PAGES;
-    fields[25] = libc::RLIM_INFINITY;
-    let numbers = fields.map(|field| field.to_string())[4..].join(" ");
+    // The numbers of the fields in proc_pid_stat(5). The first three are not numeric.
+    const PPID: usize = 4;
+    const PGRP: usize = 5;
+    const SESSION: usize = 6;
+    const UTIME: usize = 14;
+    const PRIORITY: usize = 18;
+    const NUM_THREADS: usize = 20;
+    const STARTTIME: usize = 22;
+    const VSIZE: usize = 23;
+    const RSS: usize = 24;
+    const RSSLIM: usize = 25;
+    const LAST: usize = 52;
+
+    let mut fields = [0; LAST + 1];
+    fields[PPID] = process.family.parent.get() as u64;
+    fields[PGRP] = process.family.group.get() as u64;
+    fields[SESSION] = process.family.session.get() as u64;
+    fields[UTIME] = process.cpu_time.get() / TICK;
+    fields[PRIORITY] = 20;
+    fields[NUM_THREADS] = process.threads.borrow().len() as u64;
+    fields[STARTTIME] = process.started / TICK;
+    fields[VSIZE] = RESIDENT;
+    fields[RSS] = RESIDENT_PAGES;
+    fields[RSSLIM] = libc::RLIM_INFINITY;
+    let numbers = fields.map(|field| field.to_string())[PPID..].join(" ");
     format!("{} ({}) R {numbers}\n", thread.id, name(process, thread))
 }
 
@@ -353,10 +367,9 @@ fn status(process: &Kernel, thread: &Thread) -> String {
 }
 
 fn limits(process: &Kernel) -> String {
-    let [soft, hard] = process
-        .descriptor_limit
-        .get()
-        .map(|limit| limit.to_string());
+    let limit = process.descriptor_limit.get();
+    let soft = limit.soft.to_string();
+    let hard = limit.hard.to_string();
     let stack = STACK_LIMIT.to_string();
     let rows = [
         ["Limit", "Soft Limit", "Hard Limit", "Units"],

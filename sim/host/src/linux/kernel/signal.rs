@@ -2,18 +2,20 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::mem::offset_of;
 use std::task::{Context, Poll};
 
 use nix::errno::Errno;
-use nix::libc;
+use nix::libc::{self, signalfd_siginfo};
 use nix::sys::signal::Signal;
 
 use super::call::{Call, Failure, Outcome, fail, never_restarted, unsupported};
 use super::descriptor::{Events, Object};
-use super::frame::{self, Handler, RED_ZONE};
+use super::frame::{self, AlternateStack, Handler, RED_ZONE};
 use super::identity::USER;
 use super::thread::Thread;
 use super::{Exit, Kernel, report, time};
+use crate::platform::memory::structure;
 
 const DEFAULT: u64 = libc::SIG_DFL as u64;
 const IGNORE: u64 = libc::SIG_IGN as u64;
@@ -25,6 +27,9 @@ const UNBLOCKABLE: u64 = bit(libc::SIGKILL) | bit(libc::SIGSTOP);
 
 /// The length of the `syscall` instruction.
 const CALL_LEN: u64 = 2;
+
+/// The highest signal number.
+const SIGNAL_MAX: i32 = 64;
 
 const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
@@ -54,21 +59,51 @@ impl Info {
 
     /// Returns the `siginfo_t`.
     pub(super) fn bytes(self) -> [u8; 128] {
-        padded(&[
+        let error = 0;
+        let padding = 0;
+        let fields = [
             self.signal,
-            0,
+            error,
             self.code,
-            0,
+            padding,
             self.process,
             USER as i32,
             self.status,
-        ])
+        ];
+        let mut bytes = fields.into_iter().flat_map(i32::to_ne_bytes);
+        std::array::from_fn(|_| bytes.next().unwrap_or(0))
     }
 }
 
-fn padded(fields: &[i32]) -> [u8; 128] {
-    let mut bytes = fields.iter().flat_map(|field| field.to_ne_bytes());
-    std::array::from_fn(|_| bytes.next().unwrap_or(0))
+/// The kernel's `struct sigaction`. The default value is the default action.
+#[derive(Clone, Copy, Default)]
+struct Action {
+    /// The address of a function, [`DEFAULT`] or [`IGNORE`].
+    handler: u64,
+    flags: u64,
+    /// The code that the handler returns to.
+    restorer: u64,
+    /// The signals that are blocked while the handler runs.
+    mask: u64,
+}
+
+impl Action {
+    const fn from_words([handler, flags, restorer, mask]: [u64; 4]) -> Self {
+        Self {
+            handler,
+            flags,
+            restorer,
+            mask,
+        }
+    }
+
+    const fn words(self) -> [u64; 4] {
+        [self.handler, self.flags, self.restorer, self.mask]
+    }
+
+    const fn has(self, flag: i32) -> bool {
+        self.flags as i32 & flag != 0
+    }
 }
 
 /// The signals that wait for delivery. Each is pending at most once.
@@ -94,12 +129,12 @@ impl Pending {
 /// The signal state that the threads of a process share.
 #[derive(Default)]
 pub(super) struct ProcessSignals {
-    /// The actions in the kernel's layout: handler, flags, restorer and mask.
-    actions: RefCell<BTreeMap<i32, [u64; 4]>>,
+    actions: RefCell<BTreeMap<i32, Action>>,
     /// The signals that every thread blocked when they were sent.
     pending: Pending,
     /// The signals that the process has ever waited for without a handler.
     awaited: Cell<u64>,
+    /// The number of blocked signals that have arrived. Each is an edge of a `signalfd`.
     sent: Cell<u64>,
 }
 
@@ -113,11 +148,11 @@ impl ProcessSignals {
 
     /// Returns whether the children of the process leave no exit status.
     pub(super) fn discards_children(&self) -> bool {
-        let [handler, flags, ..] = self.action(libc::SIGCHLD);
-        handler == IGNORE || flags as i32 & libc::SA_NOCLDWAIT != 0
+        let action = self.action(libc::SIGCHLD);
+        action.handler == IGNORE || action.has(libc::SA_NOCLDWAIT)
     }
 
-    fn action(&self, signal: i32) -> [u64; 4] {
+    fn action(&self, signal: i32) -> Action {
         self.actions
             .borrow()
             .get(&signal)
@@ -126,11 +161,11 @@ impl ProcessSignals {
     }
 
     fn handles(&self, signal: i32) -> bool {
-        self.action(signal)[0] > IGNORE
+        !matches!(self.action(signal).handler, DEFAULT | IGNORE)
     }
 
     fn ignores(&self, signal: i32) -> bool {
-        let [handler, ..] = self.action(signal);
+        let handler = self.action(signal).handler;
         handler == IGNORE || handler == DEFAULT && HARMLESS.contains(&signal)
     }
 }
@@ -142,19 +177,25 @@ pub(super) struct ThreadSignals {
     pending: Pending,
     /// The mask to restore after a call that waits with another one.
     saved: Cell<Option<u64>>,
-    /// The start and the length of the alternate stack.
-    stack: Cell<[u64; 2]>,
+    stack: Cell<AlternateStack>,
     /// The signal of the CPU whose handler is running.
     fault: Cell<Option<Signal>>,
 }
 
 impl ThreadSignals {
-    /// Returns the state of a new thread, or of the thread of a new process.
-    pub(super) fn inherited(&self, is_process: bool) -> Self {
+    /// Returns the state of a new thread of the same process.
+    pub(super) fn for_thread(&self) -> Self {
         Self {
             blocked: self.blocked.clone(),
-            stack: Cell::new(if is_process { self.stack.get() } else { [0; 2] }),
             ..Self::default()
+        }
+    }
+
+    /// Returns the state of the thread of a new process, which also inherits the alternate stack.
+    pub(super) fn for_process(&self) -> Self {
+        Self {
+            stack: self.stack.clone(),
+            ..self.for_thread()
         }
     }
 
@@ -164,18 +205,6 @@ impl ThreadSignals {
 
     fn blocks(&self, signal: i32) -> bool {
         self.blocked.get() & bit(signal) != 0
-    }
-
-    /// Returns the `stack_t` of the alternate stack, as seen from a stack pointer.
-    fn stack_at(&self, pointer: u64) -> [u64; 3] {
-        let [start, len] = self.stack.get();
-        let is_active = pointer.wrapping_sub(start) < len;
-        let flags = if len == 0 {
-            libc::SS_DISABLE
-        } else {
-            is_active.into()
-        };
-        [start, flags as u64, len]
     }
 }
 
@@ -252,11 +281,12 @@ pub(super) fn finish(call: Call<'_>, completion: Completion) -> Outcome<()> {
         deliverable.find(|info| !process.ignores(info.signal))
     };
     let mut info = next();
-    let restarts = |info: Info| process.action(info.signal)[1] as i32 & libc::SA_RESTART != 0;
+    let restarts = |info: Info| process.action(info.signal).has(libc::SA_RESTART);
     let mut registers = call.thread.registers.get();
     match completion {
         Completion::Returned(result) => registers.rax = result as u64,
         Completion::Interrupted(number) if info.is_none_or(restarts) => {
+            // The thread executes the `syscall` instruction again, after any handler.
             registers.rax = number as u64;
             registers.rip -= CALL_LEN;
         }
@@ -264,6 +294,7 @@ pub(super) fn finish(call: Call<'_>, completion: Completion) -> Outcome<()> {
         Completion::Preempted => {}
     }
     call.thread.registers.set(registers);
+    // Restoring the mask of a call such as `ppoll` can unblock further signals.
     loop {
         if let Some(info) = info {
             deliver(call, info)?;
@@ -306,31 +337,31 @@ pub(super) fn handle_fault(call: Call<'_>, fault: Signal, information: &[u8; 128
 
 fn enter_handler(call: Call<'_>, signal: i32, information: &[u8; 128]) -> nix::Result<()> {
     let signals = &call.thread.signals;
-    let [function, flags, restorer, mask] = call.kernel.signals.action(signal);
-    let has = |flag: i32| flags as i32 & flag != 0;
+    let action = call.kernel.signals.action(signal);
     let pointer = call.thread.registers.get().rsp;
-    let stack = signals.stack_at(pointer);
-    let top = match stack {
-        [start, 0, len] if has(libc::SA_ONSTACK) => start.wrapping_add(len),
-        _ => pointer.wrapping_sub(RED_ZONE),
+    let stack = signals.stack.get();
+    let top = if action.has(libc::SA_ONSTACK) && stack.is_enabled() && !stack.contains(pointer) {
+        stack.start.wrapping_add(stack.len)
+    } else {
+        pointer.wrapping_sub(RED_ZONE)
     };
     let blocked = signals.blocked.get();
     let handler = Handler {
-        function,
-        restorer,
+        function: action.handler,
+        restorer: action.restorer,
         information,
         top,
         stack,
         mask: signals.saved.take().unwrap_or(blocked),
     };
     frame::enter(call, &handler)?;
-    let own = if has(libc::SA_NODEFER) {
+    let own = if action.has(libc::SA_NODEFER) {
         0
     } else {
         bit(signal)
     };
-    set_mask(call, blocked | mask | own);
-    if has(libc::SA_RESETHAND) {
+    set_mask(call, blocked | action.mask | own);
+    if action.has(libc::SA_RESETHAND) {
         call.kernel.signals.actions.borrow_mut().remove(&signal);
     }
     Ok(())
@@ -345,14 +376,14 @@ pub(super) fn sigreturn(call: Call<'_>) -> Outcome {
 /// Resets the handlers and the alternate stack, as `execve` does.
 pub(super) fn reset(call: Call<'_>) {
     let mut actions = call.kernel.signals.actions.borrow_mut();
-    actions.retain(|_, action| action[0] == IGNORE);
+    actions.retain(|_, action| action.handler == IGNORE);
     call.kernel.signals.awaited.take();
     call.thread.signals.stack.take();
 }
 
 pub(super) fn sigaction(call: Call<'_>, signal: i32, new: u64, old: u64) -> Outcome {
     let signals = &call.kernel.signals;
-    if !(1..=64).contains(&signal) || new != 0 && bit(signal) & UNBLOCKABLE != 0 {
+    if !(1..=SIGNAL_MAX).contains(&signal) || new != 0 && bit(signal) & UNBLOCKABLE != 0 {
         return fail(Errno::EINVAL);
     }
     let before = signals.action(signal);
@@ -360,14 +391,15 @@ pub(super) fn sigaction(call: Call<'_>, signal: i32, new: u64, old: u64) -> Outc
         signals
             .actions
             .borrow_mut()
-            .insert(signal, call.memory.words(new)?);
+            .insert(signal, Action::from_words(call.memory.words(new)?));
         if signals.ignores(signal) {
+            // Ignoring a signal discards it wherever it is pending.
             while take_pending(call.kernel, bit(signal)).is_some() {}
         }
         // Its task checks whether the program listens for a request to terminate.
         call.kernel.wake_main_thread();
     }
-    call.memory.write_optional(old, &before)?;
+    call.memory.write_optional(old, &before.words())?;
     Ok(0)
 }
 
@@ -395,13 +427,15 @@ pub(super) fn sigpending(call: Call<'_>, address: u64) -> Outcome {
 
 pub(super) fn sigaltstack(call: Call<'_>, new: u64, old: u64) -> Outcome {
     let signals = &call.thread.signals;
-    let before = signals.stack_at(call.thread.registers.get().rsp);
+    let before = signals.stack.get().words(call.thread.registers.get().rsp);
     if new != 0 {
         let [start, flags, len] = call.memory.words(new)?;
         let is_disabled = flags as i32 & libc::SS_DISABLE != 0;
-        signals
-            .stack
-            .set(if is_disabled { [0; 2] } else { [start, len] });
+        signals.stack.set(if is_disabled {
+            AlternateStack::default()
+        } else {
+            AlternateStack { start, len }
+        });
     }
     call.memory.write_optional(old, &before)?;
     Ok(0)
@@ -472,10 +506,25 @@ impl SignalReader {
         let Some(info) = take_pending(kernel, self.0.get()) else {
             return Poll::Pending;
         };
-        let mut fields = [0; 11];
-        fields[..5].copy_from_slice(&[info.signal, 0, info.code, info.process, USER as i32]);
-        fields[10] = info.status;
-        Poll::Ready(padded(&fields).to_vec())
+        Poll::Ready(structure::<signalfd_siginfo>(&[
+            (
+                offset_of!(signalfd_siginfo, ssi_signo),
+                &info.signal.to_ne_bytes(),
+            ),
+            (
+                offset_of!(signalfd_siginfo, ssi_code),
+                &info.code.to_ne_bytes(),
+            ),
+            (
+                offset_of!(signalfd_siginfo, ssi_pid),
+                &info.process.to_ne_bytes(),
+            ),
+            (offset_of!(signalfd_siginfo, ssi_uid), &USER.to_ne_bytes()),
+            (
+                offset_of!(signalfd_siginfo, ssi_status),
+                &info.status.to_ne_bytes(),
+            ),
+        ]))
     }
 }
 
@@ -495,7 +544,7 @@ pub(super) fn signalfd(call: Call<'_>, descriptor: i32, set: u64, flags: i32) ->
 
 /// Implements `kill` and, with a `thread`, `tgkill`.
 pub(super) fn kill(call: Call<'_>, target: i32, thread: Option<i32>, signal: i32) -> Outcome {
-    if !(0..65).contains(&signal) {
+    if !(0..=SIGNAL_MAX).contains(&signal) {
         return fail(Errno::EINVAL);
     }
     let sender = call.kernel;
