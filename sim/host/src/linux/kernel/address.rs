@@ -1,12 +1,24 @@
 //! Socket addresses in a process's memory.
 
-use std::net::{IpAddr, SocketAddr};
+use std::mem::offset_of;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use nix::errno::Errno;
 use nix::libc::{self, sockaddr_in, sockaddr_in6, sockaddr_nl, sockaddr_un};
 
 use super::call::{Call, Outcome, fail, unsupported};
 use crate::platform::memory::{field, structure};
+
+/// The offsets of the family and of the port, which all families that have them share.
+const FAMILY: usize = offset_of!(sockaddr_in, sin_family);
+const PORT: usize = offset_of!(sockaddr_in, sin_port);
+
+/// The offsets of the IP address.
+const IPV4: usize = offset_of!(sockaddr_in, sin_addr);
+const IPV6: usize = offset_of!(sockaddr_in6, sin6_addr);
+
+/// Linux accepts a `sockaddr_in6` without its last field.
+const IPV6_LEN_MIN: usize = offset_of!(sockaddr_in6, sin6_scope_id);
 
 /// The address of a socket of any family.
 #[derive(Debug, Clone)]
@@ -27,17 +39,19 @@ impl Address {
             libc::AF_UNSPEC => return Ok(Self::Unspecified),
             libc::AF_UNIX => return Ok(Self::Local(rest.to_vec())),
             libc::AF_NETLINK => return Ok(Self::Netlink(0)),
-            libc::AF_INET if len >= size_of::<sockaddr_in>() => IpAddr::from(field::<4>(&bytes, 4)),
-            libc::AF_INET6 if len >= 24 => IpAddr::from(field::<16>(&bytes, 8)),
+            libc::AF_INET if len >= size_of::<sockaddr_in>() => {
+                IpAddr::from(field::<4>(&bytes, IPV4))
+            }
+            libc::AF_INET6 if len >= IPV6_LEN_MIN => IpAddr::from(field::<16>(&bytes, IPV6)),
             libc::AF_INET | libc::AF_INET6 => return fail(Errno::EINVAL),
             _ => return fail(Errno::EAFNOSUPPORT),
         };
-        if ip.is_multicast() || ip == IpAddr::from([255; 4]) {
+        if ip.is_multicast() || ip == Ipv4Addr::BROADCAST {
             return unsupported("multicast and broadcast");
         }
         Ok(Self::Internet(SocketAddr::new(
             ip,
-            u16::from_be_bytes(field(&bytes, 2)),
+            u16::from_be_bytes(field(&bytes, PORT)),
         )))
     }
 
@@ -61,19 +75,19 @@ impl Address {
         let bytes = match self {
             Self::Unspecified => Vec::new(),
             Self::Internet(SocketAddr::V4(address)) => structure::<sockaddr_in>(&[
-                (0, &family(libc::AF_INET)),
-                (2, &address.port().to_be_bytes()),
-                (4, &address.ip().octets()),
+                (FAMILY, &family(libc::AF_INET)),
+                (PORT, &address.port().to_be_bytes()),
+                (IPV4, &address.ip().octets()),
             ]),
             Self::Internet(SocketAddr::V6(address)) => structure::<sockaddr_in6>(&[
-                (0, &family(libc::AF_INET6)),
-                (2, &address.port().to_be_bytes()),
-                (8, &address.ip().octets()),
+                (FAMILY, &family(libc::AF_INET6)),
+                (PORT, &address.port().to_be_bytes()),
+                (IPV6, &address.ip().octets()),
             ]),
             Self::Local(name) => [&family(libc::AF_UNIX), &name[..]].concat(),
             Self::Netlink(port) => structure::<sockaddr_nl>(&[
-                (0, &family(libc::AF_NETLINK)),
-                (4, &port.to_ne_bytes()),
+                (FAMILY, &family(libc::AF_NETLINK)),
+                (offset_of!(sockaddr_nl, nl_pid), &port.to_ne_bytes()),
             ]),
         };
         write_sized(call, &bytes, buffer, len)

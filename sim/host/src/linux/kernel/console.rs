@@ -11,7 +11,7 @@ use super::Kernel;
 use super::call::Call;
 use super::legacy::Feature;
 use super::lines::{Line, Lines, Origin};
-use super::time::{self, MONOTONIC, SECOND};
+use super::time::{self, SECOND};
 use crate::workload::{Reader, Stream, admit_output, parts};
 
 /// The number of lines of standard error that are part of a program's error.
@@ -104,7 +104,7 @@ impl Console {
         if stream == Stream::Assertions {
             self.assertions.set(AssertionDevice::Written);
         }
-        let second = time::readings(kernel)[MONOTONIC] / SECOND;
+        let second = time::now(kernel).monotonic / SECOND;
         if second != self.second.get() {
             self.second.set(second);
             self.lines_in_second.set(0);

@@ -6,6 +6,7 @@ use nix::libc::{self, AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, F_OK};
 use super::call::{Call, Failure, Outcome, Request, fail, unsupported};
 use super::legacy::Feature;
 use super::paths::At;
+use super::time::Layout;
 use super::{
     Exit, aio, descriptor, directory, epoll, execution, family, file, futex, identity, inotify, io,
     links, locks, mapping, metadata, options, paths, pipe, report, signal, socket, thread, time,
@@ -83,13 +84,13 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_poll => epoll::poll(call, a, b, time::after_millis(kernel, c as i32)).await,
         libc::SYS_ppoll => {
             signal::mask_during_call(call, d)?;
-            time::count_down(call, c, 1, async |deadline| epoll::poll(call, a, b, deadline).await).await
+            time::count_down(call, c, Layout::Timespec, async |deadline| epoll::poll(call, a, b, deadline).await).await
         }
-        libc::SYS_select => time::count_down(call, e, 1_000, async |deadline| epoll::select(call, fd, [b, c, d], deadline).await).await,
+        libc::SYS_select => time::count_down(call, e, Layout::Timeval, async |deadline| epoll::select(call, fd, [b, c, d], deadline).await).await,
         libc::SYS_pselect6 => {
             let [mask] = if f == 0 { [0] } else { memory.words(f)? };
             signal::mask_during_call(call, mask)?;
-            time::count_down(call, e, 1, async |deadline| epoll::select(call, fd, [b, c, d], deadline).await).await
+            time::count_down(call, e, Layout::Timespec, async |deadline| epoll::select(call, fd, [b, c, d], deadline).await).await
         }
 
         // Sockets

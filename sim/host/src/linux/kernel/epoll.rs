@@ -95,10 +95,14 @@ impl Epoll {
             let (mask, edges) = interest.check(kernel, context);
             interest.seen = edges;
             if mask != 0 {
+                // `epoll_event` is packed on x86-64.
                 events.extend(mask.to_ne_bytes().into_iter().chain(interest.data));
-                interest
+                if interest
                     .wanted
-                    .take_if(|wanted| *wanted & libc::EPOLLONESHOT != 0);
+                    .is_some_and(|wanted| wanted & libc::EPOLLONESHOT != 0)
+                {
+                    interest.wanted = None;
+                }
             }
             checked += 1;
         }
@@ -127,6 +131,7 @@ pub(super) fn control(
     if Rc::ptr_eq(&instance, &target) {
         return fail(Errno::EINVAL);
     }
+    // As on Linux, objects that are always ready cannot be watched.
     if matches!(
         target.object,
         Object::File(_) | Object::Installed(_) | Object::Device(_)

@@ -9,7 +9,7 @@ use nix::libc;
 use super::Kernel;
 use super::call::{Call, Outcome, fail, unsupported};
 use super::thread::Thread;
-use super::time::{self, ClockIndex, MONOTONIC, WALL};
+use super::time::{self, Clock};
 use crate::platform::tracer::mappings;
 
 const ALL_BITS: u32 = u32::MAX;
@@ -34,6 +34,13 @@ struct Waiter {
     waker: Waker,
 }
 
+/// Whether an operation has `FUTEX_PRIVATE_FLAG`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Private,
+    Shared,
+}
+
 /// The identity of a futex.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Word {
@@ -41,7 +48,7 @@ enum Word {
     InProcess {
         process: i32,
         address: u64,
-        is_private: bool,
+        scope: Scope,
     },
     Shared {
         inode: u64,
@@ -50,8 +57,8 @@ enum Word {
 }
 
 impl Word {
-    fn at(kernel: &Kernel, thread: &Thread, address: u64, is_private: bool) -> Self {
-        if !is_private && kernel.shares_memory.get() {
+    fn at(kernel: &Kernel, thread: &Thread, address: u64, scope: Scope) -> Self {
+        if scope == Scope::Shared && kernel.shares_memory.get() {
             let mappings = mappings(thread.tracee.process()).unwrap_or_default();
             let mut shared = mappings.iter().filter(|mapping| mapping.is_shared());
             if let Some(mapping) = shared.find(|mapping| mapping.range.contains(&address)) {
@@ -64,7 +71,7 @@ impl Word {
         Self::InProcess {
             process: kernel.id,
             address,
-            is_private,
+            scope,
         }
     }
 }
@@ -80,7 +87,7 @@ impl Futexes {
     /// Wakes one waiter, as the exit of a thread does.
     pub(super) fn wake_one(&self, call: Call<'_>, address: u64) {
         self.wake(
-            Word::at(call.kernel, call.thread, address, false),
+            Word::at(call.kernel, call.thread, address, Scope::Shared),
             1,
             ALL_BITS,
         );
@@ -104,7 +111,11 @@ impl Futexes {
                 let marked = value & libc::FUTEX_WAITERS | libc::FUTEX_OWNER_DIED;
                 // A mutex that cannot be written stays unmarked.
                 let _ = memory.write(address, &marked.to_ne_bytes());
-                self.wake(Word::at(kernel, thread, address, false), 1, ALL_BITS);
+                self.wake(
+                    Word::at(kernel, thread, address, Scope::Shared),
+                    1,
+                    ALL_BITS,
+                );
             }
         }
     }
@@ -140,7 +151,7 @@ impl Futexes {
         call: Call<'_>,
         word: Word,
         bits: u32,
-        until: Option<(ClockIndex, u64)>,
+        until: Option<(Clock, u64)>,
     ) -> Outcome {
         let thread = ThreadId {
             process: call.kernel.id,
@@ -153,6 +164,7 @@ impl Futexes {
             bits,
             waker,
         });
+        // A wake removes the waiter from the queue.
         let poll = |_: &mut Context<'_>| {
             let is_woken = self.0.borrow().iter().all(|waiter| waiter.thread != thread);
             is_woken.then_some(0)
@@ -171,14 +183,12 @@ pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [address, flags, value, timeout, address2, value3] = arguments;
     let futexes = &call.kernel.machine.futexes;
     let has = |flag: i32| flags as i32 & flag != 0;
-    let word = |address| {
-        Word::at(
-            call.kernel,
-            call.thread,
-            address,
-            has(libc::FUTEX_PRIVATE_FLAG),
-        )
+    let scope = if has(libc::FUTEX_PRIVATE_FLAG) {
+        Scope::Private
+    } else {
+        Scope::Shared
     };
+    let word = |address| Word::at(call.kernel, call.thread, address, scope);
     let count = |value: u64| (value as i32).max(0) as usize;
     // No other thread runs between this check and the rest of the operation.
     let expect = |value: u64| {
@@ -191,14 +201,14 @@ pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
         libc::FUTEX_WAIT => {
             let deadline = time::after_timespec(call, timeout)?;
             expect(value)?;
-            let until = deadline.map(|deadline| (MONOTONIC, deadline));
+            let until = deadline.map(|deadline| (Clock::Monotonic, deadline));
             futexes.wait(call, word(address), ALL_BITS, until).await
         }
         libc::FUTEX_WAIT_BITSET => {
             let clock = if has(libc::FUTEX_CLOCK_REALTIME) {
-                WALL
+                Clock::Wall
             } else {
-                MONOTONIC
+                Clock::Monotonic
             };
             let until = time::read_optional(call, timeout)?.map(|time| (clock, time));
             expect(value)?;

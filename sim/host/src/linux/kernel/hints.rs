@@ -75,6 +75,7 @@ pub(super) struct Hints {
     directories: RefCell<VecDeque<PathBuf>>,
 }
 
+/// Moves an item to the end of a list, which keeps the most recent ones.
 fn keep<T: PartialEq>(list: &RefCell<VecDeque<T>>, item: T) {
     let mut list = list.borrow_mut();
     list.retain(|known| *known != item);
@@ -161,7 +162,10 @@ impl Hints {
             // Replicas would all give the same hint.
             let hinted = &mut program.machine.persistent_state().hinted;
             let mut items: Vec<String> = items.iter().map(|item| printable(item)).collect();
-            items.retain(|item| *hinted.entry(item.clone()).or_insert(name) == name);
+            for item in &items {
+                hinted.entry(item.clone()).or_insert(name);
+            }
+            items.retain(|item| hinted[item] == name);
             hint(&sentence, &items);
         }
     }
@@ -181,37 +185,7 @@ pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
     let program = &call.kernel.program;
     let [a, b, c, ..] = request.arguments;
     if error == Errno::ENOENT {
-        let at = match request.number {
-            libc::SYS_access
-            | libc::SYS_chdir
-            | libc::SYS_lstat
-            | libc::SYS_open
-            | libc::SYS_readlink
-            | libc::SYS_stat => At::cwd(a),
-            libc::SYS_faccessat
-            | libc::SYS_faccessat2
-            | libc::SYS_newfstatat
-            | libc::SYS_openat
-            | libc::SYS_readlinkat
-            | libc::SYS_statx => At::new(a as i32, b),
-            _ => return,
-        };
-        let flags = match request.number {
-            libc::SYS_open => b as i32,
-            libc::SYS_openat => c as i32,
-            _ => 0,
-        };
-        let Ok(mut path) = at.resolve(call, Follow::Always) else {
-            return;
-        };
-        if flags & libc::O_CREAT == 0 || is_within(&path, &INTERFACES) {
-            if !program.image.is_not_installed(&path) {
-                program.hints.misses(&path);
-            }
-        } else if path.pop() {
-            keep(&program.hints.directories, path);
-        }
-        return;
+        return observe_missing_path(call, request);
     }
     let detail = match (request.number, error) {
         (number, _) if ROUTINE_CALLS.contains(&number) => return,
@@ -235,5 +209,42 @@ pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
     let name = request.name();
     if !program.process.failing_calls.contains_key(&name) {
         program.hints.lacks(format!("`{name}`{detail} ({error:?})"));
+    }
+}
+
+/// Records the path of a call that has failed with `ENOENT`.
+fn observe_missing_path(call: Call<'_>, request: Request) {
+    let program = &call.kernel.program;
+    let [a, b, c, ..] = request.arguments;
+    let at = match request.number {
+        libc::SYS_access
+        | libc::SYS_chdir
+        | libc::SYS_lstat
+        | libc::SYS_open
+        | libc::SYS_readlink
+        | libc::SYS_stat => At::cwd(a),
+        libc::SYS_faccessat
+        | libc::SYS_faccessat2
+        | libc::SYS_newfstatat
+        | libc::SYS_openat
+        | libc::SYS_readlinkat
+        | libc::SYS_statx => At::new(a as i32, b),
+        _ => return,
+    };
+    let flags = match request.number {
+        libc::SYS_open => b as i32,
+        libc::SYS_openat => c as i32,
+        _ => 0,
+    };
+    let Ok(path) = at.resolve(call, Follow::Always) else {
+        return;
+    };
+    if flags & libc::O_CREAT == 0 || is_within(&path, &INTERFACES) {
+        if !program.image.is_not_installed(&path) {
+            program.hints.misses(&path);
+        }
+    } else if let Some(parent) = path.parent() {
+        // A creation fails with this error if its directory is missing.
+        keep(&program.hints.directories, parent.to_owned());
     }
 }

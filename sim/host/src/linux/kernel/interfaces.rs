@@ -1,9 +1,10 @@
 //! The network interfaces of a machine, and the `ioctl` requests that describe them.
 
+use std::mem::offset_of;
 use std::net::{IpAddr, Ipv4Addr};
 
 use nix::errno::Errno;
-use nix::libc::{self, IFNAMSIZ, ifreq, sockaddr};
+use nix::libc::{self, IFNAMSIZ, ifreq, sockaddr_in};
 use steadfast_sim::__private::host::addresses;
 
 use super::call::{Call, Outcome};
@@ -58,7 +59,10 @@ impl Interface {
 
 /// Returns a `sockaddr_in` with port 0.
 fn socket_address(address: Ipv4Addr) -> Vec<u8> {
-    structure::<sockaddr>(&[(0, &[libc::AF_INET as u8]), (4, &address.octets())])
+    structure::<sockaddr_in>(&[
+        (offset_of!(sockaddr_in, sin_family), &[libc::AF_INET as u8]),
+        (offset_of!(sockaddr_in, sin_addr), &address.octets()),
+    ])
 }
 
 /// Handles an `SIOCGIF*` request, whose argument is at `address`.
@@ -84,6 +88,7 @@ pub(super) fn ioctl(call: Call<'_>, request: u64, address: u64) -> Outcome {
         _ => return hints::refuse(call, &format!("`ioctl` {request:#x}"), Errno::ENOTTY),
     };
     let query = call.memory.read(address, size_of::<ifreq>())?;
+    // An `ifreq` is a name followed by a value. Only one request selects by the value.
     let is_requested = |interface: &&Interface| match request {
         libc::SIOCGIFNAME => query[IFNAMSIZ..].starts_with(&interface.index.to_ne_bytes()),
         _ => query.starts_with(interface.name),

@@ -290,6 +290,7 @@ async fn receive(
     loop {
         let max = buffers.len() - done;
         let attempt = |context: &mut Context<'_>| {
+            // A peek cannot proceed in parts, because each would return the same bytes.
             let is_early = peeks
                 && waits_for_all
                 && deadline != Some(NOW)
@@ -312,6 +313,7 @@ async fn receive(
         let len = bytes.len().min(max);
         call.memory.scatter(buffers, done, &bytes[..len])?;
         done += len;
+        // `MSG_WAITALL` does not join datagrams, and does not read beyond passed files.
         let continues = waits_for_all && from.is_none() && passed.is_empty() && !peeks;
         if !continues || len == 0 || len == max {
             let is_whole = flags & libc::MSG_TRUNC != 0 && from.is_some();
@@ -346,9 +348,13 @@ fn try_read(
             .read(call.kernel, max, peeks)
             .map_ok(|received| received.bytes),
         Object::Watcher(watcher) => watcher.read(max),
-        Object::Signals(reader) if max >= 128 => reader.read(call.kernel).map(Ok),
-        Object::Counter(counter) if max >= 8 => counter.read().map(number),
-        Object::Timer(timer) if max >= 8 => timer.read(call.kernel, context).map(number),
+        Object::Signals(reader) if max >= size_of::<libc::signalfd_siginfo>() => {
+            reader.read(call.kernel).map(Ok)
+        }
+        Object::Counter(counter) if max >= size_of::<u64>() => counter.read().map(number),
+        Object::Timer(timer) if max >= size_of::<u64>() => {
+            timer.read(call.kernel, context).map(number)
+        }
         Object::Counter(_)
         | Object::Timer(_)
         | Object::Epoll(_)
@@ -378,6 +384,7 @@ async fn send(
             try_write(call, description, context, &bytes, &mut envelope)
         };
         let written = match call.retry(deadline, attempt).await {
+            // A partial write is a success. If the error persists, the next call reports it.
             Err(_) if done > 0 => return Ok(done as i64),
             Err(Failure::Errno(Errno::EPIPE)) if flags & libc::MSG_NOSIGNAL == 0 => {
                 signal::send_to(
@@ -391,6 +398,7 @@ async fn send(
         };
         done += written;
         let is_full = written < bytes.len();
+        // An `eventfd` takes one value, whatever the length of the write.
         let is_counter = matches!(description.object, Object::Counter(_));
         if done == data.len() || is_counter || (is_full && deadline == Some(NOW)) {
             return Ok(done as i64);

@@ -102,7 +102,8 @@ pub(super) async fn create_node(call: Call<'_>, at: At, mode: u32) -> Outcome {
     poll_fn(|context| {
         let created = creating.as_mut().poll(context);
         // The file exists from the first poll on, and no other thread may see it without its type.
-        if std::mem::take(&mut is_new) {
+        if is_new {
+            is_new = false;
             metadata::initialize(kernel, &path, mode & !kernel.umask.get());
         }
         created.map_ok(|_| 0)

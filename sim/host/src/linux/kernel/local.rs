@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::Kernel;
-use super::call::{Outcome, fail, unsupported};
+use super::call::{Failure, Outcome, fail, unsupported};
 use super::descriptor::Events;
 use super::metadata::Metadata;
 use super::paths::{self, Follow};
@@ -45,12 +45,18 @@ pub(super) struct Endpoint {
     pub(super) process: i32,
 }
 
+struct Connection {
+    pipe: Pipe,
+    peer: Endpoint,
+}
+
 /// A Unix socket.
 pub(super) struct Local {
     /// The `SOCK_*` constant.
     pub(super) kind: i32,
     pub(super) own: RefCell<Endpoint>,
-    connection: OnceCell<(Pipe, Endpoint)>,
+    connection: OnceCell<Connection>,
+    /// The backlog of a bound socket. [`Names`] refers to it weakly, so closing frees the name.
     backlog: OnceCell<Rc<Backlog>>,
 }
 
@@ -80,21 +86,27 @@ impl Local {
     /// Connects this socket to a new one, and returns that.
     pub(super) fn pair_with(&self, peer: Endpoint) -> Self {
         let [one, other] = Pipe::duplex(self.kind != libc::SOCK_STREAM);
-        self.connection.get_or_init(|| (one, peer.clone()));
+        self.connection.get_or_init(|| Connection {
+            pipe: one,
+            peer: peer.clone(),
+        });
         Self {
             kind: self.kind,
             own: RefCell::new(peer),
-            connection: (other, self.own.borrow().clone()).into(),
+            connection: OnceCell::from(Connection {
+                pipe: other,
+                peer: self.own.borrow().clone(),
+            }),
             backlog: OnceCell::new(),
         }
     }
 
     pub(super) fn pipe(&self) -> nix::Result<&Pipe> {
-        Ok(&self.connection.get().ok_or(Errno::ENOTCONN)?.0)
+        Ok(&self.connection.get().ok_or(Errno::ENOTCONN)?.pipe)
     }
 
     pub(super) fn peer(&self) -> nix::Result<&Endpoint> {
-        Ok(&self.connection.get().ok_or(Errno::ENOTCONN)?.1)
+        Ok(&self.connection.get().ok_or(Errno::ENOTCONN)?.peer)
     }
 
     pub(super) fn is_listening(&self) -> bool {
@@ -124,11 +136,11 @@ impl Local {
             return fail(Errno::EINVAL);
         }
         let key = if let Some(path) = path_of(kernel, &name, Follow::Never)? {
-            let in_use =
-                |failure: super::call::Failure| failure.replace(Errno::EEXIST, Errno::EADDRINUSE);
+            let in_use = |failure: Failure| failure.replace(Errno::EEXIST, Errno::EADDRINUSE);
             paths::prepare_creation(kernel, &path).map_err(in_use)?;
             let flags = libc::O_CREAT | libc::O_EXCL;
             let file = paths::open_on_disk(kernel, path, flags, libc::S_IFSOCK | 0o777).await;
+            // Linux reports a path with exactly one null byte, whatever followed it.
             name.truncate(name.iter().take_while(|byte| **byte != 0).count());
             name.push(0);
             Name::Inode(file.map_err(in_use)?.inode())
@@ -145,10 +157,8 @@ impl Local {
             owner: self.own.borrow().clone(),
             ..Backlog::default()
         };
-        names.insert(
-            key,
-            Rc::downgrade(self.backlog.get_or_init(|| Rc::new(backlog))),
-        );
+        let backlog = self.backlog.get_or_init(|| Rc::new(backlog));
+        names.insert(key, Rc::downgrade(backlog));
         Ok(0)
     }
 

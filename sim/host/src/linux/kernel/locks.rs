@@ -28,11 +28,17 @@ pub(super) enum Owner {
     OpenFile(u64),
 }
 
+/// The call that has taken a lock. Locks of different kinds do not affect each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Flock,
+    Record,
+}
+
 #[derive(Debug, Clone)]
 struct Lock {
     inode: u64,
-    /// Locks of `flock` and of `fcntl` do not affect each other.
-    is_flock: bool,
+    kind: Kind,
     owner: Owner,
     range: Range<u64>,
     is_exclusive: bool,
@@ -46,7 +52,8 @@ impl Lock {
     }
 
     fn overlaps(&self, other: &Self) -> bool {
-        (self.inode, self.is_flock) == (other.inode, other.is_flock)
+        self.inode == other.inode
+            && self.kind == other.kind
             && self.range.start < other.range.end
             && other.range.start < self.range.end
     }
@@ -103,9 +110,11 @@ impl Locks {
         removed
     }
 
+    /// Takes a lock. After a conflict, waits for it or fails with `EAGAIN`.
     async fn acquire(&self, call: Call<'_>, new: Lock, waits: bool) -> Outcome {
         let attempt = |context: &mut Context<'_>| {
             if self.conflict(&new).is_none() {
+                // It replaces the owner's earlier locks in its range.
                 self.unlock(&new);
                 self.held.borrow_mut().push(new.clone());
                 return Some(0);
@@ -146,7 +155,7 @@ pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: 
     }
     let new = Lock {
         inode: file.inode(),
-        is_flock: true,
+        kind: Kind::Flock,
         owner: file.holder.owner,
         range: 0..u64::MAX,
         is_exclusive: kind == libc::LOCK_EX,
@@ -169,10 +178,12 @@ pub(super) async fn record_lock(
     command: i32,
     address: u64,
 ) -> Outcome {
+    // A query that finds no conflict changes only `l_type`, which is the first field.
+    let free = (libc::F_UNLCK as i16).to_ne_bytes();
+    // Nothing can change an installed file.
     if matches!(open.object, Object::Installed(_)) {
         if matches!(command, libc::F_GETLK | libc::F_OFD_GETLK) {
-            call.memory
-                .write(address, &(libc::F_UNLCK as i16).to_ne_bytes())?;
+            call.memory.write(address, &free)?;
         }
         return Ok(0);
     }
@@ -182,8 +193,8 @@ pub(super) async fn record_lock(
     let kind = i32::from(i16::from_ne_bytes(field(&bytes, offset_of!(flock, l_type))));
     let new = Lock {
         inode: file.inode(),
-        is_flock: false,
-        owner: if command >= libc::F_OFD_GETLK {
+        kind: Kind::Record,
+        owner: if matches!(command, libc::F_OFD_GETLK..=libc::F_OFD_SETLKW) {
             file.holder.owner
         } else {
             Owner::Process(call.kernel.id)
@@ -194,7 +205,6 @@ pub(super) async fn record_lock(
     match (command, kind) {
         (libc::F_GETLK | libc::F_OFD_GETLK, libc::F_RDLCK | libc::F_WRLCK) => {
             let conflict = locks.conflict(&new).as_ref().map(describe);
-            let free = (libc::F_UNLCK as i16).to_ne_bytes();
             call.memory
                 .write(address, conflict.as_deref().unwrap_or(&free))?;
             Ok(0)
@@ -224,6 +234,7 @@ fn range(open: &Description, bytes: &[u8]) -> Option<Range<u64>> {
     };
     let number = |offset| i64::from_ne_bytes(field(bytes, offset));
     let start = base.checked_add_signed(number(offset_of!(flock, l_start)))?;
+    // A length of zero has no end, and a negative one covers the bytes before the start.
     let other = match number(offset_of!(flock, l_len)) {
         0 => u64::MAX,
         len => start.checked_add_signed(len)?,

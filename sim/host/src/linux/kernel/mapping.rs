@@ -32,14 +32,21 @@ const SEGMENTS_MAX: usize = 4_096;
 pub(super) struct SharedMemory {
     /// The files that have been mapped, by the real inodes of their copies.
     files: RefCell<BTreeMap<u64, SimFile>>,
-    /// The System V segments by their IDs, with their keys.
-    segments: RefCell<BTreeMap<i32, (i32, File)>>,
+    /// The System V segments by their IDs.
+    segments: RefCell<BTreeMap<i32, Segment>>,
     segments_created: Cell<i32>,
 }
 
+struct Segment {
+    /// The key by which `shmget` finds it.
+    key: i32,
+    /// Its contents, in real memory.
+    file: File,
+}
+
 /// Implements `mmap` for everything but private anonymous memory.
-pub(super) fn map(call: Call<'_>, mut arguments: [u64; 6]) -> Outcome {
-    let [_, _, access, flags, descriptor, _] = arguments;
+pub(super) fn map(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
+    let [start, len, access, flags, descriptor, offset] = arguments;
     let has = |flag: i32| flags as i32 & flag != 0;
     let shares_memory = &call.kernel.shares_memory;
     if has(libc::MAP_HUGETLB) {
@@ -55,16 +62,22 @@ pub(super) fn map(call: Call<'_>, mut arguments: [u64; 6]) -> Outcome {
         return fail(Errno::EACCES);
     }
     match &description.object {
-        Object::Installed(file) => map_real(call, file.real()?, false, arguments),
+        Object::Installed(file) => map_real(call, file.real()?, libc::O_RDONLY, arguments),
         Object::File(file) if !file.file.status().is_folder => {
             let copy = file.file.mirror(memory_file)?;
             let mut files = call.kernel.machine.memory.files.borrow_mut();
             files.retain(|_, file| file.is_linked());
             files.insert(copy.metadata()?.ino(), file.file.clone());
-            map_real(call, &copy, description.is_writable(), arguments)
+            let mode = if description.is_writable() {
+                libc::O_RDWR
+            } else {
+                libc::O_RDONLY
+            };
+            map_real(call, &copy, mode, arguments)
         }
         Object::Device(Device::Zero) => {
-            arguments[3] |= libc::MAP_ANONYMOUS as u64;
+            let flags = flags | libc::MAP_ANONYMOUS as u64;
+            let arguments = [start, len, access, flags, descriptor, offset];
             Ok(call.thread.tracee.call(libc::SYS_mmap, arguments)? as i64)
         }
         Object::Counter(_)
@@ -91,13 +104,8 @@ pub(super) fn open_real(call: Call<'_>, file: &File, flags: i32) -> Outcome<u64>
     Ok(call.thread.tracee.call(libc::SYS_open, arguments)?)
 }
 
-/// Makes the thread map a file that the simulator has open.
-fn map_real(call: Call<'_>, file: &File, is_writable: bool, arguments: [u64; 6]) -> Outcome {
-    let mode = if is_writable {
-        libc::O_RDWR
-    } else {
-        libc::O_RDONLY
-    };
+/// Makes the thread map a file that the simulator has open. `mode` is the access mode of `open`.
+fn map_real(call: Call<'_>, file: &File, mode: i32, arguments: [u64; 6]) -> Outcome {
     let path = real_path(call, file)?;
     Ok(call.thread.tracee.map_file(path, mode, arguments)? as i64)
 }
@@ -145,10 +153,10 @@ pub(super) fn get_segment(call: Call<'_>, key: i32, len: u64, flags: i32) -> Out
     let is_private = key == libc::IPC_PRIVATE;
     match segments
         .iter()
-        .find(|(_, segment)| segment.0 == key && !is_private)
+        .find(|(_, segment)| segment.key == key && !is_private)
     {
         Some(_) if has(libc::IPC_CREAT | libc::IPC_EXCL) => fail(Errno::EEXIST),
-        Some((_, (_, file))) if len > file.metadata()?.len() => fail(Errno::EINVAL),
+        Some((_, segment)) if len > segment.file.metadata()?.len() => fail(Errno::EINVAL),
         Some((id, _)) => Ok((*id).into()),
         None if !has(libc::IPC_CREAT) && !is_private => fail(Errno::ENOENT),
         None if len == 0 => fail(Errno::EINVAL),
@@ -157,7 +165,7 @@ pub(super) fn get_segment(call: Call<'_>, key: i32, len: u64, flags: i32) -> Out
             let file = memory_file()?;
             file.set_len(len)?;
             memory.segments_created.update(|count| count + 1);
-            segments.insert(memory.segments_created.get(), (key, file));
+            segments.insert(memory.segments_created.get(), Segment { key, file });
             Ok(memory.segments_created.get().into())
         }
     }
@@ -166,9 +174,11 @@ pub(super) fn get_segment(call: Call<'_>, key: i32, len: u64, flags: i32) -> Out
 /// Implements `shmat`.
 pub(super) fn attach_segment(call: Call<'_>, id: i32, address: u64, flags: i32) -> Outcome {
     let segments = call.kernel.machine.memory.segments.borrow();
-    let (_, file) = segments.get(&id).ok_or(Errno::EINVAL)?;
-    let is_writable = flags & libc::SHM_RDONLY == 0;
-    let access = libc::PROT_READ | if is_writable { libc::PROT_WRITE } else { 0 };
+    let Segment { file, .. } = segments.get(&id).ok_or(Errno::EINVAL)?;
+    let (mode, access) = match flags & libc::SHM_RDONLY {
+        0 => (libc::O_RDWR, libc::PROT_READ | libc::PROT_WRITE),
+        _ => (libc::O_RDONLY, libc::PROT_READ),
+    };
     let flags = libc::MAP_SHARED
         | if address == 0 {
             0
@@ -184,7 +194,7 @@ pub(super) fn attach_segment(call: Call<'_>, id: i32, address: u64, flags: i32) 
         0,
     ];
     call.kernel.shares_memory.set(true);
-    map_real(call, file, is_writable, arguments)
+    map_real(call, file, mode, arguments)
 }
 
 /// Implements `shmdt`.
@@ -201,7 +211,7 @@ pub(super) fn detach_segment(call: Call<'_>, start: u64) -> Outcome {
 pub(super) fn control_segment(call: Call<'_>, id: i32, command: i32, address: u64) -> Outcome {
     let machine = &call.kernel.machine;
     let mut segments = machine.memory.segments.borrow_mut();
-    let (key, file) = segments.get(&id).ok_or(Errno::EINVAL)?;
+    let Segment { key, file } = segments.get(&id).ok_or(Errno::EINVAL)?;
     match command {
         libc::IPC_RMID => drop(segments.remove(&id)),
         libc::IPC_STAT => {

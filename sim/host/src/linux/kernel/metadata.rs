@@ -19,7 +19,7 @@ use super::file::File;
 use super::identity::USER;
 use super::image::Node;
 use super::paths::{At, Follow, Place};
-use super::time::{self, SECOND, WALL, timespec};
+use super::time::{self, Layout, SECOND};
 use super::{Kernel, inotify};
 use crate::platform::memory::structure;
 
@@ -53,7 +53,7 @@ struct Attributes {
 /// Applies `change` to the attributes of an inode, with the current time. A file that no process
 /// has created dates from its first use.
 fn update<T>(kernel: &Kernel, inode: u64, change: impl FnOnce(&mut Attributes, u64) -> T) -> T {
-    let now = time::readings(kernel)[WALL];
+    let now = time::now(kernel).wall;
     let mut state = kernel.machine.persistent_state();
     let inodes = state.inodes.entry(kernel.runtime.node().0).or_default();
     let attributes = inodes.0.entry(inode).or_insert(Attributes {
@@ -291,7 +291,7 @@ impl Metadata {
 }
 
 fn time_bytes(time: u64) -> Vec<u8> {
-    timespec(time).map(u64::to_ne_bytes).concat()
+    Layout::Timespec.words(time).map(u64::to_ne_bytes).concat()
 }
 
 pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {

@@ -120,6 +120,7 @@ fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
 /// Returns the body of an `RTM_NEWLINK` message for each interface: an `ifinfomsg` and attributes.
 fn links() -> [Vec<u8>; 2] {
     INTERFACES.map(|interface| {
+        // The first word is the family, a byte of padding and the type. The last is a change mask.
         let hardware = u32::from(interface.hardware) << 16;
         let header = [hardware, interface.index, interface.flags as u32, 0].map(u32::to_ne_bytes);
         let name = attribute(libc::IFLA_IFNAME, interface.name);
@@ -141,6 +142,7 @@ fn interface_addresses(own: IpAddr) -> [Vec<u8>; 3] {
         } else {
             0
         };
+        // The family, the length of the prefix, the flags, the scope and the interface.
         let header = [[family as u8, prefix, 0, scope], index.to_ne_bytes()].concat();
         let attributes = [libc::IFA_ADDRESS, libc::IFA_LOCAL].map(|kind| attribute(kind, &octets));
         [header, attributes.concat()].concat()

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::mem::offset_of;
 
 use nix::errno::Errno;
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
@@ -12,10 +13,15 @@ use super::call::{Call, Outcome, fail};
 use super::identity::USER;
 use super::socket::{Protocol, Socket};
 use super::tcp::Tcp;
+use super::time::SECOND;
 use crate::platform::memory::field;
 
 /// The TCP payload of a 1,500-byte packet with IPv4 headers and the timestamp option.
 const SEGMENT_SIZE: i32 = 1_448;
+
+/// The greatest values that Linux accepts for the times of keepalive, in seconds, and for its probes.
+const KEEPALIVE_SECONDS_MAX: u32 = 32_767;
+const KEEPALIVE_PROBES_MAX: u32 = 127;
 
 /// The level and the name of an option.
 type Name = (i32, i32);
@@ -53,12 +59,12 @@ impl Options {
             let number = i32::from_ne_bytes(field(options.get(&(IPPROTO_TCP, option))?, 0));
             u32::try_from(number).ok().filter(|number| *number > 0)
         };
-        // Linux accepts no more, which also keeps the products small.
-        let seconds = |option| Some(u64::from(number(option)?.min(32_767)) * 1_000_000_000);
+        let seconds = |option| Some(u64::from(number(option)?.min(KEEPALIVE_SECONDS_MAX)) * SECOND);
         let mut timeouts = PeerTimeouts::default();
         timeouts.idle = seconds(libc::TCP_KEEPIDLE).unwrap_or(timeouts.idle);
         timeouts.interval = seconds(libc::TCP_KEEPINTVL).unwrap_or(timeouts.interval);
-        timeouts.probes = number(libc::TCP_KEEPCNT).map_or(timeouts.probes, |count| count.min(127));
+        timeouts.probes = number(libc::TCP_KEEPCNT)
+            .map_or(timeouts.probes, |count| count.min(KEEPALIVE_PROBES_MAX));
         timeouts.silence = number(libc::TCP_USER_TIMEOUT).map(|ms| u64::from(ms) * 1_000_000);
         timeouts
     }
@@ -67,8 +73,8 @@ impl Options {
     pub(super) fn timeout(&self, option: i32) -> Option<u64> {
         let options = self.0.borrow();
         let value = options.get(&(SOL_SOCKET, option))?;
-        // The value is a `timeval`.
-        let [seconds, micros] = [0, 8].map(|offset| u64::from_ne_bytes(field(value, offset)));
+        let seconds = u64::from_ne_bytes(field(value, offset_of!(libc::timeval, tv_sec)));
+        let micros = u64::from_ne_bytes(field(value, offset_of!(libc::timeval, tv_usec)));
         let micros = seconds.saturating_mul(1_000_000).saturating_add(micros);
         (micros > 0).then(|| micros.saturating_mul(1_000))
     }

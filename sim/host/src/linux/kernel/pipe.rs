@@ -29,17 +29,24 @@ struct Buffer {
     bytes: VecDeque<u8>,
     /// The lengths of the messages in `bytes`, unless it is a stream.
     messages: Option<VecDeque<usize>>,
-    /// The passed files, each with the positions of the data that they accompany.
-    parcels: VecDeque<(Range<usize>, Passed)>,
+    parcels: VecDeque<Parcel>,
     /// The position of the next read. The end of a message takes up one position.
     position: usize,
     /// The ends of a FIFO.
     readers: Ends,
     writers: Ends,
+    /// The numbers of writes and of reads that are edges for `EPOLLET`.
     writes: u64,
     reads: u64,
     /// Whether either end has been closed or shut down.
     is_closed: bool,
+}
+
+/// The files that one write has passed.
+struct Parcel {
+    /// The positions of the data that they accompany.
+    range: Range<usize>,
+    files: Passed,
 }
 
 impl Buffer {
@@ -51,6 +58,7 @@ impl Buffer {
         }
     }
 
+    /// Returns the free capacity. Each message takes up one more byte, which limits empty ones.
     fn room(&self) -> usize {
         CAPACITY.saturating_sub(self.bytes.len() + self.messages.as_ref().map_or(0, VecDeque::len))
     }
@@ -172,6 +180,7 @@ impl Pipe {
             closed += u64::from(output.is_closed);
             events.output = output.reads;
         }
+        // Closing either direction is an edge, and closing both of a socket is a hang-up.
         events.input += closed;
         events.with(libc::EPOLLHUP, closed == 2)
     }
@@ -188,7 +197,7 @@ impl Pipe {
         };
         let terminator = usize::from(input.messages.is_some() && input.readable().is_some());
         let mut passed = Passed::new();
-        if let Some((range, files)) = input.parcels.front()
+        if let Some(Parcel { range, files }) = input.parcels.front()
             && range.start < input.position + len + terminator
         {
             len = len.min(range.end - input.position);
@@ -200,8 +209,12 @@ impl Pipe {
             input.reads += u64::from(self.is_socket() || input.room() < libc::PIPE_BUF);
             input.bytes.drain(..len);
             input.position += len + terminator;
-            input.parcels.pop_front_if(|_| !passed.is_empty());
-            input.messages.as_mut().map(VecDeque::pop_front);
+            if !passed.is_empty() {
+                input.parcels.pop_front();
+            }
+            if let Some(messages) = &mut input.messages {
+                messages.pop_front();
+            }
             kernel.pollers.wake();
         }
         Poll::Ready(Ok(Received {
@@ -234,9 +247,10 @@ impl Pipe {
                 return Poll::Ready(fail(Errno::ETOOMANYREFS));
             }
             let start = output.position + CAPACITY - output.room();
-            output
-                .parcels
-                .push_back((start..start + len, std::mem::take(passed)));
+            output.parcels.push_back(Parcel {
+                range: start..start + len,
+                files: std::mem::take(passed),
+            });
         }
         output.bytes.extend(&bytes[..len]);
         if let Some(messages) = &mut output.messages {
@@ -306,22 +320,22 @@ pub(super) async fn open_fifo(call: Call<'_>, file: File, flags: i32) -> Outcome
 
 pub(super) fn pipe(call: Call<'_>, address: u64, flags: i32) -> Outcome {
     let buffer = Some(Rc::default());
-    let ends = [
-        (buffer.clone(), None, libc::O_RDONLY),
-        (None, buffer, libc::O_WRONLY),
-    ];
-    for ((input, output, access), offset) in ends.into_iter().zip([0, 4]) {
-        let descriptor = call.open(
-            Object::Pipe(Pipe {
-                input,
-                output,
-                fifo: None,
-            }),
-            flags & !libc::O_DIRECT | access,
-        )? as i32;
-        call.memory
-            .write(address + offset, &descriptor.to_ne_bytes())?;
-    }
+    let reader = Pipe {
+        input: buffer.clone(),
+        output: None,
+        fifo: None,
+    };
+    let writer = Pipe {
+        input: None,
+        output: buffer,
+        fifo: None,
+    };
+    let flags = flags & !libc::O_DIRECT;
+    let reader = call.open(Object::Pipe(reader), flags | libc::O_RDONLY)? as i32;
+    call.memory.write(address, &reader.to_ne_bytes())?;
+    let writer = call.open(Object::Pipe(writer), flags | libc::O_WRONLY)? as i32;
+    call.memory
+        .write(address + size_of::<i32>() as u64, &writer.to_ne_bytes())?;
     Ok(0)
 }
 

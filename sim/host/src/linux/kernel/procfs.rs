@@ -21,7 +21,7 @@ use super::legacy::Feature;
 use super::metadata::installed_inode;
 use super::paths::{Follow, Place};
 use super::thread::Thread;
-use super::time::{self, MONOTONIC, SECOND, WALL};
+use super::time::{self, SECOND};
 use crate::platform::memory::field;
 use crate::platform::tracer::{STACK_LIMIT, mappings};
 
@@ -153,7 +153,7 @@ fn look_up(kernel: &Kernel, path: &Path) -> Option<Entry> {
         ["sys", "kernel", "osrelease"] => format!("{RELEASE}\n"),
         ["sys", "kernel", "ostype"] => "Linux\n".to_owned(),
         ["uptime"] => {
-            let ticks = time::readings(kernel)[MONOTONIC] / TICK;
+            let ticks = time::now(kernel).monotonic / TICK;
             format!("{}.{:02} 0.00\n", ticks / 100, ticks % 100)
         }
         ["version"] => format!("Linux version {RELEASE} (Steadfast)\n"),
@@ -411,11 +411,11 @@ fn memory() -> String {
 
 /// Returns `/proc/stat` for CPUs that have always been idle.
 fn activity(kernel: &Kernel) -> String {
-    let readings = time::readings(kernel);
-    let idle = readings[MONOTONIC] / TICK;
+    let now = time::now(kernel);
+    let idle = now.monotonic / TICK;
     let count = u64::from(kernel.program.process.cpus);
     let mut text = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * count);
     text.extend((0..count).map(|cpu| format!("cpu{cpu} 0 0 0 {idle} 0 0 0 0 0 0\n")));
-    let boot = readings[WALL].saturating_sub(readings[MONOTONIC]) / SECOND;
+    let boot = now.wall.saturating_sub(now.monotonic) / SECOND;
     text + &format!("intr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n")
 }

@@ -27,6 +27,7 @@ use super::image::{Image, OWN_EXECUTABLE};
 use super::legacy::Feature;
 use super::machine::Machine;
 use super::signal::ThreadSignals;
+use super::stop::Stopping;
 use super::thread::Thread;
 use super::{Exit, Kernel, metadata, signal, space, stop, turn};
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
@@ -99,9 +100,10 @@ pub(super) fn enter(
 ) -> Result<Registers, tracer::StartError> {
     let program = &kernel.program;
     let is_linked = program.image.is_own_executable(&path);
-    let words = [(); 2].map(|()| program.noise.borrow_mut().next_u64());
+    let high = program.noise.borrow_mut().next_u64();
+    let low = program.noise.borrow_mut().next_u64();
     let startup = Startup {
-        random: (u128::from(words[0]) << 64 | u128::from(words[1])).to_le_bytes(),
+        random: (u128::from(high) << 64 | u128::from(low)).to_le_bytes(),
         user: USER,
         flags: if is_linked { MARKER } else { 0 },
     };
@@ -112,6 +114,16 @@ pub(super) fn enter(
         ..Executable::default()
     });
     tracer::prepare(tracee, &startup)
+}
+
+/// The progress of the request that ends a program.
+enum Termination {
+    /// The program has never listened for a signal to exit, so the simulator does not wait for it.
+    Ignored,
+    /// It has done so at some time.
+    Listening,
+    /// These processes have received the request.
+    Requested(Vec<Stopping>),
 }
 
 /// A guard that kills all processes of a program, also when its node crashes.
@@ -297,29 +309,8 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
         error.to_string()
     })?;
     let kernel = &running.0;
-    let mut main = pin!(turn::run(kernel.clone(), thread));
-    let mut request = pin!(asked_to_end(&runtime));
-    let mut stopping = Vec::new();
+    let stopping = run_until_exit(&runtime, kernel, thread).await;
     let is_in_workload = kernel.program.process.reader.is_some();
-    // The simulator waits for the exit of a program that has ever listened for the signal. In a
-    // workload, the listener may be any command of a shell.
-    let mut is_awaited = is_in_workload;
-    poll_fn(|context| {
-        is_awaited = is_awaited || signal::termination_signal(kernel).is_some();
-        if stopping.is_empty() && is_awaited && request.as_mut().poll(context).is_ready() {
-            stopping = stop::request(kernel);
-        }
-        main.as_mut().poll(context)
-    })
-    .await;
-    poll_fn(|context| {
-        if stopping.iter().all(|process| process.kernel.has_ended()) {
-            return Poll::Ready(());
-        }
-        kernel.pollers.add(context.waker());
-        Poll::Pending
-    })
-    .await;
     let console = &kernel.program.console;
     let is_killed = matches!(kernel.exit.get(), Some(Exit::Signal(_)));
     if is_in_workload && is_killed && console.may_hold_assertions() {
@@ -338,4 +329,42 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// Runs the main thread, and passes a request to end the program on to its processes. Returns those
+/// processes once they have ended, or none if the program has ended by itself.
+async fn run_until_exit(
+    runtime: &SimRuntime,
+    kernel: &Rc<Kernel>,
+    thread: Rc<Thread>,
+) -> Vec<Stopping> {
+    let mut main = pin!(turn::run(kernel.clone(), thread));
+    let mut request = pin!(asked_to_end(runtime));
+    // In a workload, the listener may be any command of a shell.
+    let mut state = match kernel.program.process.reader {
+        Some(_) => Termination::Listening,
+        None => Termination::Ignored,
+    };
+    poll_fn(|context| {
+        if matches!(state, Termination::Ignored) && signal::termination_signal(kernel).is_some() {
+            state = Termination::Listening;
+        }
+        if matches!(state, Termination::Listening) && request.as_mut().poll(context).is_ready() {
+            state = Termination::Requested(stop::request(kernel));
+        }
+        main.as_mut().poll(context)
+    })
+    .await;
+    let Termination::Requested(stopping) = state else {
+        return Vec::new();
+    };
+    poll_fn(|context| {
+        if stopping.iter().all(|process| process.kernel.has_ended()) {
+            return Poll::Ready(());
+        }
+        kernel.pollers.add(context.waker());
+        Poll::Pending
+    })
+    .await;
+    stopping
 }

@@ -3,69 +3,124 @@
 
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use nix::errno::Errno;
 use nix::libc;
 use steadfast::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::host::{clocks, watch_wall_clock};
 
+use self::Layout::{Timespec, Timeval};
 use super::Kernel;
 use super::call::{Call, NOW, Outcome, fail, unsupported};
 use super::descriptor::{Events, Object};
 
 pub(super) const SECOND: u64 = 1_000_000_000;
 
-/// The index of a clock in [`readings`].
-pub(super) type ClockIndex = usize;
+/// The length of a `timespec` and of a `timeval`.
+const TIME_LEN: u64 = 16;
 
-pub(super) const MONOTONIC: ClockIndex = 0;
-pub(super) const WALL: ClockIndex = 1;
+/// The bit of a negative clock ID that selects the CPU time of a thread instead of a process.
+const CPUCLOCK_PERTHREAD_MASK: i32 = 4;
 
-/// Returns the index of the clock with a POSIX ID.
-const fn clock_index(id: libc::clockid_t) -> ClockIndex {
-    match id {
-        libc::CLOCK_REALTIME
-        | libc::CLOCK_REALTIME_ALARM
-        | libc::CLOCK_REALTIME_COARSE
-        | libc::CLOCK_TAI => WALL,
-        _ => MONOTONIC,
+/// A clock of a node. The discriminant is its index in the shared pages.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Clock {
+    #[default]
+    Monotonic = 0,
+    Wall = 1,
+}
+
+impl Clock {
+    const fn from_id(id: libc::clockid_t) -> Self {
+        match id {
+            libc::CLOCK_REALTIME
+            | libc::CLOCK_REALTIME_ALARM
+            | libc::CLOCK_REALTIME_COARSE
+            | libc::CLOCK_TAI => Self::Wall,
+            _ => Self::Monotonic,
+        }
     }
 }
 
-/// Returns the readings of both clocks, without making a clock fault effective.
-pub(super) fn readings(kernel: &Kernel) -> [u64; 2] {
+/// The C structure in which a call passes a time.
+#[derive(Clone, Copy)]
+pub(super) enum Layout {
+    Timespec,
+    Timeval,
+}
+
+impl Layout {
+    /// Returns the unit of the fraction of a second, in nanoseconds.
+    const fn unit(self) -> u64 {
+        match self {
+            Self::Timespec => 1,
+            Self::Timeval => 1_000,
+        }
+    }
+
+    pub(super) const fn words(self, time: u64) -> [u64; 2] {
+        [time / SECOND, time % SECOND / self.unit()]
+    }
+
+    fn read(self, call: Call<'_>, address: u64) -> nix::Result<u64> {
+        let [seconds, fraction] = call.memory.words(address)?;
+        if (seconds as i64) < 0 || fraction >= SECOND / self.unit() {
+            return Err(Errno::EINVAL);
+        }
+        Ok(seconds
+            .saturating_mul(SECOND)
+            .saturating_add(fraction * self.unit()))
+    }
+}
+
+/// The readings of both clocks at one instant.
+#[derive(Clone, Copy)]
+pub(super) struct Now {
+    pub(super) monotonic: u64,
+    pub(super) wall: u64,
+}
+
+/// Reads both clocks, without making a clock fault effective.
+pub(super) fn now(kernel: &Kernel) -> Now {
     let (monotonic, wall) = clocks(&kernel.runtime);
-    [
-        monotonic,
-        u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX),
-    ]
+    let wall = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
+    Now { monotonic, wall }
+}
+
+/// Returns the time that is left until a deadline.
+fn until(kernel: &Kernel, deadline: u64) -> u64 {
+    deadline.saturating_sub(now(kernel).monotonic)
 }
 
 pub(super) fn after(kernel: &Kernel, duration: u64) -> u64 {
-    readings(kernel)[MONOTONIC].saturating_add(duration)
+    now(kernel).monotonic.saturating_add(duration)
 }
 
 /// Returns the deadline at which a clock will show `time`, unless it is set in the meantime.
-fn at(kernel: &Kernel, clock: ClockIndex, time: u64) -> u64 {
-    after(kernel, time.saturating_sub(readings(kernel)[clock]))
+fn at(kernel: &Kernel, clock: Clock, time: u64) -> u64 {
+    let reading = match clock {
+        Clock::Monotonic => now(kernel).monotonic,
+        Clock::Wall => now(kernel).wall,
+    };
+    after(kernel, time.saturating_sub(reading))
 }
 
 /// Returns the wall clock's lead over the monotonic clock, which changes only when it is set.
 fn wall_offset(kernel: &Kernel) -> u64 {
-    let readings = readings(kernel);
-    readings[WALL].wrapping_sub(readings[MONOTONIC])
+    let now = now(kernel);
+    now.wall.wrapping_sub(now.monotonic)
 }
 
 /// Waits like [`Call::wait`] until a clock shows `time`, also if the clock is set meanwhile.
 pub(super) async fn wait_until<T>(
     call: Call<'_>,
-    clock: ClockIndex,
+    clock: Clock,
     time: u64,
     mut poll: impl FnMut(&mut Context<'_>) -> Option<T>,
 ) -> Outcome<Option<T>> {
     let kernel = call.kernel;
-    if clock == MONOTONIC {
+    if clock == Clock::Monotonic {
         return call.wait(Some(time), poll).await;
     }
     loop {
@@ -76,7 +131,7 @@ pub(super) async fn wait_until<T>(
             (value.is_some() || wall_offset(kernel) != offset).then_some(value)
         };
         match call
-            .wait(Some(at(kernel, WALL, time)), poll_or_jump)
+            .wait(Some(at(kernel, Clock::Wall, time)), poll_or_jump)
             .await?
         {
             // Reading the clock makes its fault effective.
@@ -91,24 +146,21 @@ pub(super) fn after_timespec(call: Call<'_>, address: u64) -> nix::Result<Option
     Ok(read_optional(call, address)?.map(|timeout| after(call.kernel, timeout)))
 }
 
-/// Runs a wait whose timeout is in a `timespec` or, with a `unit` of 1,000, in a `timeval`, and
-/// stores the remaining time there.
+/// Runs a wait whose timeout is at `address`, which may be null, and stores the remaining time there.
 pub(super) async fn count_down(
     call: Call<'_>,
     address: u64,
-    unit: u64,
+    layout: Layout,
     wait: impl AsyncFnOnce(Option<u64>) -> Outcome,
 ) -> Outcome {
     if address == 0 {
         return wait(None).await;
     }
-    let deadline = after(call.kernel, read_in(call, address, unit)?);
+    let deadline = after(call.kernel, layout.read(call, address)?);
     let result = wait(Some(deadline)).await;
-    let [seconds, nanoseconds] = timespec(deadline.saturating_sub(after(call.kernel, 0)));
+    let remaining = layout.words(until(call.kernel, deadline));
     // The memory need not be writable.
-    let _ = call
-        .memory
-        .write_optional(address, &[seconds, nanoseconds / unit]);
+    let _ = call.memory.write_optional(address, &remaining);
     result
 }
 
@@ -120,43 +172,26 @@ pub(super) fn after_millis(kernel: &Kernel, millis: i32) -> Option<u64> {
     }
 }
 
-/// Reads a `timespec`.
-fn read(call: Call<'_>, address: u64) -> nix::Result<u64> {
-    read_in(call, address, 1)
-}
-
-/// Reads seconds, and a fraction in `unit`s of nanoseconds.
-fn read_in(call: Call<'_>, address: u64, unit: u64) -> nix::Result<u64> {
-    let [seconds, fraction] = call.memory.words(address)?;
-    if (seconds as i64) < 0 || fraction >= SECOND / unit {
-        return Err(Errno::EINVAL);
-    }
-    Ok(seconds
-        .saturating_mul(SECOND)
-        .saturating_add(fraction * unit))
-}
-
 /// Reads a `timespec` that may be null.
 pub(super) fn read_optional(call: Call<'_>, address: u64) -> nix::Result<Option<u64>> {
-    (address != 0).then(|| read(call, address)).transpose()
-}
-
-pub(super) const fn timespec(time: u64) -> [u64; 2] {
-    [time / SECOND, time % SECOND]
+    (address != 0)
+        .then(|| Timespec.read(call, address))
+        .transpose()
 }
 
 pub(super) fn clock_gettime(call: Call<'_>, clock: i32, address: u64) -> Outcome {
     let runtime = &call.kernel.runtime;
-    // Negative IDs name the CPU time of a process or, with this bit, of a thread.
+    // Negative IDs name CPU times.
     let reading = match clock {
         libc::CLOCK_THREAD_CPUTIME_ID => call.thread.cpu_time.get(),
-        ..0 if clock & 4 != 0 => call.thread.cpu_time.get(),
+        ..0 if clock & CPUCLOCK_PERTHREAD_MASK != 0 => call.thread.cpu_time.get(),
         ..0 | libc::CLOCK_PROCESS_CPUTIME_ID => call.kernel.cpu_time.get(),
-        12.. => return fail(Errno::EINVAL),
-        _ if clock_index(clock) == WALL => runtime.unix_time().as_nanos() as u64,
+        _ if clock > libc::CLOCK_TAI => return fail(Errno::EINVAL),
+        _ if Clock::from_id(clock) == Clock::Wall => runtime.unix_time().as_nanos() as u64,
         _ => runtime.now().0,
     };
-    call.memory.write_optional(address, &timespec(reading))?;
+    call.memory
+        .write_optional(address, &Timespec.words(reading))?;
     Ok(0)
 }
 
@@ -183,17 +218,18 @@ pub(super) fn times(call: Call<'_>, address: u64) -> Outcome {
 }
 
 pub(super) async fn sleep(call: Call<'_>, clock: i32, flags: i32, time: u64, left: u64) -> Outcome {
-    let time = read(call, time)?;
+    let time = Timespec.read(call, time)?;
     if flags & libc::TIMER_ABSTIME != 0 {
-        return wait_until(call, clock_index(clock), time, |_| None::<()>)
+        return wait_until(call, Clock::from_id(clock), time, |_| None::<()>)
             .await
             .map(|_| 0);
     }
     let deadline = after(call.kernel, time);
     let slept = call.wait(Some(deadline), |_| None::<()>).await;
     if slept.is_err() {
-        let remaining = deadline.saturating_sub(after(call.kernel, 0));
-        call.memory.write_optional(left, &timespec(remaining))?;
+        let remaining = until(call.kernel, deadline);
+        call.memory
+            .write_optional(left, &Timespec.words(remaining))?;
     }
     slept.map(|_| 0)
 }
@@ -203,7 +239,7 @@ type Sleep = Pin<Box<dyn Future<Output = ()>>>;
 /// A `timerfd`, or the timer of `setitimer`.
 #[derive(Default)]
 pub(super) struct Timer {
-    clock: ClockIndex,
+    clock: Clock,
     /// The first expiry that has not been read.
     deadline: Cell<Option<u64>>,
     interval: Cell<u64>,
@@ -217,33 +253,33 @@ pub(super) struct Timer {
 
 impl Timer {
     pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
-        self.follow_wall_clock(kernel, context);
-        let has_expired = self.deadline.get().is_some_and(|deadline| {
-            let mut sleeps = self.sleeps.borrow_mut();
-            let waker = context.waker();
-            let known = sleeps.iter().position(|(known, _)| known.will_wake(waker));
-            let index = known.unwrap_or_else(|| {
-                let sleep = kernel.runtime.sleep_until(Timestamp(deadline));
-                sleeps.push((waker.clone(), Box::pin(sleep)));
-                sleeps.len() - 1
-            });
-            let (_, sleep) = &mut sleeps[index];
-            sleep.as_mut().poll(context).is_ready()
-        });
+        let has_expired = self.poll_expired(kernel, context).is_ready();
         Events::new(self.changes.get(), 0).with(libc::EPOLLIN, has_expired)
+    }
+
+    /// Returns the deadline once it has passed. A timer that is not set stays pending.
+    fn poll_expired(&self, kernel: &Kernel, context: &mut Context<'_>) -> Poll<u64> {
+        self.follow_wall_clock(kernel, context);
+        let Some(deadline) = self.deadline.get() else {
+            return Poll::Pending;
+        };
+        let mut sleeps = self.sleeps.borrow_mut();
+        let waker = context.waker();
+        let known = sleeps.iter().position(|(known, _)| known.will_wake(waker));
+        let index = known.unwrap_or_else(|| {
+            let sleep = kernel.runtime.sleep_until(Timestamp(deadline));
+            sleeps.push((waker.clone(), Box::pin(sleep)));
+            sleeps.len() - 1
+        });
+        let (_, sleep) = &mut sleeps[index];
+        sleep.as_mut().poll(context).map(|()| deadline)
     }
 
     /// Takes the number of expirations.
     pub(super) fn read(&self, kernel: &Kernel, context: &mut Context<'_>) -> Poll<u64> {
-        let has_expired = self.watch(kernel, context).mask != 0;
-        if !has_expired {
-            return Poll::Pending;
-        }
-        let Some(deadline) = self.deadline.get() else {
-            return Poll::Pending;
-        };
+        let deadline = ready!(self.poll_expired(kernel, context));
         let interval = self.interval.get();
-        let late = after(kernel, 0) - deadline;
+        let late = now(kernel).monotonic - deadline;
         let count = 1 + late.checked_div(interval).unwrap_or(0);
         self.set(
             kernel,
@@ -252,6 +288,7 @@ impl Timer {
         Poll::Ready(count)
     }
 
+    /// Moves a deadline that is a time of the wall clock, if that clock has been set.
     fn follow_wall_clock(&self, kernel: &Kernel, context: &Context<'_>) {
         let (Some(assumed), Some(deadline)) = (self.offset.get(), self.deadline.get()) else {
             return;
@@ -267,13 +304,16 @@ impl Timer {
         }
     }
 
-    /// Returns the interval and the time until the next expiry.
-    fn setting(&self, kernel: &Kernel) -> [u64; 2] {
-        let deadline = self.deadline.get().unwrap_or(0);
-        [
-            self.interval.get(),
-            deadline.saturating_sub(after(kernel, 0)),
-        ]
+    /// Returns the time until the next expiry, or 0 if there is none.
+    fn remaining(&self, kernel: &Kernel) -> u64 {
+        self.deadline
+            .get()
+            .map_or(0, |deadline| until(kernel, deadline))
+    }
+
+    /// Returns the `itimerspec` or the `itimerval`.
+    fn setting(&self, kernel: &Kernel, layout: Layout) -> [[u64; 2]; 2] {
+        [self.interval.get(), self.remaining(kernel)].map(|time| layout.words(time))
     }
 
     fn set(&self, kernel: &Kernel, deadline: Option<u64>) {
@@ -286,7 +326,7 @@ impl Timer {
 
 pub(super) fn timerfd_create(call: Call<'_>, clock: i32, flags: i32) -> Outcome {
     let timer = Timer {
-        clock: clock_index(clock),
+        clock: Clock::from_id(clock),
         ..Timer::default()
     };
     call.open(Object::Timer(timer), flags | libc::O_RDWR)
@@ -304,14 +344,15 @@ pub(super) fn timerfd(
     let Object::Timer(timer) = &description.object else {
         return fail(Errno::EINVAL);
     };
-    let before = timer.setting(kernel).map(timespec);
+    let before = timer.setting(kernel, Timespec);
     if let Some((flags, address)) = new {
-        let (interval, value) = (read(call, address)?, read(call, address + 16)?);
+        let interval = Timespec.read(call, address)?;
+        let value = Timespec.read(call, address + TIME_LEN)?;
         let deadline = (value > 0).then(|| match flags & libc::TFD_TIMER_ABSTIME {
             0 => after(kernel, value),
             _ => at(kernel, timer.clock, value),
         });
-        let is_wall_time = timer.clock == WALL && flags & libc::TFD_TIMER_ABSTIME != 0;
+        let is_wall_time = timer.clock == Clock::Wall && flags & libc::TFD_TIMER_ABSTIME != 0;
         timer.offset.set(is_wall_time.then(|| wall_offset(kernel)));
         timer.interval.set(interval);
         timer.set(kernel, deadline);
@@ -334,21 +375,20 @@ pub(super) fn interval_timer(call: Call<'_>, which: i32, new: u64, old: u64) -> 
     if which != libc::ITIMER_REAL {
         return unsupported("timers on CPU time");
     }
-    let before = call.kernel.alarm.setting(call.kernel).map(timespec);
+    let before = call.kernel.alarm.setting(call.kernel, Timeval);
     if new != 0 {
         set_alarm(
             call.kernel,
-            read_in(call, new, 1_000)?,
-            read_in(call, new + 16, 1_000)?,
+            Timeval.read(call, new)?,
+            Timeval.read(call, new + TIME_LEN)?,
         );
     }
-    let before = before.map(|[seconds, nanoseconds]| [seconds, nanoseconds / 1_000]);
     call.memory.write_optional(old, before.as_flattened())?;
     Ok(0)
 }
 
 pub(super) fn alarm(kernel: &Kernel, seconds: u32) -> i64 {
-    let [_, left] = kernel.alarm.setting(kernel);
+    let left = kernel.alarm.remaining(kernel);
     set_alarm(kernel, 0, u64::from(seconds) * SECOND);
     left.div_ceil(SECOND) as i64
 }

@@ -20,7 +20,7 @@ use super::legacy::Feature;
 use super::report::Spin;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
-use super::time::{self, MONOTONIC, WALL};
+use super::time::{self, Clock};
 use super::{Kernel, frame, hints, moment, report};
 use crate::invariants;
 use crate::platform::linked::request;
@@ -171,13 +171,13 @@ async fn serve(call: Call<'_>) -> Outcome<()> {
     }
 }
 
-/// Sends a linked program to its `main` instead of the test harness. The `poll` with which the
-/// standard library checks the standard descriptors is the moment for that. Returns whether it has.
+/// Sends a linked program to its `main` instead of the test harness. That happens at the runtime's
+/// first `poll`, which is then not performed. Returns whether this call is that one.
 fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
-    let mut executable = call.kernel.executable.borrow_mut();
-    let diversion = executable
-        .diversion
-        .take_if(|_| request.number == libc::SYS_poll);
+    if request.number != libc::SYS_poll {
+        return Ok(false);
+    }
+    let diversion = call.kernel.executable.borrow_mut().diversion.take();
     let (Some(function), Source::Linked(entry)) = (diversion, &call.kernel.program.process.source)
     else {
         return Ok(false);
@@ -259,9 +259,9 @@ async fn wait_in_cycle(call: Call<'_>, cycle: &Cycle) -> Outcome<()> {
 fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     let Call { kernel, thread, .. } = call;
     let clocks = kernel.program.pages.clocks();
-    for (clock, reading) in clocks.times.iter().zip(time::readings(kernel)) {
-        clock.store(reading, Relaxed);
-    }
+    let now = time::now(kernel);
+    clocks.times[Clock::Monotonic as usize].store(now.monotonic, Relaxed);
+    clocks.times[Clock::Wall as usize].store(now.wall, Relaxed);
     let first_observed = kernel
         .machine
         .has(Feature::Calibration)
@@ -274,10 +274,10 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     kernel.cpu_time.update(|time| time + TURN_TIME);
     let turn = run_turn(call, calibration, readings)?;
     // Reading a clock makes its faults effective.
-    if clocks.was_read[MONOTONIC].swap(false, Relaxed) {
+    if clocks.was_read[Clock::Monotonic as usize].swap(false, Relaxed) {
         kernel.runtime.now();
     }
-    if clocks.was_read[WALL].swap(false, Relaxed) {
+    if clocks.was_read[Clock::Wall as usize].swap(false, Relaxed) {
         kernel.runtime.unix_time();
     }
     Ok(turn)

@@ -77,7 +77,8 @@ impl Cycle {
             hashes.push(xxh3_64(
                 state(&registers).map(u64::to_ne_bytes).as_flattened(),
             ));
-            if !tracee.step()? {
+            let has_advanced = tracee.step()?;
+            if !has_advanced {
                 break;
             }
             registers = tracee.registers()?;
@@ -88,7 +89,10 @@ impl Cycle {
                 let Some(distance) = fixed_point(&hashes) else {
                     break;
                 };
-                (0..distance).try_for_each(|_| tracee.step().map(drop))?;
+                for _ in 0..distance {
+                    tracee.step()?;
+                }
+                // The cycle may write to memory, so its contents at the fixed point can differ.
                 for (line, contents) in &mut cycle.0 {
                     *contents = read_line(memory, *line);
                 }
@@ -151,8 +155,11 @@ struct Opcode {
     end: usize,
     /// The high bits of the base and the index register, as in a REX prefix.
     extension: u8,
+    /// The base of the segment that a prefix selects.
     segment: u64,
+    /// Whether a prefix truncates addresses to 32 bits.
     has_short_addresses: bool,
+    /// Whether EVEX multiplies a one-byte displacement by a power of two up to 64.
     has_scaled_displacement: bool,
 }
 
@@ -161,6 +168,7 @@ impl Opcode {
         let mut opcode = Self::default();
         loop {
             let (map, len) = match *code.get(opcode.end..)? {
+                // Segment overrides, REX, the sizes of operands and addresses, `lock` and `rep`
                 [
                     prefix @ (0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf0..=0xf3),
                     ..,
@@ -175,10 +183,13 @@ impl Opcode {
                     opcode.end += 1;
                     continue;
                 }
+                // The escapes to the other opcode maps
                 [0x0f, 0x38, ..] => (2, 2),
                 [0x0f, 0x3a, ..] => (3, 2),
                 [0x0f, ..] => (1, 1),
+                // The two-byte VEX prefix
                 [0xc5, ..] => (1, 2),
+                // The three-byte VEX prefix and EVEX, which hold the inverted bits of REX
                 [escape @ (0xc4 | 0x62), bits, ..] => {
                     opcode.extension = !bits >> 5;
                     opcode.has_scaled_displacement = escape == 0x62;
@@ -218,6 +229,9 @@ fn operands(code: &[u8], registers: &Registers) -> Option<Vec<u64>> {
     if !is_memory {
         return Some(addresses);
     }
+    // ModRM is `mod` (2 bits), `reg` (3) and `r/m` (3). SIB is the scale (2), the index (3) and the
+    // base (3). An `r/m` of 4 adds a SIB byte, and an index of 4 without its REX bit is none. With a
+    // `mod` of 0, a base of 5 is none: the address is then absolute after SIB, or relative to `rip`.
     let register = |low: u8, high: u8| state(registers)[usize::from(low & 7 | (high & 1) << 3)];
     let has_sib = mode & 7 == 4;
     let start = opcode.end + 1 + usize::from(has_sib);
@@ -232,6 +246,7 @@ fn operands(code: &[u8], registers: &Registers) -> Option<Vec<u64>> {
         address = address.wrapping_add(register(sib >> 3, opcode.extension >> 1) << (sib >> 6));
     }
     let bytes = code.get(start..start + 4)?;
+    // The factor of EVEX depends on the instruction, so all factors are tried.
     let (displacement, scales) = match mode >> 6 {
         0 if has_base => (0, 0..1),
         1 if opcode.has_scaled_displacement => (i64::from(bytes[0] as i8), 0..7),

@@ -51,6 +51,11 @@ const ARCH_SET_CPUID: u64 = 0x1012;
 const RDRAND: u32 = 1 << 30;
 const RDSEED: u32 = 1 << 18;
 
+/// The encodings of the instructions that are trapped.
+const RDTSC: &[u8] = &[0x0f, 0x31];
+const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
+const CPUID: &[u8] = &[0x0f, 0xa2];
+
 /// The signals that the CPU raises.
 const FAULTS: [Signal; 5] = [
     Signal::SIGBUS,
@@ -145,8 +150,10 @@ impl Tracee {
                         self.has_cycled.set(true);
                         break Stop::Cycle(cycle);
                     }
+                    // The limit counts from the first tick, so a short turn reads no clock.
                     let cpu = sys::cpu_time(self.process);
-                    if cpu.saturating_sub(*cpu_start.get_or_insert(cpu)) > limit {
+                    let start = *cpu_start.get_or_insert(cpu);
+                    if cpu.saturating_sub(start) > limit {
                         break Stop::Timeout;
                     }
                 }
@@ -159,20 +166,25 @@ impl Tracee {
 
     /// Distinguishes trapped instructions from other faults. Returns `None` if the thread can continue.
     fn fault(&self, signal: Signal, registers: &mut Registers) -> nix::Result<Option<Stop>> {
-        let code = self.memory().read(registers.rip, 3).unwrap_or_default();
-        match (signal, &code[..]) {
-            (Signal::SIGSEGV, [0x0f, 0x31, _]) => registers.rip += 2,
-            (Signal::SIGSEGV, [0x0f, 0x01, 0xf9]) => {
-                registers.rip += 3;
-                registers.rcx = 0;
-            }
-            (Signal::SIGSEGV, [0x0f, 0xa2, _]) => {
-                identify_cpu(registers);
-                return Ok(None);
-            }
-            _ => return Ok(Some(Stop::Fault(signal, sys::signal_information(self.id)?))),
+        let code = self
+            .memory()
+            .read(registers.rip, RDTSCP.len())
+            .unwrap_or_default();
+        let is_at = |instruction: &[u8]| signal == Signal::SIGSEGV && code.starts_with(instruction);
+        if is_at(RDTSC) {
+            registers.rip += RDTSC.len() as u64;
+            Ok(Some(Stop::TimeStamp))
+        } else if is_at(RDTSCP) {
+            registers.rip += RDTSCP.len() as u64;
+            // It also returns the number of the CPU.
+            registers.rcx = 0;
+            Ok(Some(Stop::TimeStamp))
+        } else if is_at(CPUID) {
+            identify_cpu(registers);
+            Ok(None)
+        } else {
+            Ok(Some(Stop::Fault(signal, sys::signal_information(self.id)?)))
         }
-        Ok(Some(Stop::TimeStamp))
     }
 
     /// Makes `cpuid` deny `rdrand` and `rdseed`, which cannot be trapped, in this thread and its
@@ -347,16 +359,19 @@ impl Tracee {
 
 /// Completes `cpuid`.
 fn identify_cpu(registers: &mut Registers) {
-    let (leaf, subleaf) = (registers.rax as u32, registers.rcx as u32);
+    let leaf = registers.rax as u32;
+    let subleaf = registers.rcx as u32;
     let mut result = __cpuid_count(leaf, subleaf);
     match (leaf, subleaf) {
         (1, _) => result.ecx &= !RDRAND,
         (7, 0) => result.ebx &= !RDSEED,
         _ => {}
     }
-    [registers.rax, registers.rbx, registers.rcx, registers.rdx] =
-        [result.eax, result.ebx, result.ecx, result.edx].map(u64::from);
-    registers.rip += 2;
+    registers.rax = result.eax.into();
+    registers.rbx = result.ebx.into();
+    registers.rcx = result.ecx.into();
+    registers.rdx = result.edx.into();
+    registers.rip += CPUID.len() as u64;
 }
 
 impl Drop for Tracee {

@@ -106,7 +106,8 @@ fn map_pages(tracee: &Tracee, entry: u64) -> nix::Result<()> {
 
 fn replace_auxiliary_values(tracee: &Tracee, stack: u64, startup: &Startup) -> nix::Result<()> {
     let memory = tracee.memory();
-    // The vector follows the arguments and the environment.
+    // The stack holds the number of arguments, their pointers and those of the environment, each
+    // list with a null pointer at its end, and then the vector's pairs of type and value.
     let [count] = memory.words(stack)?;
     let mut variable = stack + 8 * (count + 2);
     while memory.words(variable)? != [0] {
@@ -156,6 +157,7 @@ pub(in crate::platform) fn confine(tracee: &Tracee, pages: &Pages) -> Result<(),
         prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV),
     )?;
     let instructions = filter::program(EXEMPT, EXEMPT_LEN);
+    // A `sock_fprog`: the number of instructions, and their address, which is just behind it.
     let header = [instructions.len() as u64 / 8, SCRATCH + 16].map(u64::to_ne_bytes);
     let program = pages.argument(&[header.as_flattened(), &instructions].concat());
     let program = step("share memory", program)?;
@@ -176,6 +178,7 @@ pub(in crate::platform) fn confine(tracee: &Tracee, pages: &Pages) -> Result<(),
 
 /// Makes a process stop after each [`TICK`] of CPU time, which reveals a thread that spins.
 pub(in crate::platform) fn start_ticks(tracee: &Tracee, pages: &Pages) -> Result<(), StartError> {
+    // An `itimerval` whose interval and first expiry are the same `timeval`.
     let time = [0, TICK.as_micros() as u64].map(u64::to_ne_bytes).concat();
     let times = step("share memory", pages.argument(&time.repeat(2)))?;
     let arguments = [libc::ITIMER_VIRTUAL as u64, times, 0, 0, 0, 0];
