@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{Corruption, ExtendedFault, ExtendedFaultKind, Fault, FaultKind};
+use steadfast_sim::fault::{
+    Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Target,
+};
 
 use super::strength::delay_up_to;
 use crate::test_file::format::Text;
@@ -16,8 +18,30 @@ pub(super) const CORRUPT: Random = Random::Extended(ExtendedFaultKind::Corrupt);
 pub(super) enum Random {
     Basic(FaultKind),
     Extended(ExtendedFaultKind),
-    /// A fault of [`Swarm::slow_disks`](steadfast_sim::fault::Swarm::slow_disks), by its name.
-    SlowDisk(&'static str),
+    SlowDisk(SlowDisk),
+}
+
+/// A fault of [`Swarm::slow_disks`](steadfast_sim::fault::Swarm::slow_disks).
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum SlowDisk {
+    Stall,
+    Delay,
+}
+
+impl SlowDisk {
+    /// Returns the kind of an episode, if it slows a disk.
+    pub(super) fn of(episode: &Episode) -> Option<Self> {
+        let Target::Link { from, .. } = episode.target else {
+            return None;
+        };
+        if episode.target != Target::disk(from) {
+            None
+        } else if matches!(episode.fault, Fault::Delay(_)) {
+            Some(Self::Delay)
+        } else {
+            Some(Self::Stall)
+        }
+    }
 }
 
 impl Random {
@@ -31,93 +55,94 @@ impl Random {
     }
 }
 
-/// The name of a kind, with its random and its scheduled form.
-type Kind = (&'static str, Random, Fault);
-
-const fn basic(name: &'static str, kind: FaultKind, fault: Fault) -> Kind {
-    (name, Random::Basic(kind), fault)
+/// A kind of fault.
+#[derive(Clone, Copy)]
+pub(super) struct Kind {
+    /// Its name in a test file.
+    pub(super) name: &'static str,
+    pub(super) random: Random,
+    /// The fault of an entry in the `schedule` that has no `strength`.
+    pub(super) scheduled: Fault,
+    /// The names under which results count its faults, if they differ from `name`. Journals store
+    /// only these.
+    aliases: &'static [&'static str],
 }
 
-const fn extended(kind: ExtendedFaultKind, fault: ExtendedFault) -> Kind {
-    let fault = fault.to_fault();
-    (fault.word(), Random::Extended(kind), fault)
-}
-
-const fn slow_disk(name: &'static str, fault: Fault) -> Kind {
-    (name, Random::SlowDisk(name), fault)
-}
-
-pub(super) fn kinds() -> [Kind; 23] {
-    use {ExtendedFault as Extended, ExtendedFaultKind as Other, FaultKind as Basic};
-
-    let probability = 0.2;
-    let window = Duration::from_millis(200);
-    let bytes_per_second = 100_000;
-    let wipe = Fault::Crash { wipe_disk: true };
-    let reorder = Fault::Reorder {
-        probability,
-        window,
-    };
-    let offset = Fault::ClockOffset { offset_ms: 60_000 };
-    let drift = Fault::ClockDrift { rate_ppm: 100_000 };
-    let disk_error = Fault::DiskError { probability: 0.1 };
-    let flip = Extended::Corrupt(Corruption::FlipBit).into();
-    [
-        basic("crash", Basic::Crash, CRASH),
-        basic("crash_wiped", Basic::CrashWiped, wipe),
-        extended(Other::Kill, Extended::Kill),
-        extended(Other::Stop, Extended::Stop),
-        basic("pause", Basic::Pause, Fault::Pause),
-        basic("partition", Basic::Cut, Fault::Cut { in_flight: true }),
-        basic("drop", Basic::Drop, Fault::Drop { probability }),
-        basic("delay", Basic::Delay, delay_up_to(window)),
-        basic("clock_offset", Basic::ClockOffset, offset),
-        basic("torn_tail", Basic::TornTail, Fault::TornTail),
-        basic("disk_error", Basic::DiskError, disk_error),
-        basic("disk_full", Basic::DiskFull, Fault::DiskFull),
-        basic("slow", Basic::Slow, Fault::Slow { factor: 10.0 }),
-        basic("hold", Basic::Hold, Fault::Hold),
-        basic(
-            "duplicate",
-            Basic::Duplicate,
-            Fault::Duplicate { probability },
-        ),
-        basic("reorder", Basic::Reorder, reorder),
-        basic("clock_drift", Basic::ClockDrift, drift),
-        ("corrupt", CORRUPT, flip),
-        slow_disk("disk_stall", Fault::Hold),
-        slow_disk("disk_delay", delay_up_to(window)),
-        extended(
-            Other::LinkBandwidth,
-            Extended::LinkBandwidth { bytes_per_second },
-        ),
-        extended(
-            Other::UplinkBandwidth,
-            Extended::UplinkBandwidth { bytes_per_second },
-        ),
-        extended(
-            Other::DiskThroughput,
-            Extended::DiskThroughput { bytes_per_second },
-        ),
-    ]
-}
-
-pub(super) fn kind(name: &Text) -> Result<(Random, Fault), Mistake> {
-    let found = kinds()
-        .into_iter()
-        .find(|(known, ..)| known == name.get_ref());
-    let unknown = || Mistake::unknown(name, "kind of fault", &kinds().map(|(known, ..)| known));
-    found
-        .map(|(_, random, fault)| (random, fault))
-        .ok_or_else(unknown)
-}
-
-/// Returns the kind that a file uses for a fault, given its name in a report.
-pub(crate) fn kind_of(fault: &str) -> &str {
-    match fault {
-        "cut" => "partition",
-        "flip_bit" | "zero_page" | "truncate_file" | "remove_file" => "corrupt",
-        _ if fault.starts_with("delay_") => "delay",
-        _ => fault,
+impl Kind {
+    const fn new(name: &'static str, random: Random, scheduled: Fault) -> Self {
+        Self {
+            name,
+            random,
+            scheduled,
+            aliases: &[],
+        }
     }
+
+    const fn basic(name: &'static str, kind: FaultKind, scheduled: Fault) -> Self {
+        Self::new(name, Random::Basic(kind), scheduled)
+    }
+
+    const fn extended(
+        name: &'static str,
+        kind: ExtendedFaultKind,
+        scheduled: ExtendedFault,
+    ) -> Self {
+        Self::new(name, Random::Extended(kind), scheduled.to_fault())
+    }
+
+    const fn counted_as(self, aliases: &'static [&'static str]) -> Self {
+        Self { aliases, ..self }
+    }
+
+    /// Returns the kind that a test file names.
+    pub(super) fn parse(name: &Text) -> Result<Self, Mistake> {
+        let found = KINDS.into_iter().find(|kind| kind.name == name.get_ref());
+        found.ok_or_else(|| Mistake::unknown(name, "kind of fault", &KINDS.map(|kind| kind.name)))
+    }
+}
+
+// The default strengths that several kinds share.
+const PROBABILITY: f64 = 0.2;
+const WINDOW: Duration = Duration::from_millis(200);
+const BYTES_PER_SECOND: u64 = 100_000;
+
+/// All kinds, in the order in which an error lists them.
+#[rustfmt::skip]
+pub(super) const KINDS: [Kind; 23] = [
+    Kind::basic("crash", FaultKind::Crash, CRASH),
+    Kind::basic("crash_wiped", FaultKind::CrashWiped, Fault::Crash { wipe_disk: true }),
+    Kind::extended("kill", ExtendedFaultKind::Kill, ExtendedFault::Kill),
+    Kind::extended("stop", ExtendedFaultKind::Stop, ExtendedFault::Stop),
+    Kind::basic("pause", FaultKind::Pause, Fault::Pause),
+    Kind::basic("partition", FaultKind::Cut, Fault::Cut { in_flight: true })
+        .counted_as(&["cut"]),
+    Kind::basic("drop", FaultKind::Drop, Fault::Drop { probability: PROBABILITY }),
+    Kind::basic("delay", FaultKind::Delay, delay_up_to(WINDOW))
+        .counted_as(&["delay_uniform", "delay_exponential", "delay_bimodal"]),
+    Kind::basic("clock_offset", FaultKind::ClockOffset, Fault::ClockOffset { offset_ms: 60_000 }),
+    Kind::basic("torn_tail", FaultKind::TornTail, Fault::TornTail),
+    Kind::basic("disk_error", FaultKind::DiskError, Fault::DiskError { probability: 0.1 }),
+    Kind::basic("disk_full", FaultKind::DiskFull, Fault::DiskFull),
+    Kind::basic("slow", FaultKind::Slow, Fault::Slow { factor: 10.0 }),
+    Kind::basic("hold", FaultKind::Hold, Fault::Hold),
+    Kind::basic("duplicate", FaultKind::Duplicate, Fault::Duplicate { probability: PROBABILITY }),
+    Kind::basic("reorder", FaultKind::Reorder,
+        Fault::Reorder { probability: PROBABILITY, window: WINDOW }),
+    Kind::basic("clock_drift", FaultKind::ClockDrift, Fault::ClockDrift { rate_ppm: 100_000 }),
+    Kind::extended("corrupt", ExtendedFaultKind::Corrupt, ExtendedFault::Corrupt(Corruption::FlipBit))
+        .counted_as(&["flip_bit", "zero_page", "truncate_file", "remove_file"]),
+    Kind::new("disk_stall", Random::SlowDisk(SlowDisk::Stall), Fault::Hold),
+    Kind::new("disk_delay", Random::SlowDisk(SlowDisk::Delay), delay_up_to(WINDOW)),
+    Kind::extended("link_bandwidth", ExtendedFaultKind::LinkBandwidth,
+        ExtendedFault::LinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::extended("uplink_bandwidth", ExtendedFaultKind::UplinkBandwidth,
+        ExtendedFault::UplinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::extended("disk_throughput", ExtendedFaultKind::DiskThroughput,
+        ExtendedFault::DiskThroughput { bytes_per_second: BYTES_PER_SECOND }),
+];
+
+/// Returns the name of the kind whose faults the results count under `counted`.
+pub(crate) fn kind_of(counted: &str) -> &str {
+    let found = KINDS.iter().find(|kind| kind.aliases.contains(&counted));
+    found.map_or(counted, |kind| kind.name)
 }

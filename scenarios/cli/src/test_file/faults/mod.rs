@@ -17,7 +17,7 @@ use steadfast_sim::fault::{Episode, ExtendedFaultKind, FaultKind, Start, Target}
 use steadfast_sim::{NodeId, Test};
 
 pub(crate) use self::kinds::kind_of;
-use self::kinds::{Random, kind};
+use self::kinds::{Kind, Random};
 use self::random::RandomFaults;
 use self::schedule::ScheduledEpisode;
 pub(crate) use self::schedule::is_advisory;
@@ -135,5 +135,5 @@ fn random_kinds(table: &FaultsTable) -> Result<Vec<Random>, Mistake> {
         return Ok(DEFAULT_KINDS.into());
     }
     let names = table.kinds.iter().flatten();
-    names.map(|name| Ok(kind(name)?.0)).collect()
+    names.map(|name| Ok(Kind::parse(name)?.random)).collect()
 }

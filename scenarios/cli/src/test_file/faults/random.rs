@@ -6,7 +6,7 @@ use steadfast_sim::__private::aimed_at_rare_calls;
 use steadfast_sim::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target};
 use steadfast_sim::{Key, NodeId, Plan, Topology};
 
-use super::kinds::{CORRUPT, CRASH, Random};
+use super::kinds::{CORRUPT, CRASH, Random, SlowDisk};
 
 /// The kinds that a seed enables together, because the second has no effect without the first.
 const TORN_CRASH: [Random; 2] = [
@@ -74,9 +74,8 @@ impl RandomFaults {
             let swarm = swarm.clone().between(first, first + period.mul_f64(0.9));
             let mut episodes = self.draw(swarm, seed, &plan.topology);
             // A swarm draws both kinds of slow disk or neither.
-            episodes.retain(|Episode { fault, target, .. }| {
-                let name = fault.word_on(target);
-                name == fault.word() || kinds.contains(&Random::SlowDisk(name))
+            episodes.retain(|episode| {
+                SlowDisk::of(episode).is_none_or(|slow| kinds.contains(&Random::SlowDisk(slow)))
             });
             plan.episodes.extend(self.retarget(episodes, seed));
         }
@@ -212,7 +211,7 @@ fn nodes_of(target: &mut Target) -> Vec<&mut NodeId> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::kinds::{kind_of, kinds};
+    use super::super::kinds::{KINDS, Kind, kind_of};
     use super::*;
 
     /// Returns the random crashes of three hosts, for each of 100 seeds.
@@ -269,7 +268,7 @@ mod tests {
     #[test]
     fn each_of_ten_kinds_has_several_episodes_in_twenty_seeds() {
         let random = RandomFaults {
-            kinds: kinds().map(|(_, random, _)| random)[2..12].into(),
+            kinds: KINDS.map(|kind| kind.random)[2..12].into(),
             targets: Vec::new(),
             duration: Duration::from_secs(10),
         };
@@ -283,7 +282,7 @@ mod tests {
             let count = |is_wanted: &dyn Fn(&Fault) -> bool| {
                 faults.iter().filter(|fault| is_wanted(fault)).count()
             };
-            for (name, ..) in kinds().into_iter().take(12).skip(2) {
+            for Kind { name, .. } in KINDS.into_iter().take(12).skip(2) {
                 let count = count(&|fault| kind_of(fault.word()) == name);
                 assert!(count >= 2, "{count} of {name} from seed {first}");
             }
@@ -297,7 +296,10 @@ mod tests {
     #[test]
     fn each_kind_alone_draws_only_valid_faults_of_that_kind_on_its_selector() {
         let selected = steadfast_sim::__private::selected(1);
-        for (name, kind, _) in kinds() {
+        for Kind {
+            name, random: kind, ..
+        } in KINDS
+        {
             let random = RandomFaults {
                 kinds: vec![kind],
                 targets: vec![selected],

@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast_sim::fault::{Episode, Target};
 use toml::Spanned;
 
-use super::kinds::{Random, kind};
+use super::kinds::{Kind, Random};
 use super::strength;
 use super::targets::{Named, Targets};
 use crate::test_file::format::{
@@ -14,6 +14,8 @@ use crate::test_file::format::{
 };
 use crate::test_file::source::{Mistake, RAISE_DURATION};
 
+/// The part of its name that marks the assertion of a [`ScheduledEpisode`]. Journals store
+/// assertions only by name.
 const OF_SCHEDULE: &str = " of `schedule` ";
 
 /// Returns whether a reachability assertion is only a note in the summary: that of a
@@ -40,16 +42,21 @@ pub(super) fn episodes(
     }
     let mut episodes = Vec::new();
     for (number, entry) in (1..).zip(schedule) {
-        let (random, mut fault) = kind(&entry.kind)?;
-        let kind = entry.kind.get_ref();
-        if let Some(strength) = &entry.strength {
-            fault = strength::apply(fault, kind, strength)?;
-        }
+        let Kind {
+            name,
+            random,
+            scheduled,
+            ..
+        } = Kind::parse(&entry.kind)?;
+        let fault = match &entry.strength {
+            Some(strength) => strength::apply(scheduled, name, strength)?,
+            None => scheduled,
+        };
         let time = time(entry, &file.workload)?;
         for (subject, target) in resolve(entry, random, time.end, targets)? {
             episodes.push(ScheduledEpisode {
                 assertion: format!(
-                    "entry {number}{OF_SCHEDULE}({kind} of {subject}) has an effect"
+                    "entry {number}{OF_SCHEDULE}({name} of {subject}) has an effect"
                 ),
                 episode: Episode::during(fault, target, time.clone()),
             });

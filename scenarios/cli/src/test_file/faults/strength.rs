@@ -20,95 +20,98 @@ const DRIFT: &str = r#"a share from "0.0001%" to "90%", or a negative one such a
 const RATE: &str = r#"a rate from "1B/s" to "10000MB/s", such as "100kB/s""#;
 const DAMAGE: &str = r#""flip_bit", "zero_page", "truncate_file" or "remove_file""#;
 
-/// Returns `fault`, whose kind is named `kind`, with another strength.
-pub(super) fn apply(fault: Fault, kind: &str, strength: &Spanned<Value>) -> Result<Fault, Mistake> {
-    let text = strength.get_ref().as_str().unwrap_or_default();
-    match parse(fault, text) {
-        Some((Some(fault), _)) => Ok(fault),
-        Some((None, form)) => {
-            let message = format!("invalid `strength` of `{kind}`");
-            Err(Mistake::at(strength, message, format!("write {form}")))
-        }
-        None => {
-            let message = format!("`{kind}` has no `strength`");
-            Err(Mistake::at(strength, message, "remove it"))
-        }
-    }
+/// The reason why a `strength` is rejected.
+enum Rejection {
+    /// The kind of fault has none.
+    Unsupported,
+    /// It does not have this form.
+    Expected(&'static str),
 }
 
-/// Returns the fault if `text` is valid, and the valid forms. Returns `None` if it has no strength.
-fn parse(fault: Fault, text: &str) -> Option<(Option<Fault>, &'static str)> {
+/// Returns `fault`, whose kind is named `kind`, with another strength.
+pub(super) fn apply(fault: Fault, kind: &str, strength: &Spanned<Value>) -> Result<Fault, Mistake> {
+    // A value that is no string has none of the forms.
+    let text = strength.get_ref().as_str().unwrap_or_default();
+    parse(fault, text).map_err(|rejection| match rejection {
+        Rejection::Expected(form) => {
+            let message = format!("invalid `strength` of `{kind}`");
+            Mistake::at(strength, message, format!("write {form}"))
+        }
+        Rejection::Unsupported => {
+            let message = format!("`{kind}` has no `strength`");
+            Mistake::at(strength, message, "remove it")
+        }
+    })
+}
+
+fn parse(fault: Fault, text: &str) -> Result<Fault, Rejection> {
     if let Some(extended) = fault.extended() {
-        let (fault, form) = parse_extended(extended, text)?;
-        return Some((fault.map(Fault::from), form));
+        return parse_extended(extended, text).map(Fault::from);
     }
-    let share = number(text, "%", 0.0001..=100.0).map(|percent| percent / 100.0);
+    let share = || {
+        let percent = number(text, "%", 0.0001..=100.0).ok_or(Rejection::Expected(SHARE));
+        percent.map(|percent| percent / 100.0)
+    };
     let (sign, magnitude) = match text.strip_prefix('-') {
         Some(magnitude) => (-1, magnitude),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
-    Some(match fault {
-        Fault::Drop { .. } => (share.map(|probability| Fault::Drop { probability }), SHARE),
-        Fault::Duplicate { .. } => (
-            share.map(|probability| Fault::Duplicate { probability }),
-            SHARE,
-        ),
-        Fault::Reorder { window, .. } => (
-            share.map(|probability| Fault::Reorder {
-                probability,
-                window,
-            }),
-            SHARE,
-        ),
-        Fault::DiskError { .. } => (
-            share.map(|probability| Fault::DiskError { probability }),
-            SHARE,
-        ),
-        Fault::Delay(_) => (time(text, DELAY_MAX).map(delay_up_to), DELAY),
+    Ok(match fault {
+        Fault::Drop { .. } => Fault::Drop {
+            probability: share()?,
+        },
+        Fault::Duplicate { .. } => Fault::Duplicate {
+            probability: share()?,
+        },
+        Fault::Reorder { window, .. } => Fault::Reorder {
+            probability: share()?,
+            window,
+        },
+        Fault::DiskError { .. } => Fault::DiskError {
+            probability: share()?,
+        },
+        Fault::Delay(_) => delay_up_to(time(text, DELAY_MAX).ok_or(Rejection::Expected(DELAY))?),
         Fault::Slow { .. } => {
-            let factor = number(text, "x", 1.01..=1_000.0);
-            (factor.map(|factor| Fault::Slow { factor }), FACTOR)
+            let factor = number(text, "x", 1.01..=1_000.0).ok_or(Rejection::Expected(FACTOR))?;
+            Fault::Slow { factor }
         }
         Fault::ClockOffset { .. } => {
-            let offset = time(magnitude, OFFSET_MAX).map(|step| sign * step.as_millis() as i64);
-            (
-                offset.map(|offset_ms| Fault::ClockOffset { offset_ms }),
-                OFFSET,
-            )
+            let step = time(magnitude, OFFSET_MAX).ok_or(Rejection::Expected(OFFSET))?;
+            let offset_ms = sign * step.as_millis() as i64;
+            Fault::ClockOffset { offset_ms }
         }
         Fault::ClockDrift { .. } => {
-            let percent = number(magnitude, "%", 0.0001..=90.0);
-            let rate = percent.map(|percent| sign * (percent * 1e4).round() as i64);
-            (rate.map(|rate_ppm| Fault::ClockDrift { rate_ppm }), DRIFT)
+            let percent =
+                number(magnitude, "%", 0.0001..=90.0).ok_or(Rejection::Expected(DRIFT))?;
+            let rate_ppm = sign * (percent * 1e4).round() as i64;
+            Fault::ClockDrift { rate_ppm }
         }
         Fault::Hold
         | Fault::Cut { .. }
         | Fault::Crash { .. }
         | Fault::Pause
         | Fault::TornTail
-        | Fault::DiskFull => return None,
+        | Fault::DiskFull => return Err(Rejection::Unsupported),
     })
 }
 
-fn parse_extended(
-    mut fault: ExtendedFault,
-    text: &str,
-) -> Option<(Option<ExtendedFault>, &'static str)> {
+fn parse_extended(mut fault: ExtendedFault, text: &str) -> Result<ExtendedFault, Rejection> {
     if let ExtendedFault::Corrupt(_) = fault {
         let mut all = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
-        return Some((all.find(|it| it.to_fault().word() == text), DAMAGE));
+        let found = all.find(|it| it.to_fault().word() == text);
+        return found.ok_or(Rejection::Expected(DAMAGE));
     }
     let (ExtendedFault::LinkBandwidth { bytes_per_second }
     | ExtendedFault::UplinkBandwidth { bytes_per_second }
     | ExtendedFault::DiskThroughput { bytes_per_second }) = &mut fault
     else {
-        return None;
+        return Err(Rejection::Unsupported);
     };
     let mut units = [("B/s", 1.0), ("kB/s", 1e3), ("MB/s", 1e6)].into_iter();
     let rate = units
         .find_map(|(unit, bytes)| Some(number(text, unit, 1.0 / bytes..=1e10 / bytes)? * bytes));
-    *bytes_per_second = rate.unwrap_or_default().round() as u64;
-    Some((rate.and(Some(fault)), RATE))
+    *bytes_per_second = rate.ok_or(Rejection::Expected(RATE))?.round() as u64;
+    Ok(fault)
 }
 
 pub(super) const fn delay_up_to(max: Duration) -> Fault {
@@ -128,12 +131,12 @@ fn time(text: &str, max: Duration) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::kinds::kind;
+    use super::super::kinds::Kind;
     use super::*;
 
     fn parsed(name: &str, text: &str) -> Option<Fault> {
-        let (_, fault) = kind(&Spanned::new(0..0, name.to_owned())).unwrap();
-        apply(fault, name, &Spanned::new(0..0, text.into())).ok()
+        let kind = Kind::parse(&Spanned::new(0..0, name.to_owned())).unwrap();
+        apply(kind.scheduled, name, &Spanned::new(0..0, text.into())).ok()
     }
 
     #[test]
