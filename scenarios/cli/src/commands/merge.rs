@@ -76,9 +76,8 @@ pub(super) fn merge(
         }
     }
     check_coverage(&parts).map_err(mismatched_journals)?;
-    let junit = arguments.junit.as_deref().map(JunitFile::open);
-    let mut junit = junit.transpose()?;
-    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::create);
+    let junit = junit.transpose()?;
     let results = parts.into_iter().map(|(_, part)| part.results);
     let totals = Totals::of(results.collect());
     let has_test_file = totals
@@ -86,12 +85,16 @@ pub(super) fn merge(
         .iter()
         .any(|scenario| is_test_file(&scenario.name));
     let missed = missed_assertions(&totals).filter(|_| arguments.require_assertions);
-    let error = has_test_file
-        .then(|| inconclusive(&totals))
-        .flatten()
-        .or(missed);
+    let error = if has_test_file {
+        inconclusive(&totals).or(missed)
+    } else {
+        missed
+    };
+    if let Some(error) = &error {
+        error.print();
+    }
     let options = SummaryOptions {
-        error: error.inspect(CommandError::print).map(|error| error.code),
+        error: error.map(|error| error.code),
         never_held: totals.never_held(),
         verbose: arguments.verbose,
         ..SummaryOptions::default()
@@ -150,9 +153,9 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
         let seeds = part.runs.seeds.range();
         (seeds.start, seeds.end, part.runs.shard)
     });
-    let mut groups = parts.chunk_by(|left, right| left.runs.seeds == right.runs.seeds);
+    let groups = parts.chunk_by(|left, right| left.runs.seeds == right.runs.seeds);
     let mut previous: Option<&Part> = None;
-    groups.try_for_each(|shards| {
+    for shards in groups {
         let first = &shards[0];
         let seeds = shards[0].runs.seeds;
         if let Some(previous) = previous {
@@ -171,8 +174,9 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
             }
         }
         previous = Some(first);
-        check_shards(shards)
-    })
+        check_shards(shards)?;
+    }
+    Ok(())
 }
 
 /// Checks parts that have the same seed range. They must be sorted by shard.
@@ -190,16 +194,17 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
             ));
         }
     }
-    let numbers = parts.iter().map(|part| part.runs.shard.number());
-    let missing = (1..=count)
-        .zip(numbers.chain([0]))
-        .find(|(expected, found)| expected != found);
-    match missing {
-        None => Ok(()),
-        Some((number, _)) => Err(format!(
-            "shard {number}/{count} of seeds {seeds} is missing from the journals"
-        )),
+    // The numbers are distinct and ascending, so the first one out of place is missing.
+    let mut numbers = parts.iter().map(|part| part.runs.shard.number());
+    for number in 1..=count {
+        let found = numbers.next();
+        if found != Some(number) {
+            return Err(format!(
+                "shard {number}/{count} of seeds {seeds} is missing from the journals"
+            ));
+        }
     }
+    Ok(())
 }
 
 #[cfg(test)]

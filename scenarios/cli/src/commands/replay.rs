@@ -82,6 +82,7 @@ pub(super) fn replay(
             None => run()?,
         };
         if has_timed_out(&second) {
+            // There is nothing to compare, so the timeout is the result.
             first = second;
         } else {
             difference = compare(&first, &second);
@@ -245,7 +246,7 @@ fn write_result(
 const EVENTS_MAX: usize = 12;
 
 /// Width of the bar for a probability of 1.
-const BAR_WIDTH: f64 = 20.0;
+const BAR_WIDTH: usize = 20;
 
 /// Repeats a failed run, reseeding it at time `after`, or at several times if `after` is
 /// `None`.
@@ -304,12 +305,9 @@ fn reseed(
 }
 
 fn format_point(point: &CurvePoint) -> String {
-    let width = (point.probability() * BAR_WIDTH).round();
-    let bar: String = (0..20)
-        .map(|column| if f64::from(column) < width { '#' } else { '.' })
-        .collect();
+    let filled = "#".repeat((point.probability() * BAR_WIDTH as f64).round() as usize);
     format!(
-        "  +{:<14} {bar} {:>3} of {}",
+        "  +{:<14} {filled:.<BAR_WIDTH$} {:>3} of {}",
         format!("{:?}", point.after),
         point.failed,
         point.runs

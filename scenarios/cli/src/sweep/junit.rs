@@ -39,6 +39,13 @@ impl JunitFile {
         })
     }
 
+    /// Opens and truncates the file.
+    pub(crate) fn create(path: &Path) -> Result<Self, CommandError> {
+        let mut file = Self::open(path)?;
+        file.truncate()?;
+        Ok(file)
+    }
+
     /// Truncates the file at the start of the sweep.
     pub(crate) fn truncate(&mut self) -> Result<(), CommandError> {
         self.is_new = false;

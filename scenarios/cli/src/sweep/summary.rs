@@ -229,20 +229,24 @@ impl Summary {
     /// Returns the most severe exit code.
     pub(crate) fn worst(&self) -> ExitCode {
         let total = &self.total;
+        let undecided = self.undecided();
         let codes = [
-            (total.stalled, ExitCode::Stalled),
-            (total.panicked, ExitCode::Panicked),
-            (self.undecided(), ExitCode::Unknown),
-            (total.violated - self.undecided(), ExitCode::Violated),
-            (total.diverged, ExitCode::Diverged),
-            (
-                u64::from(self.options.was_interrupted),
-                ExitCode::Interrupted,
-            ),
+            (total.stalled > 0).then_some(ExitCode::Stalled),
+            (total.panicked > 0).then_some(ExitCode::Panicked),
+            (undecided > 0).then_some(ExitCode::Unknown),
+            // The outcome of an undecided run is a violation too.
+            (total.violated > undecided).then_some(ExitCode::Violated),
+            (total.diverged > 0).then_some(ExitCode::Diverged),
+            self.options
+                .was_interrupted
+                .then_some(ExitCode::Interrupted),
+            self.options.error,
         ];
-        let found = codes.into_iter().filter(|(count, _)| *count > 0);
-        let codes = found.map(|(_, code)| code).chain(self.options.error);
-        codes.max().unwrap_or(ExitCode::Passed)
+        codes
+            .into_iter()
+            .flatten()
+            .max()
+            .unwrap_or(ExitCode::Passed)
     }
 
     /// Describes how many runs completed, if the sweep is incomplete.
@@ -342,9 +346,9 @@ impl Summary {
         let mut failing = vec![false];
         for (label, members) in rows.into_iter().chain(total) {
             let mut figures = members[0].clone();
-            members[1..]
-                .iter()
-                .for_each(|member| figures.absorb(member));
+            for member in &members[1..] {
+                figures.absorb(member);
+            }
             let failed = figures.runs - figures.passed;
             failing.push(failed > 0);
             let mut cells = vec![label.to_owned()];

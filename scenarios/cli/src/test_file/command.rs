@@ -34,6 +34,7 @@ pub(super) fn split(command: &str) -> Syntax {
         return Syntax::Words(Vec::new());
     }
     let mut words = Vec::new();
+    // A word has begun if it is `Some`: a pair of quotes makes an empty one.
     let mut word: Option<String> = None;
     let mut quote = None;
     let mut characters = command.trim().chars().peekable();
@@ -101,10 +102,10 @@ pub(super) fn process(
         ));
     };
     if is_provided(&directory.join(program)) {
+        // The program exists only on the simulated disk, so an installed one must execute it.
         return Ok(shell().args([r#"exec "$0" "$@""#]).args(&words));
     }
-    let path =
-        find(program, directory).map_err(|(message, hint)| Mistake::at(command, message, hint))?;
+    let path = find(program, command, directory)?;
     let process = Process::command(&path).args(arguments);
     // The shim of a version manager, such as pyenv, runs a program from the manager's directory.
     let shims = path.parent().filter(|parent| parent.ends_with("shims"));
@@ -114,8 +115,8 @@ pub(super) fn process(
     })
 }
 
-/// Returns the path of an executable, or an error and a hint.
-fn find(program: &str, directory: &Path) -> Result<PathBuf, (String, String)> {
+/// Returns the path of `program`, which is the first word of `command`.
+fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mistake> {
     let local: PathBuf = directory.join(program).components().collect();
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let searched = std::env::split_paths(&search_path).chain(["/usr/sbin".into()]);
@@ -131,20 +132,29 @@ fn find(program: &str, directory: &Path) -> Result<PathBuf, (String, String)> {
         } else {
             "install it, or give its path, relative to the test file".to_owned()
         };
-        return Err((format!("cannot find the program {program:?}"), hint));
+        return Err(Mistake::at(
+            command,
+            format!("cannot find the program {program:?}"),
+            hint,
+        ));
     };
     if path
         .metadata()
         .is_ok_and(|status| status.permissions().mode() & 0o111 == 0)
     {
         let hint = "run `chmod +x` on it, or start the command with its interpreter";
-        return Err((format!("{program} is not executable"), hint.to_owned()));
+        return Err(Mistake::at(
+            command,
+            format!("{program} is not executable"),
+            hint,
+        ));
     }
     if has_windows_interpreter_line(&path) {
         let hint = "save it with Unix line endings, or start the command with its interpreter";
-        return Err((
+        return Err(Mistake::at(
+            command,
             format!("{program} has Windows line endings"),
-            hint.to_owned(),
+            hint,
         ));
     }
     Ok(path)

@@ -25,6 +25,9 @@ const COPIED_FILES_MAX: u64 = 10_000;
 /// The limit of the copies of all hosts together, which is that of all disks of a run.
 const RUN_BYTES_MAX: u64 = 2 << 30;
 
+/// The highest error number of Linux, `EHWPOISON`.
+const ERROR_NUMBER_MAX: i32 = 133;
+
 const SERVERS: [&str; 3] = ["postgres", "redis", "etcd"];
 
 const EITHER: &str = "a host needs either `command` or `server`";
@@ -342,16 +345,19 @@ impl Program<'_> {
         let mut copied = Size::default();
         for (key, contents) in self.settings.files {
             let path = self.directory.join(key.get_ref());
-            let is_directory;
-            (process, is_directory) = match contents.get_ref() {
-                Contents::Inline { text } => (process.file(&path, self.fill(text)), false),
+            let is_directory = match contents.get_ref() {
+                Contents::Inline { text } => {
+                    process = process.file(&path, self.fill(text));
+                    false
+                }
                 Contents::Copy(real) => {
                     let real = self.real(real, contents.span())?;
                     copied.add(&real).map_err(|error| {
                         let message = format!("cannot copy {real:?}: {error}");
                         Mistake::at(contents, message, "for read-only files, use `visible`")
                     })?;
-                    (process.copy(&real, &path), real.is_dir())
+                    process = process.copy(&real, &path);
+                    real.is_dir()
                 }
             };
             let directories = [self.directory, Path::new(DATA), Path::new("/tmp")];
@@ -407,13 +413,14 @@ impl Size {
     }
 }
 
+/// Returns the number of an error such as `ENOSYS`. `Errno` has its names only in `Debug`.
 fn error_number(name: &Text) -> Result<i32, Mistake> {
     let is_named = |number: &i32| {
         let error = Errno::from_raw(*number);
         error != Errno::UnknownErrno && format!("{error:?}") == *name.get_ref()
     };
     let unknown = || Mistake::at(name, "unknown error", "use a name such as ENOSYS or EPERM");
-    (1..=133).find(is_named).ok_or_else(unknown)
+    (1..=ERROR_NUMBER_MAX).find(is_named).ok_or_else(unknown)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Compares search strategies and shrinking results on the specimens.
 
+use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,6 +72,26 @@ impl SearchCosts {
         let middle = self.searches.saturating_sub(1) / 2;
         self.runs.get(middle as usize).copied()
     }
+
+    fn median_cost(&self) -> Cost {
+        self.median().map_or(Cost::Missed, Cost::Runs)
+    }
+}
+
+/// The cost of catching a specimen. A miss costs more than any number of runs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cost {
+    Runs(u64),
+    Missed,
+}
+
+impl fmt::Display for Cost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Runs(runs) => write!(f, "{runs}"),
+            Self::Missed => f.write_str("missed"),
+        }
+    }
 }
 
 /// Searches for each specimen's bug with the alternative strategies.
@@ -139,12 +160,7 @@ pub(super) fn sizes(
 pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
     let mut table = Table::new(&headings, 1..headings.len());
-    let runs = |costs: Option<&SearchCosts>| match costs {
-        Some(costs) => costs
-            .median()
-            .map_or_else(|| "missed".to_owned(), |runs| runs.to_string()),
-        None => String::new(),
-    };
+    let runs = |costs: Option<&SearchCosts>| cell(costs.map(SearchCosts::median_cost));
     let size = |size: PlanSize| format!("{}+{}", size.episodes, size.operations);
     for row in rows {
         table.row([
@@ -158,42 +174,22 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
                 .map_or_else(String::new, |sizes| size(sizes.after)),
         ]);
     }
-    let median = |mut numbers: Vec<u64>| {
-        numbers.sort_unstable();
-        match numbers.get(numbers.len().saturating_sub(1) / 2) {
-            Some(&u64::MAX) => "missed".to_owned(),
-            Some(number) => number.to_string(),
-            None => String::new(),
-        }
-    };
-    let of_runs = |costs: &dyn Fn(&Row<'_>) -> Option<SearchCosts>| {
-        let costs = rows.iter().filter_map(costs);
-        median(
-            costs
-                .map(|cost| cost.median().unwrap_or(u64::MAX))
-                .collect(),
-        )
-    };
+    let alternatives = || rows.iter().filter_map(|row| row.alternatives);
     let of_sizes = |of: &dyn Fn(&Sizes) -> PlanSize| {
         let sizes = || rows.iter().filter_map(|row| row.sizes).map(of);
-        let episodes = median(sizes().map(|size| size.episodes).collect());
-        let operations = median(sizes().map(|size| size.operations).collect());
-        match episodes.is_empty() {
-            true => String::new(),
-            false => format!("{episodes}+{operations}"),
-        }
+        let episodes = median(sizes().map(|size| size.episodes));
+        let operations = median(sizes().map(|size| size.operations));
+        cell(
+            episodes
+                .zip(operations)
+                .map(|(episodes, operations)| format!("{episodes}+{operations}")),
+        )
     };
     table.row([
         "median".to_owned(),
-        of_runs(&|row| {
-            row.alternatives
-                .map(|alternative| alternative.uniform.clone())
-        }),
-        of_runs(&|row| Some(row.swarm.clone())),
-        of_runs(&|row| {
-            row.alternatives
-                .map(|alternative| alternative.guided.clone())
-        }),
+        cell(median(alternatives().map(|it| it.uniform.median_cost()))),
+        cell(median(rows.iter().map(|row| row.swarm.median_cost()))),
+        cell(median(alternatives().map(|it| it.guided.median_cost()))),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);
@@ -203,6 +199,18 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen");
     output.line("with uniform plans, the default swarm plans and coverage-guided plans.");
     output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.");
+}
+
+/// Returns the lower median.
+fn median<T: Copy + Ord>(values: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<T> = values.collect();
+    values.sort_unstable();
+    values.get(values.len().saturating_sub(1) / 2).copied()
+}
+
+/// Formats a cell of the table, which is blank without a value.
+fn cell(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -42,9 +42,8 @@ pub(super) fn run_guided(
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
     let mut failures = FailureHandler::open(arguments, builtins)?;
-    let junit = arguments.junit.as_deref().map(JunitFile::open);
-    let mut junit = junit.transpose()?;
-    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::create);
+    let junit = junit.transpose()?;
     let interruption = Interruption::install()?;
     let planned = names.len() as u64 * seeds.count();
     let bar = counter(planned);
@@ -60,13 +59,14 @@ pub(super) fn run_guided(
         let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
             return ControlFlow::Continue(());
         };
-        if groups.add(failed) && groups.len() <= REPORTS_MAX && !arguments.fail_fast {
+        let is_new = groups.add(failed);
+        if arguments.fail_fast {
+            return ControlFlow::Break(());
+        }
+        if is_new && groups.len() <= REPORTS_MAX {
             bar.suspend(|| failures.announce(planned, output));
         }
-        match arguments.fail_fast {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
+        ControlFlow::Continue(())
     });
     bar.finish_and_clear();
     let wall = since.elapsed();

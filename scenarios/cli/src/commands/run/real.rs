@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use steadfast_sim::__private::real::{
-    Figures, Length, LengthError, Played, enter_network_namespace, play, run_node,
+    Figures, Length, LengthError, Played, Resources, enter_network_namespace, play, run_node,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::PlannedRun;
@@ -88,7 +88,7 @@ pub(super) fn run_real(
         time: arguments.time,
         nodes: arguments.world.nodes,
     };
-    let (runnable, skipped) = runnable(arguments, scenarios, length)?;
+    let Selection { runnable, skipped } = runnable(arguments, scenarios, length)?;
     if arguments.world.namespace {
         enter_network_namespace().map_err(|error| {
             let problem = format!("cannot create a network namespace: {error}");
@@ -112,9 +112,8 @@ pub(super) fn run_real(
                 break 'seeds;
             };
             worst = worst.max(ExitCode::of(&planned.run.report.outcome));
-            let run = report_run(arguments, &planned, figures, output)?;
-            let has_failed = run.trace.is_some();
-            runs.push(run);
+            runs.push(report_run(arguments, &planned, figures, output)?);
+            let has_failed = planned.run.report.outcome != Outcome::Passed;
             if has_failed && arguments.fail_fast {
                 break 'seeds;
             }
@@ -128,8 +127,12 @@ pub(super) fn run_real(
     Ok(worst)
 }
 
-/// The scenarios that can run on real processes, and the reasons why the others cannot.
-type Runnable = (Vec<Arc<dyn Scenario>>, Vec<String>);
+/// The requested scenarios, divided by whether they can run on real processes.
+struct Selection {
+    runnable: Vec<Arc<dyn Scenario>>,
+    /// The reason for each of the others.
+    skipped: Vec<String>,
+}
 
 /// Selects the scenarios that can run on real processes. Fails if one that was explicitly
 /// named cannot.
@@ -137,7 +140,7 @@ fn runnable(
     arguments: &RunArguments,
     scenarios: Vec<Arc<dyn Scenario>>,
     length: Length,
-) -> Result<Runnable, CommandError> {
+) -> Result<Selection, CommandError> {
     let mut runnable = Vec::new();
     let mut skipped = Vec::new();
     for scenario in scenarios {
@@ -147,7 +150,7 @@ fn runnable(
             Err(error) => return Err(length_error(&error)),
         }
     }
-    Ok((runnable, skipped))
+    Ok(Selection { runnable, skipped })
 }
 
 fn length_error(error: &LengthError) -> CommandError {
@@ -251,6 +254,7 @@ fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandEr
         outcome: report.outcome.clone(),
     };
     fs::create_dir_all(folder).map_err(|error| CommandError::unwritable(folder, &error))?;
+    // Runs of one seed differ on real processes, so no trace replaces an earlier one.
     for number in 1_u32.. {
         let name = format!("{}-{}-real-{number}.trace", plan.scenario, plan.seed);
         let path = folder.join(name);
@@ -282,7 +286,7 @@ fn write_summary(report: &Report, worst: ExitCode, output: &mut Output) {
         "MEMORY",
         "FILES",
     ];
-    let mut table = Table::new(&headings, 1..12);
+    let mut table = Table::new(&headings, 1..headings.len());
     for run in &report.runs {
         let figures = &run.figures;
         let operations = figures.operations;
@@ -347,10 +351,7 @@ fn write_faults(report: &Report, output: &mut Output) {
 }
 
 /// Formats a resource's peak usage in each quarter of a run, so that growth is visible.
-fn quarters(
-    figures: &Figures,
-    of: impl Fn(&steadfast_sim::__private::real::Resources) -> u64,
-) -> String {
+fn quarters(figures: &Figures, of: impl Fn(&Resources) -> u64) -> String {
     let quarters = figures
         .resources
         .iter()

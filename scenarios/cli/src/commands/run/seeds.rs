@@ -1,6 +1,5 @@
 //! The default mode of `run`: a sweep over a range of seeds.
 
-use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
@@ -102,7 +101,9 @@ pub(super) fn run_seeds(
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
-    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    if let Some(junit) = &mut junit {
+        junit.truncate()?;
+    }
     let interruption = Interruption::install()?;
     let error = sweep.run(&scenarios, &interruption, output);
     let SeedSweep {
@@ -215,11 +216,12 @@ impl<'a> SeedSweep<'a> {
         let bar = progress.bar();
         let since = Stopwatch::start();
         let last = self.results.last();
-        let cutoff = Cutoff::after(last, self.results.done);
+        let mut cutoff = Cutoff::after(last, self.results.done);
         let is_time_over = || time.is_some_and(|time| since.elapsed() >= time);
         let hunts = runs
             .after(last)
-            .take_while(|run| cutoff.admits(*run, is_time_over))
+            .map_while(|run| cutoff.admit(run, is_time_over))
+            .fuse()
             .map(|run| Hunt {
                 scenario: run.scenario,
                 first: run.seed,
@@ -260,7 +262,12 @@ impl<'a> SeedSweep<'a> {
         let planned = &result.planned;
         let counts = self.operations.as_mut().and_then(|it| it.take(result.seed));
         self.builder.add_counts(counts.unwrap_or_default());
-        let Some(failed) = self.failures.record(planned, true, &self.results.groups) else {
+        // Only a guided sweep changes the plans of its seeds.
+        let is_from_seed = true;
+        let failed = self
+            .failures
+            .record(planned, is_from_seed, &self.results.groups);
+        let Some(failed) = failed else {
             self.builder.add(result, None);
             let is_due = self.since.elapsed() >= BATCH_INTERVAL;
             if is_due || self.builder.count() >= BATCH_RUNS_MAX {
@@ -289,6 +296,7 @@ impl<'a> SeedSweep<'a> {
         let mut batch = self.builder.take_batch(self.since.elapsed());
         let known = &self.results.assertions;
         let results = steadfast_sim::__private::results(&self.reachability);
+        // A batch has the assertions that are new, or have held for the first time.
         let new = results.filter(|(name, has_held)| known.get(name) < Some(has_held));
         batch.assertions = new.collect();
         self.since = Stopwatch::start();
@@ -312,14 +320,17 @@ impl<'a> SeedSweep<'a> {
     /// Flushes the last batch and records where the sweep stopped.
     fn finish(&mut self, cutoff: &Cutoff) -> Result<(), CommandError> {
         self.flush()?;
-        if let Some(seed) = cutoff.ended_before.get()
-            // Fails if the sweep was interrupted before its last runs completed.
-            && self.results.end_before(seed).is_ok()
+        let Some(End { seed, limit }) = cutoff.end else {
+            return Ok(());
+        };
+        // This fails if the sweep was interrupted before its last runs completed.
+        let ended = self.results.end_before(seed);
+        if ended.is_ok()
             && let Some(journal) = &mut self.journal
         {
             journal.end_before(seed)?;
         }
-        if cutoff.has_hit_limit.get() {
+        if limit == Limit::Runs {
             return Err(CommandError::usage(
                 format!("a sweep is limited to {RUNS_MAX} runs; the remaining seeds were skipped"),
                 "run the remaining seeds separately, or split the sweep with --shard",
@@ -333,36 +344,54 @@ impl<'a> SeedSweep<'a> {
 /// fewer seeds.
 struct Cutoff {
     /// The most recently started seed.
-    started: Cell<Option<u64>>,
-    runs: Cell<u64>,
-    ended_before: Cell<Option<u64>>,
-    has_hit_limit: Cell<bool>,
+    started: Option<u64>,
+    /// The number of runs that have been started.
+    runs: u64,
+    end: Option<End>,
+}
+
+/// The point at which a sweep has stopped early.
+#[derive(Clone, Copy)]
+struct End {
+    /// The first seed that was not started.
+    seed: u64,
+    limit: Limit,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Limit {
+    /// The time of `--for`.
+    Time,
+    /// [`RUNS_MAX`].
+    Runs,
 }
 
 impl Cutoff {
     fn after(last: Option<RunId>, done: u64) -> Self {
         Self {
-            started: Cell::new(last.map(|last| last.seed)),
-            runs: Cell::new(done),
-            ended_before: Cell::new(None),
-            has_hit_limit: Cell::new(false),
+            started: last.map(|last| last.seed),
+            runs: done,
+            end: None,
         }
     }
 
-    /// Returns `true` if `run` should be started. `should_stop` returns `true` once the sweep
-    /// should stop.
-    fn admits(&self, run: RunId, should_stop: impl Fn() -> bool) -> bool {
-        let starts_seed = self.started.replace(Some(run.seed)) != Some(run.seed);
-        let is_first = self.runs.get() == 0;
-        self.runs.set(self.runs.get() + 1);
-        if !starts_seed || is_first {
-            return true;
-        }
-        self.has_hit_limit.set(self.runs.get() > RUNS_MAX);
-        let admits = !self.has_hit_limit.get() && !should_stop();
-        if !admits {
-            self.ended_before.set(Some(run.seed));
-        }
-        admits
+    /// Counts and returns the next run, unless the sweep ends before it.
+    fn admit(&mut self, run: RunId, is_time_over: impl Fn() -> bool) -> Option<RunId> {
+        // The first seed always runs, because a range of seeds cannot be empty.
+        let may_end = self.runs > 0 && self.started != Some(run.seed);
+        let limit = if may_end && self.runs >= RUNS_MAX {
+            Limit::Runs
+        } else if may_end && is_time_over() {
+            Limit::Time
+        } else {
+            self.started = Some(run.seed);
+            self.runs += 1;
+            return Some(run);
+        };
+        self.end = Some(End {
+            seed: run.seed,
+            limit,
+        });
+        None
     }
 }

@@ -52,6 +52,7 @@ struct SpecimenResult {
     /// Plan size of the first catch, before and after shrinking.
     #[serde(skip_serializing_if = "Option::is_none")]
     sizes: Option<Sizes>,
+    /// The first run that caught it.
     #[serde(skip)]
     first: Option<PlannedRun>,
     #[serde(skip)]
@@ -100,9 +101,10 @@ pub(super) fn run_specimens(
         // Omit specimens without a completed search.
         results.retain(|specimen| specimen.searches > 0);
     }
-    let mut code = match results.iter().all(SpecimenResult::is_caught) {
-        true => ExitCode::Passed,
-        false => ExitCode::Violated,
+    let mut code = if results.iter().all(SpecimenResult::is_caught) {
+        ExitCode::Passed
+    } else {
+        ExitCode::Violated
     };
     if interruption.is_requested() {
         code = code.max(ExitCode::Interrupted);
@@ -195,12 +197,10 @@ fn compare(
     };
     let bar = counter(results.len() as u64);
     for (specimen, scenario) in results.iter_mut().zip(scenarios) {
-        if let Some(caught) = specimen
-            .first
-            .take()
-            .filter(|_| !interruption.is_requested())
+        if let Some(caught) = &specimen.first
+            && !interruption.is_requested()
         {
-            specimen.sizes = Some(sizes(&**scenario, &caught, time, arguments)?);
+            specimen.sizes = Some(sizes(&**scenario, caught, time, arguments)?);
         }
         bar.inc(1);
     }
