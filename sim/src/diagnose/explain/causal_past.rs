@@ -15,6 +15,7 @@ pub(super) fn causal_past(records: &[Record], end: usize) -> SortedMap<NodeId, u
         return last;
     };
     last.insert(node, end);
+    // The messages that were delivered within the past, and whose sends have yet to be found.
     let mut arrived: SortedSet<MessageId> = SortedSet::new();
     for (position, record) in records[..=end].iter().enumerate().rev() {
         let (Some(node), TraceEvent::Net(event)) = (record.node, &record.event) else {
@@ -24,7 +25,9 @@ pub(super) fn causal_past(records: &[Record], end: usize) -> SortedMap<NodeId, u
             NetEvent::Delivered { message, .. } if last.contains_key(&node) => {
                 arrived.insert(*message);
             }
-            NetEvent::Sent { message, .. } if arrived.remove(message) => {
+            // The pass is backward, so the first such send of a node is its last one.
+            NetEvent::Sent { message, .. } if arrived.contains(message) => {
+                arrived.remove(message);
                 last.entry(node).or_insert(position);
             }
             NetEvent::Sent { .. }

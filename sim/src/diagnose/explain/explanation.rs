@@ -27,6 +27,7 @@ const ERROR_MAX: usize = 100;
 pub struct Explanation {
     /// The relevant records, in trace order.
     shown: Vec<Shown>,
+    /// The index of each of them.
     indices: Vec<u64>,
     /// Number of records in the trace, by domain.
     counts: SortedMap<Domain, u64>,
@@ -137,7 +138,7 @@ pub(crate) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     };
     if history_of(text).is_none() {
         let is_data = text.contains('{') || text.starts_with(Claims::PREFIX);
-        return (!is_data).then(|| renderer.line(record))?;
+        return if is_data { None } else { renderer.line(record) };
     }
     let (history, entry) = record.history_entry()?;
     let description = match entry.kind {

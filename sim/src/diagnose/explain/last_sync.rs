@@ -19,9 +19,33 @@ const CRASHES_MAX: usize = 2;
 /// The disk events of a node's current incarnation.
 #[derive(Default)]
 struct Disk<'a> {
-    /// The position and the file of the last sync.
-    last_sync: Option<(usize, &'a str)>,
-    losses: Vec<(usize, &'a str)>,
+    last_sync: Option<FileEvent<'a>>,
+    losses: Vec<FileEvent<'a>>,
+}
+
+#[derive(Clone, Copy)]
+struct FileEvent<'a> {
+    position: usize,
+    file: &'a str,
+}
+
+impl Disk<'_> {
+    /// Returns the remarks for a crash at `time`, unless it needs none.
+    fn remarks(&self, records: &[Record], time: u64) -> Option<Vec<(usize, String)>> {
+        let sync = self.last_sync?;
+        if self.losses.len() < FILES_MIN {
+            return None;
+        }
+        let before = Duration::from_nanos(time.saturating_sub(records[sync.position].time));
+        let remark = format!("the last sync, {before:.0?} before the crash");
+        let mut remarks = vec![(sync.position, remark)];
+        // Losses name a file without its leading slash.
+        let file = sync.file.trim_start_matches('/');
+        if let Some(loss) = self.losses.iter().find(|loss| loss.file == file) {
+            remarks.push((loss.position, "the file that was synced last".to_owned()));
+        }
+        Some(remarks)
+    }
 }
 
 /// Returns remarks, by position, on the last sync before a crash and on the loss in that file.
@@ -35,24 +59,19 @@ pub(super) fn remarks(records: &[Record]) -> Vec<(usize, String)> {
             len: 1..,
         }) = &record.event
         {
-            disks.entry(record.node).or_default().last_sync = Some((position, file.as_str()));
+            disks.entry(record.node).or_default().last_sync = Some(FileEvent {
+                position,
+                file: file.as_str(),
+            });
         } else if let TraceEvent::Disk(DiskEvent::Lost { file, .. }) = &record.event {
             let disk = disks.entry(record.node).or_default();
-            disk.losses.push((position, file.as_str()));
-        } else if let TraceEvent::Node(NodeEvent::Crashed { .. }) = record.event
-            && let Some(disk) = disks.remove(&record.node)
-            && let Some((sync, file)) = disk.last_sync
-            && disk.losses.len() >= FILES_MIN
-        {
-            let before = Duration::from_nanos(record.time.saturating_sub(records[sync].time));
-            let remark = format!("the last sync, {before:.0?} before the crash");
-            let mut remarks = vec![(sync, remark)];
-            // Losses name a file without its leading slash.
-            let file = file.trim_start_matches('/');
-            if let Some((loss, _)) = disk.losses.iter().find(|(_, lost)| *lost == file) {
-                remarks.push((*loss, "the file that was synced last".to_owned()));
-            }
-            crashes.push(remarks);
+            disk.losses.push(FileEvent {
+                position,
+                file: file.as_str(),
+            });
+        } else if let TraceEvent::Node(NodeEvent::Crashed { .. }) = record.event {
+            let disk = disks.remove(&record.node).unwrap_or_default();
+            crashes.extend(disk.remarks(records, record.time));
         }
     }
     let last = crashes.into_iter().rev().take(CRASHES_MAX);

@@ -8,6 +8,7 @@ use steadfast::event::{
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
+use self::Change::{Begins, Ends};
 use super::subject::{Kind, Subject, coordination as coordination_subjects};
 use crate::history::{event_of_note, history_of};
 use crate::trace::{NetEvent, NodeEvent, Record, RunEvent, TraceEvent};
@@ -16,7 +17,8 @@ use crate::trace::{NetEvent, NodeEvent, Record, RunEvent, TraceEvent};
 /// nanoseconds.
 const SILENCE: u64 = 1_000_000_000;
 
-/// An operation or state that has a start and an end.
+/// An operation or state that has a start and an end. Those of coordination have the name of their
+/// object, and the number of their session.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Unfinished<'a> {
     Lock(&'a str, u64),
@@ -35,6 +37,12 @@ enum Unfinished<'a> {
     Operation(String),
     Down,
     Pause,
+}
+
+/// The effect of an event on an operation or state.
+enum Change<'a> {
+    Begins(Unfinished<'a>),
+    Ends(Unfinished<'a>),
 }
 
 /// The unfinished operations and states, each with its node and the position of its record.
@@ -88,6 +96,7 @@ impl<'a> Unfinished<'a> {
     /// Describes the session that a request for a lock or a leadership is waiting for.
     fn obstacle(&self, pending: &Pending<'a>) -> String {
         let obstacles = pending.keys().filter(|(_, other)| self.waits_for(other));
+        // A holder explains the wait better than a stale queue entry.
         let obstacle = obstacles.min_by_key(|(_, other)| matches!(other, Self::QueueEntry(..)));
         let (node, role, session) = match obstacle {
             Some((node, Self::Held(_, session))) => (node, "the holder", session),
@@ -140,11 +149,14 @@ pub(super) fn pending_operations(records: &[Record]) -> SortedMap<usize, String>
                     last_events.insert(name, position);
                 }
                 let steps = [queue_entry(event), holding(event), step(event)];
-                for (what, begins) in steps.into_iter().flatten() {
-                    if begins {
-                        open.entry((node, what)).or_insert(position);
-                    } else {
-                        open.remove(&(node, what));
+                for change in steps.into_iter().flatten() {
+                    match change {
+                        Begins(what) => {
+                            open.entry((node, what)).or_insert(position);
+                        }
+                        Ends(what) => {
+                            open.remove(&(node, what));
+                        }
                     }
                 }
             }
@@ -168,18 +180,18 @@ pub(super) fn pending_operations(records: &[Record]) -> SortedMap<usize, String>
     remarks
 }
 
-/// Returns the lock queue entry that an event affects, and whether its removal is pending
-/// (`true`) or done (`false`). A client that releases a lock removes its entry.
-fn queue_entry(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
+/// Returns the change to the pending removal of an entry from a lock's queue. A client that
+/// releases a lock removes its entry.
+fn queue_entry(event: &TraceEvent) -> Option<Change<'_>> {
     let TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))) = event else {
         return None;
     };
     match event {
         LockEvent::Released { lock, session, .. } | LockEvent::Withdrawn { lock, session, .. } => {
-            Some((Unfinished::QueueEntry(lock, session.0), true))
+            Some(Begins(Unfinished::QueueEntry(lock, session.0)))
         }
         LockEvent::Removed { lock, session, .. } => {
-            Some((Unfinished::QueueEntry(lock, session.0), false))
+            Some(Ends(Unfinished::QueueEntry(lock, session.0)))
         }
         LockEvent::Requested { .. }
         | LockEvent::Queued { .. }
@@ -191,9 +203,9 @@ fn queue_entry(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     }
 }
 
-/// Returns the lock or leadership that an event grants (`true`) or takes away (`false`).
+/// Returns the lock or leadership that an event grants or takes away.
 #[rustfmt::skip]
-fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
+fn holding(event: &TraceEvent) -> Option<Change<'_>> {
     use CoordinationEvent::{Election, Lock};
     use ElectionEvent as E;
     use LockEvent as L;
@@ -206,10 +218,8 @@ fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
         | L::Lost { lock, session, .. }),
     ) = event
     {
-        return Some((
-            Unfinished::Held(lock, session.0),
-            matches!(change, L::Granted { .. }),
-        ));
+        let held = Unfinished::Held(lock, session.0);
+        return Some(if matches!(change, L::Granted { .. }) { Begins(held) } else { Ends(held) });
     }
     let Election(
         change @ (E::Elected { election, session, .. }
@@ -221,7 +231,8 @@ fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
         return None;
     };
     let leads = matches!(change, E::Elected { .. } | E::Resumed { .. });
-    Some((Unfinished::Leading(election, session.0), leads))
+    let leading = Unfinished::Leading(election, session.0);
+    Some(if leads { Begins(leading) } else { Ends(leading) })
 }
 
 /// Returns the name of the lock, election, barrier or consensus instance that an event
@@ -242,21 +253,25 @@ fn shared(event: &TraceEvent) -> Option<&str> {
     name
 }
 
-/// Returns the operation or state that an event starts (`true`) or ends (`false`).
-fn step(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
+/// Returns the operation or state that an event starts or ends.
+fn step(event: &TraceEvent) -> Option<Change<'_>> {
     match event {
         TraceEvent::Node(event) => match event {
-            NodeEvent::Started { .. } => Some((Unfinished::Down, false)),
-            NodeEvent::Paused => Some((Unfinished::Pause, true)),
-            NodeEvent::Resumed => Some((Unfinished::Pause, false)),
+            NodeEvent::Started { .. } => Some(Ends(Unfinished::Down)),
+            NodeEvent::Paused => Some(Begins(Unfinished::Pause)),
+            NodeEvent::Resumed => Some(Ends(Unfinished::Pause)),
             NodeEvent::Crashed { .. } | NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {
                 None
             }
         },
         TraceEvent::Run(RunEvent::Note { text }) => {
             let entry = event_of_note(text, history_of(text)?)?.ok()?;
-            let begins = entry.is_invocation();
-            Some((Unfinished::Operation(entry.process.to_string()), begins))
+            let operation = Unfinished::Operation(entry.process.to_string());
+            Some(if entry.is_invocation() {
+                Begins(operation)
+            } else {
+                Ends(operation)
+            })
         }
         TraceEvent::Core(Event::Supervision(event)) => supervision(event),
         TraceEvent::Core(Event::Coordination(event)) => coordination(event),
@@ -270,29 +285,29 @@ fn step(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
 }
 
 #[rustfmt::skip]
-fn supervision(event: &SupervisionEvent) -> Option<(Unfinished<'_>, bool)> {
+fn supervision(event: &SupervisionEvent) -> Option<Change<'_>> {
     use SupervisionEvent as E;
     match event {
         E::RestartScheduled { supervisor, child, .. } => {
-            Some((Unfinished::Restart(*supervisor, child), true))
+            Some(Begins(Unfinished::Restart(*supervisor, child)))
         }
         E::ChildStarted { supervisor, child, .. }
         | E::RestartCancelled { supervisor, child }
         | E::ChildRemoved { supervisor, child }
         | E::ChildStartFailed { supervisor, child, .. } => {
-            Some((Unfinished::Restart(*supervisor, child), false))
+            Some(Ends(Unfinished::Restart(*supervisor, child)))
         }
         E::ChildStopping { supervisor, child, .. } => {
-            Some((Unfinished::ChildStop(*supervisor, child), true))
+            Some(Begins(Unfinished::ChildStop(*supervisor, child)))
         }
         E::ChildExited { supervisor, child, .. } => {
-            Some((Unfinished::ChildStop(*supervisor, child), false))
+            Some(Ends(Unfinished::ChildStop(*supervisor, child)))
         }
         E::SupervisorStopping { supervisor, .. } => {
-            Some((Unfinished::SupervisorStop(*supervisor), true))
+            Some(Begins(Unfinished::SupervisorStop(*supervisor)))
         }
         E::SupervisorStopped { supervisor } => {
-            Some((Unfinished::SupervisorStop(*supervisor), false))
+            Some(Ends(Unfinished::SupervisorStop(*supervisor)))
         }
         E::SupervisorStarted { .. }
         | E::SupervisorReconfigured { .. }
@@ -306,7 +321,7 @@ fn supervision(event: &SupervisionEvent) -> Option<(Unfinished<'_>, bool)> {
 }
 
 #[rustfmt::skip]
-fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
+fn coordination(event: &CoordinationEvent) -> Option<Change<'_>> {
     use BarrierEvent as B;
     use ConsensusEvent as C;
     use ElectionEvent as E;
@@ -314,12 +329,12 @@ fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
     match event {
         CoordinationEvent::Lock(event) => match event {
             L::Requested { lock, session, .. } | L::Queued { lock, session, .. } => {
-                Some((Unfinished::Lock(lock, session.0), true))
+                Some(Begins(Unfinished::Lock(lock, session.0)))
             }
             L::Granted { lock, session, .. }
             | L::Refused { lock, session, .. }
             | L::Withdrawn { lock, session, .. }
-            | L::Removed { lock, session, .. } => Some((Unfinished::Lock(lock, session.0), false)),
+            | L::Removed { lock, session, .. } => Some(Ends(Unfinished::Lock(lock, session.0))),
             L::Downgraded { .. }
             | L::RevocationRequested { .. }
             | L::Released { .. }
@@ -327,13 +342,13 @@ fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
         },
         CoordinationEvent::Election(event) => match event {
             E::Campaigned { election, session, .. } => {
-                Some((Unfinished::Election(election, session.0), true))
+                Some(Begins(Unfinished::Election(election, session.0)))
             }
             E::Elected { election, session, .. }
             | E::Refused { election, session, .. }
             | E::Withdrawn { election, session, .. }
             | E::Removed { election, session, .. } => {
-                Some((Unfinished::Election(election, session.0), false))
+                Some(Ends(Unfinished::Election(election, session.0)))
             }
             E::Resumed { .. }
             | E::Proclaimed { .. }
@@ -343,21 +358,21 @@ fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
         },
         CoordinationEvent::Barrier(event) => match event {
             B::Arrived { barrier, session, .. } => {
-                Some((Unfinished::Barrier(barrier, session.0), true))
+                Some(Begins(Unfinished::Barrier(barrier, session.0)))
             }
             B::Passed { barrier, session, .. }
             | B::Withdrawn { barrier, session, .. }
             | B::Refused { barrier, session, .. } => {
-                Some((Unfinished::Barrier(barrier, session.0), false))
+                Some(Ends(Unfinished::Barrier(barrier, session.0)))
             }
             B::Held { .. } | B::Lifted { .. } | B::Left { .. } | B::Reset { .. } => None,
         },
         CoordinationEvent::Consensus(event) => match event {
-            C::Proposed { instance, value } => Some((Unfinished::Consensus(instance, value), true)),
+            C::Proposed { instance, value } => Some(Begins(Unfinished::Consensus(instance, value))),
             C::Committed { instance, value, .. }
             | C::Aborted { instance, value, .. }
             | C::TimedOut { instance, value, .. } => {
-                Some((Unfinished::Consensus(instance, value), false))
+                Some(Ends(Unfinished::Consensus(instance, value)))
             }
         },
         CoordinationEvent::Session(_) | CoordinationEvent::Counter(_) => None,

@@ -70,45 +70,57 @@ pub(super) struct Ranked {
 
 /// The numbered subjects of all records.
 struct Subjects {
-    /// Number of records per subject.
-    counts: Vec<u32>,
-    /// The relevance of each subject to the failure.
-    relevances: Vec<u32>,
-    /// Whether each subject is a word of a note or a path, which unrelated records share.
-    are_vague: Vec<bool>,
-    /// Pairs of record position and subject number, in trace order.
-    links: Vec<(usize, usize)>,
+    /// The subjects by their numbers.
+    all: Vec<Statistics>,
+    /// The occurrences of all subjects, in trace order.
+    links: Vec<Link>,
+}
+
+/// The properties of one subject.
+struct Statistics {
+    /// The number of its records.
+    count: u32,
+    /// Its relevance to the failure.
+    relevance: u32,
+    /// Whether it is a word of a note or a path, which unrelated records share.
+    is_vague: bool,
+}
+
+/// The occurrence of a subject in a record.
+struct Link {
+    position: usize,
+    subject: usize,
 }
 
 impl Subjects {
     fn collect(records: &[Record], mentions: &Mentions) -> Self {
         let mut numbers: SortedMap<Subject<'_>, usize> = SortedMap::new();
-        let mut found = Self {
-            counts: Vec::new(),
-            relevances: Vec::new(),
-            are_vague: Vec::new(),
-            links: Vec::new(),
-        };
+        let mut all = Vec::new();
+        let mut links = Vec::new();
         for (position, record) in records.iter().enumerate() {
             subjects(record, |subject| {
-                let number = *numbers.entry(subject).or_insert_with(|| {
-                    found.counts.push(0);
-                    found.relevances.push(mentions.relevance(&subject));
-                    let is_vague = matches!(subject, Subject::Named(Kind::Text | Kind::Path, _));
-                    found.are_vague.push(is_vague);
-                    found.counts.len() - 1
+                let number = *numbers.entry(subject).or_insert(all.len());
+                if number == all.len() {
+                    all.push(Statistics {
+                        count: 0,
+                        relevance: mentions.relevance(&subject),
+                        is_vague: matches!(subject, Subject::Named(Kind::Text | Kind::Path, _)),
+                    });
+                }
+                all[number].count += 1;
+                links.push(Link {
+                    position,
+                    subject: number,
                 });
-                found.counts[number] += 1;
-                found.links.push((position, number));
             });
         }
-        found
+        Self { all, links }
     }
 
     /// Returns a subject's weight relative to one that appears in every record.
     fn rarity(&self, subject: usize) -> u32 {
         let all = u32::try_from(self.links.len()).unwrap_or(u32::MAX);
-        let share = all / self.counts[subject].max(1);
+        let share = all / self.all[subject].count.max(1);
         (1 + share.max(1).ilog2()).min(RARITY_MAX)
     }
 }
@@ -124,8 +136,8 @@ pub(super) fn rank(
 ) -> Vec<Ranked> {
     let records = &records[..records.len().min(end + 1)];
     let subjects = Subjects::collect(records, mentions);
-    let mut weights: Vec<u32> = (0..subjects.counts.len())
-        .map(|subject| subjects.relevances[subject] * subjects.rarity(subject))
+    let mut weights: Vec<u32> = (0..subjects.all.len())
+        .map(|subject| subjects.all[subject].relevance * subjects.rarity(subject))
         .collect();
     let stop = stop_phase(records, end);
     let mut direct = weigh(records, &subjects, &weights, stop);
@@ -141,8 +153,8 @@ pub(super) fn rank(
     let direct_matches: SortedSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
     // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
-        for (position, subject) in &subjects.links {
-            let is_ignored = mentions.are_exact && subjects.are_vague[*subject];
+        for Link { position, subject } in &subjects.links {
+            let is_ignored = mentions.are_exact && subjects.all[*subject].is_vague;
             if direct_matches.contains(position) && weights[*subject] == 0 && !is_ignored {
                 weights[*subject] = RELATED * subjects.rarity(*subject);
             }
@@ -209,7 +221,7 @@ fn stop_phase(records: &[Record], end: usize) -> usize {
 fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) -> Vec<u32> {
     let mut later = vec![0_u32; weights.len()];
     let mut score = vec![0_u32; records.len()];
-    for (position, subject) in subjects.links.iter().rev() {
+    for Link { position, subject } in subjects.links.iter().rev() {
         if *position >= stop || weights[*subject] == 0 {
             continue;
         }
@@ -293,6 +305,7 @@ fn add_recent(records: &[Record], stop: usize, score: &mut [u32]) {
     let is_informative = |record: &Record| match &record.event {
         TraceEvent::Core(Event::Store(_) | Event::Failure(FailureEvent::Settled { .. })) => false,
         TraceEvent::Core(_) => true,
+        // A note with JSON carries machine-readable data.
         TraceEvent::Run(RunEvent::Note { text }) => !text.contains('{'),
         TraceEvent::Run(_)
         | TraceEvent::Node(_)

@@ -55,6 +55,7 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
         score,
         is_direct: false,
     };
+    // The scores only preserve this order.
     positions.zip((0..u32::MAX).rev()).map(ranked).collect()
 }
 
@@ -92,17 +93,32 @@ impl Role {
     }
 }
 
+/// The classes of object, starting with the one that identifies a step best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Specificity {
+    /// An object that the caller has named, such as a lock.
+    Named,
+    Session,
+    /// A store or a member.
+    Infrastructure,
+    Child,
+    Process,
+}
+
 /// Returns the main objects of the library events in `records`, such as `lock "archive"`.
 /// Specific objects come before those that only support them, and recent before older ones.
 #[must_use]
 pub fn objects(records: &[Record]) -> Vec<String> {
-    let mut found: Vec<(u8, String)> = Vec::new();
+    let mut found: Vec<(Specificity, String)> = Vec::new();
     for record in records.iter().rev() {
         let TraceEvent::Core(event) = &record.event else {
             continue;
         };
         if let Event::Store(event) = event {
-            found.push((2, format!("store {:?}", store(event))));
+            found.push((
+                Specificity::Infrastructure,
+                format!("store {:?}", store(event)),
+            ));
         }
         subjects(record, |subject| found.extend(object(subject)));
     }
@@ -117,20 +133,20 @@ pub fn objects(records: &[Record]) -> Vec<String> {
 }
 
 /// Describes a subject that the caller of the library can name, with its sort order.
-fn object(subject: Subject<'_>) -> Option<(u8, String)> {
+fn object(subject: Subject<'_>) -> Option<(Specificity, String)> {
     let named = |order, kind: &str, name: &str| Some((order, format!("{kind} {name:?}")));
     match subject {
-        Subject::Named(Kind::Lock, name) => named(0, "lock", name),
-        Subject::Named(Kind::Election, name) => named(0, "election", name),
-        Subject::Named(Kind::Barrier, name) => named(0, "barrier", name),
-        Subject::Named(Kind::Counter, name) => named(0, "counter", name),
-        Subject::Named(Kind::Consensus, name) => named(0, "consensus", name),
-        Subject::Named(Kind::Service, name) => named(0, "service", name),
-        Subject::Key(key) => named(0, "name", &key.to_string()),
-        Subject::Session(session) => Some((1, format!("session {session}"))),
-        Subject::Node(node) => Some((2, format!("member {node}"))),
-        Subject::Child(_, name) => named(3, "child", name),
-        Subject::Named(Kind::Path, path) => named(4, "process", path),
+        Subject::Named(Kind::Lock, name) => named(Specificity::Named, "lock", name),
+        Subject::Named(Kind::Election, name) => named(Specificity::Named, "election", name),
+        Subject::Named(Kind::Barrier, name) => named(Specificity::Named, "barrier", name),
+        Subject::Named(Kind::Counter, name) => named(Specificity::Named, "counter", name),
+        Subject::Named(Kind::Consensus, name) => named(Specificity::Named, "consensus", name),
+        Subject::Named(Kind::Service, name) => named(Specificity::Named, "service", name),
+        Subject::Key(key) => named(Specificity::Named, "name", &key.to_string()),
+        Subject::Session(session) => Some((Specificity::Session, format!("session {session}"))),
+        Subject::Node(node) => Some((Specificity::Infrastructure, format!("member {node}"))),
+        Subject::Child(_, name) => named(Specificity::Child, "child", name),
+        Subject::Named(Kind::Path, path) => named(Specificity::Process, "process", path),
         Subject::Named(Kind::File | Kind::History | Kind::Text, _)
         | Subject::Process(_)
         | Subject::Task(_)
