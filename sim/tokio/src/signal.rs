@@ -43,6 +43,7 @@ fn with_delivery<T>(node: &SimRuntime, work: impl FnOnce(&mut Delivery) -> T) ->
 /// Registers a listener and returns a future that completes when `signal` is delivered. As
 /// on tokio, a listener does not receive a signal that was delivered before it was created.
 fn listen(node: SimRuntime, signal: Shutdown) -> impl Future<Output = ()> + Send + Sync {
+    // Model V1 delivers the request to every listener, even a late one.
     let is_exact = is_v2();
     let is_late = with_delivery(&node, |delivery| {
         if signal == Shutdown::Terminate && !delivery.is_delivered {
@@ -139,11 +140,11 @@ pub mod unix {
         /// Polling version of [`recv`](Self::recv).
         pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<()>> {
             match &mut self.0 {
-                Source::Simulated(None) => Poll::Pending,
                 Source::Simulated(pending) => {
-                    if let Some(signal) = pending {
-                        ready!(signal.as_mut().poll(context));
-                    }
+                    let Some(signal) = pending else {
+                        return Poll::Pending;
+                    };
+                    ready!(signal.as_mut().poll(context));
                     *pending = None;
                     Poll::Ready(Some(()))
                 }

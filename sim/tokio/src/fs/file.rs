@@ -323,6 +323,7 @@ impl AsyncWrite for File {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        // Under model V1, a write takes only the first part, as the default method does.
         let count = if self.is_write_vectored() {
             parts.len()
         } else {

@@ -19,8 +19,11 @@ pub struct TcpListener(pub(super) Listener);
 #[derive(Debug)]
 pub(super) enum Listener {
     System(tokio::net::TcpListener),
-    /// A listener, and whether its connections inherit `SO_KEEPALIVE`.
-    Simulated(sockets::TcpListener, bool),
+    Simulated {
+        listener: sockets::TcpListener,
+        /// Whether its connections inherit `SO_KEEPALIVE`.
+        keepalive: bool,
+    },
 }
 
 impl TcpListener {
@@ -40,7 +43,10 @@ impl TcpListener {
         };
         let bind = |address| sockets::TcpListener::bind(&runtime, address, Self::BACKLOG);
         let listener = first_of(&addresses, bind)?;
-        Ok(Self(Listener::Simulated(listener, false)))
+        Ok(Self(Listener::Simulated {
+            listener,
+            keepalive: false,
+        }))
     }
 
     /// Accepts the next connection and returns it with the peer's address.
@@ -58,7 +64,7 @@ impl TcpListener {
                 let (stream, peer) = listener.accept().await?;
                 Ok((TcpStream::system(stream), peer))
             }
-            Listener::Simulated(..) => poll_fn(|context| self.poll_accept(context)).await,
+            Listener::Simulated { .. } => poll_fn(|context| self.poll_accept(context)).await,
         }
     }
 
@@ -73,7 +79,10 @@ impl TcpListener {
                 let accepted = ready!(listener.poll_accept(cx));
                 accepted.map(|(stream, peer)| (TcpStream::system(stream), peer))
             }
-            Listener::Simulated(listener, keepalive) => {
+            Listener::Simulated {
+                listener,
+                keepalive,
+            } => {
                 let (stream, peer) = ready!(listener.poll_accept(cx))?;
                 if *keepalive {
                     stream.set_keepalive(true);
@@ -103,14 +112,14 @@ impl TcpListener {
     pub fn into_std(self) -> io::Result<std::net::TcpListener> {
         match self.0 {
             Listener::System(socket) => socket.into_std(),
-            Listener::Simulated(..) => Err(unsupported("into_std")),
+            Listener::Simulated { .. } => Err(unsupported("into_std")),
         }
     }
 
     pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpListener> {
         match &self.0 {
             Listener::System(socket) => Some(socket),
-            Listener::Simulated(..) => None,
+            Listener::Simulated { .. } => None,
         }
     }
 
@@ -122,7 +131,7 @@ impl TcpListener {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Listener::System(listener) => listener.local_addr(),
-            Listener::Simulated(listener, _) => Ok(listener.local_addr()),
+            Listener::Simulated { listener, .. } => Ok(listener.local_addr()),
         }
     }
 }

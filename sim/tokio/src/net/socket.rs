@@ -27,6 +27,7 @@ enum Socket {
 /// The options of a simulated socket.
 #[derive(Debug)]
 struct Settings {
+    /// The unspecified address of its family, which stands for an unbound socket.
     any: SocketAddr,
     bound: Option<PortReservation>,
     nodelay: bool,
@@ -162,7 +163,10 @@ impl TcpSocket {
                 // The listener takes over the reserved port.
                 drop(settings.bound);
                 let listener = sockets::TcpListener::bind(&runtime, address, backlog)?;
-                Listener::Simulated(listener, settings.keepalive)
+                Listener::Simulated {
+                    listener,
+                    keepalive: settings.keepalive,
+                }
             }
         };
         Ok(TcpListener(listener))

@@ -45,8 +45,10 @@ impl Scope {
 impl Drop for Scope {
     fn drop(&mut self) {
         with_scopes(|scopes| {
-            let index = scopes.iter().rposition(|kind| *kind == self.0);
-            index.map(|index| scopes.remove(index))
+            // The guards of different tasks can be dropped in any order.
+            if let Some(index) = scopes.iter().rposition(|kind| *kind == self.0) {
+                scopes.remove(index);
+            }
         });
     }
 }

@@ -72,7 +72,7 @@ impl Sleep {
     #[must_use]
     pub fn is_elapsed(&self) -> bool {
         match &self.timer {
-            Timer::Simulated { timer } => timer.is_over,
+            Timer::Simulated { timer } => matches!(timer.state, State::Elapsed),
             Timer::Tokio { sleep } => sleep.is_elapsed(),
         }
     }
@@ -101,15 +101,18 @@ impl Future for Sleep {
 struct NodeTimer {
     node: SimRuntime,
     deadline: Instant,
-    is_over: bool,
-    /// Set on the first poll.
-    running: Option<Running>,
+    state: State,
 }
 
-struct Running {
-    sleep: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
-    /// The waker of the waiting task.
-    waker: Waker,
+enum State {
+    /// It has not been polled since its deadline was set.
+    Idle,
+    Running {
+        sleep: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
+        /// The waker of the waiting task.
+        waker: Waker,
+    },
+    Elapsed,
 }
 
 impl NodeTimer {
@@ -117,53 +120,51 @@ impl NodeTimer {
         Self {
             node,
             deadline,
-            is_over: false,
-            running: None,
+            state: State::Idle,
         }
     }
 
     fn reset(&mut self, deadline: Instant) {
         self.deadline = deadline;
-        self.is_over = false;
-        if let Some(Running { waker, .. }) = self.running.take()
-            && self.poll(&mut Context::from_waker(&waker)).is_ready()
-        {
-            waker.wake();
+        let before = std::mem::replace(&mut self.state, State::Idle);
+        if let State::Running { waker, .. } = before {
+            // The waiting task need not poll again, so the new timer is armed on its behalf.
+            let polled = self.poll(&mut Context::from_waker(&waker));
+            if polled.is_ready() {
+                waker.wake();
+            }
         }
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.is_over {
-            return Poll::Ready(());
+        match &mut self.state {
+            State::Idle => self.state = self.arm(context.waker()),
+            State::Running { waker, .. } if !waker.will_wake(context.waker()) => {
+                *waker = own_waker(context.waker());
+            }
+            State::Running { .. } | State::Elapsed => {}
         }
-        let running = match &mut self.running {
-            Some(running) => {
-                if !running.waker.will_wake(context.waker()) {
-                    running.waker = own_waker(context.waker());
-                }
-                running
-            }
-            None => {
-                let now = Instant::now();
-                if self.deadline < now {
-                    self.is_over = true;
-                    return Poll::Ready(());
-                }
-                // Always fire strictly later than now, or a sleep loop could keep time from
-                // advancing.
-                let ahead = u64::try_from((self.deadline - now).as_nanos()).unwrap_or(u64::MAX);
-                let tick = self.node.now().0.saturating_add(ahead) / TICK + 1;
-                let due = Timestamp(tick.saturating_mul(TICK));
-                self.running.insert(Running {
-                    sleep: Box::pin(self.node.sleep_until(due)),
-                    waker: own_waker(context.waker()),
-                })
-            }
-        };
-        ready!(running.sleep.as_mut().poll(context));
-        self.running = None;
-        self.is_over = true;
+        if let State::Running { sleep, .. } = &mut self.state {
+            ready!(sleep.as_mut().poll(context));
+            self.state = State::Elapsed;
+        }
         Poll::Ready(())
+    }
+
+    /// Returns the state that follows the first poll.
+    fn arm(&self, waker: &Waker) -> State {
+        let now = Instant::now();
+        if self.deadline < now {
+            return State::Elapsed;
+        }
+        // Always fire strictly later than now, or a sleep loop could keep time from advancing.
+        let ahead = u64::try_from((self.deadline - now).as_nanos()).unwrap_or(u64::MAX);
+        let tick = self.node.now().0.saturating_add(ahead) / TICK + 1;
+        let due = Timestamp(tick.saturating_mul(TICK));
+        State::Running {
+            sleep: Box::pin(self.node.sleep_until(due)),
+            waker: own_waker(waker),
+        }
     }
 }
 
