@@ -3,6 +3,8 @@
 mod losses;
 mod retries;
 mod selection;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::io::{self, Write};

@@ -26,8 +26,8 @@ const FAULT_ANCHORS_MAX: usize = 6;
 /// The number of occurrences up to which an event counts as rare.
 const RARE_MAX: usize = 2;
 
-/// The ends of words that mark a line of a process's output as a warning.
-const WARNING_WORDS: [&str; 11] = [
+/// The ends of words that mark a line of a process's output as an error, and as a warning.
+const ERROR_WORDS: [&str; 9] = [
     "alert",
     "crit",
     "critical",
@@ -37,14 +37,18 @@ const WARNING_WORDS: [&str; 11] = [
     "exception",
     "fatal",
     "panic",
-    "warn",
-    "warning",
 ];
+const WARNING_WORDS: [&str; 2] = ["warn", "warning"];
+
+/// The time before its exit, in nanoseconds, in which a host's errors count as the cause.
+const EXIT_WINDOW: u64 = 1_000_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     /// A record that the failure refers to, or an event of the task that it is about.
     Subject,
+    /// An error that a host printed just before it exited and stayed down.
+    Fatal,
     Fault,
     /// A write of a [`Retry`].
     Retry,
@@ -72,6 +76,7 @@ impl Class {
     const fn score(self, rank: usize) -> usize {
         let (first, halved_at) = match self {
             Self::Subject => (1_000, 8),
+            Self::Fatal => (980, 4),
             Self::Fault => (950, 6),
             Self::Retry => (920, 6),
             Self::Warning => (900, 5),
@@ -231,6 +236,7 @@ fn select(
     let mut focus = Focus::new(timeline, outcome, explanation);
     let faults = faults(&timeline.entries[..focus.end]);
     let retried = order_retries(retries(timeline, focus.end), &focus.anchors, max);
+    let fatal = fatal_errors(&timeline.entries[..focus.end]);
     let subjects = focus.anchors.clone();
     focus
         .anchors
@@ -259,7 +265,10 @@ fn select(
         if let Entry::Annotation(annotation) = entry
             && let Some(class) = focus.classify(annotation)
             && (position < focus.end || class == Class::Subject)
-            && !retried.iter().any(|write| write.position == position)
+            && !retried
+                .iter()
+                .chain(&fatal)
+                .any(|taken| taken.position == position)
         {
             annotations
                 .entry(class)
@@ -268,6 +277,7 @@ fn select(
         }
     }
     classes.insert(Class::Retry, retried);
+    classes.insert(Class::Fatal, fatal);
     for (class, members) in annotations {
         let mut ordered = order(class, &members, &focus.anchors);
         if class == Class::Loss {
@@ -397,7 +407,7 @@ impl Focus {
                 Level::Debug => Class::Debug,
                 Level::Trace => return None,
             },
-            ProgramEvent::Output { line } if is_warning(line) => Class::Warning,
+            ProgramEvent::Output { line } if severity(line).is_some() => Class::Warning,
             // An indented line usually continues a stack trace.
             ProgramEvent::Output { line } if line.starts_with(' ') => Class::Debug,
             ProgramEvent::Output { .. } => Class::Info,
@@ -450,12 +460,74 @@ fn task(annotation: &Annotation) -> Option<u64> {
     annotation.source.task.as_ref().map(|(number, _)| *number)
 }
 
-/// Returns `true` if a line of output names a severity. Unlike a log, it has no other structure.
-fn is_warning(line: &str) -> bool {
+/// Returns the first severity that a line of output names. Unlike a log, it has no other structure.
+fn severity(line: &str) -> Option<Level> {
+    if line.starts_with(' ') {
+        return None;
+    }
     let line = line.to_ascii_lowercase();
     let mut words = line.split(|character: char| !character.is_ascii_alphabetic());
-    !line.starts_with(' ')
-        && words.any(|word| WARNING_WORDS.iter().any(|marker| word.ends_with(marker)))
+    words.find_map(|word| {
+        let is_among = |markers: &[&str]| markers.iter().any(|marker| word.ends_with(marker));
+        if is_among(&ERROR_WORDS) {
+            Some(Level::Error)
+        } else {
+            is_among(&WARNING_WORDS).then_some(Level::Warn)
+        }
+    })
+}
+
+/// Returns the distinct errors that the last host to exit and stay down printed just before that.
+///
+/// Their distance from an anchor does not rank them: a server usually names the cause first, and
+/// then each layer that fails because of it. So the first leads, followed by the last and the rest.
+fn fatal_errors(entries: &[Entry<'_>]) -> Vec<Candidate> {
+    let Some(exit) = last_exit(entries) else {
+        return Vec::new();
+    };
+    let start =
+        entries.partition_point(|entry| entry.time() < exit.time.saturating_sub(EXIT_WINDOW));
+    let mut kinds = SortedSet::new();
+    let mut errors = Vec::new();
+    for (position, entry) in entries.iter().enumerate().skip(start) {
+        if let Entry::Record(record) = entry
+            && let TraceEvent::Node(NodeEvent::Started { .. }) = record.event
+            && record.node == exit.node
+        {
+            // The errors of an earlier incarnation did not end this one.
+            kinds = SortedSet::new();
+            errors.clear();
+        } else if let Entry::Annotation(annotation) = entry
+            && let ProgramEvent::Output { line } = &annotation.event
+            && annotation.source.node == exit.node
+            && severity(line) == Some(Level::Error)
+        {
+            let is_new = kinds.insert(kind(annotation));
+            errors.extend(is_new.then_some(Candidate::single(position)));
+        }
+    }
+    if errors.len() > 1 {
+        errors[1..].rotate_right(1);
+    }
+    errors
+}
+
+/// Returns the last record of a node that has stopped before the stop phase, and not started again.
+fn last_exit<'a>(entries: &[Entry<'a>]) -> Option<&'a Record> {
+    let mut exits: Vec<&Record> = Vec::new();
+    for entry in entries {
+        let Entry::Record(record) = *entry else {
+            continue;
+        };
+        if record.event == TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) {
+            break;
+        } else if let TraceEvent::Node(NodeEvent::Stopped { .. }) = record.event {
+            exits.push(record);
+        } else if let TraceEvent::Node(NodeEvent::Started { .. }) = record.event {
+            exits.retain(|exit| exit.node != record.node);
+        }
+    }
+    exits.pop()
 }
 
 /// Returns the positions at which effective faults start and end.
