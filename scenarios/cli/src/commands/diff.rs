@@ -140,21 +140,13 @@ fn nearest(
 }
 
 fn write_difference(left: &Side, right: &Side, output: &mut Output) -> ExitCode {
-    let traces = (&left.planned.run.trace, &right.planned.run.trace);
-    let Some(parting) = parting(traces.0, traces.1) else {
-        output.line(format!("no difference in {} records", traces.0.len()));
+    let trace = &left.planned.run.trace;
+    let Some(parting) = parting(trace, &right.planned.run.trace) else {
+        output.line(format!("no difference in {} records", trace.len()));
         return ExitCode::Passed;
     };
     output.line(format!("the first difference is record {}", parting.index));
-    let parts = [
-        ("common prefix".to_owned(), parting.both),
-        (left.name.clone(), parting.left),
-        (right.name.clone(), parting.right),
-    ];
-    for (name, lines) in parts {
-        if lines.is_empty() && name == "common prefix" {
-            continue;
-        }
+    let mut write_part = |name: &str, lines: &[String]| {
         output.line(format!("{name}:"));
         if lines.is_empty() {
             output.line("  the end of the trace");
@@ -162,6 +154,11 @@ fn write_difference(left: &Side, right: &Side, output: &mut Output) -> ExitCode 
         for line in lines {
             output.line(format!("  {line}"));
         }
+    };
+    if !parting.both.is_empty() {
+        write_part("common prefix", &parting.both);
     }
+    write_part(&left.name, &parting.left);
+    write_part(&right.name, &parting.right);
     ExitCode::Violated
 }

@@ -112,7 +112,7 @@ fn sections(output: &mut Output, heading: &str, items: &[Item], domains: &[&'sta
 }
 
 /// Returns the standard names of the checkers in the key of an expected failure. Other keys are
-/// returned unchanged.
+/// returned unchanged. A key is `violated/CHECKERS/INVARIANT`, with `|` between alternatives.
 fn checker_names(key: &str) -> String {
     let Some(rest) = key.strip_prefix("violated/") else {
         return key.to_owned();

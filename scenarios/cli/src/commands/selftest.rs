@@ -33,6 +33,24 @@ pub(crate) struct SelftestArguments {
     digests: bool,
 }
 
+/// A line that a child process prints for one seed.
+#[derive(PartialEq, Eq)]
+struct SeedDigest {
+    seed: String,
+    /// The outcome, the number of records and the digest. They are only compared and printed.
+    result: String,
+}
+
+impl SeedDigest {
+    fn parse(line: &str) -> Self {
+        let (seed, result) = line.split_once(' ').unwrap_or((line, ""));
+        Self {
+            seed: seed.to_owned(),
+            result: result.to_owned(),
+        }
+    }
+}
+
 /// Maximum number of attempts to reproduce a divergence in order to locate it.
 const ATTEMPTS_MAX: usize = 3;
 
@@ -55,10 +73,11 @@ pub(super) fn selftest(
         args.extend(watchdog.iter().map(String::as_str));
         let mut first = spawn(&args, &[])?;
         let mut second = spawn(&args, OTHER_ENVIRONMENT)?;
-        let (left, right) = (lines(&mut first)?, lines(&mut second)?);
+        let left = read_digests(&mut first)?;
+        let right = read_digests(&mut second)?;
         let differs = left.iter().zip(&right).find(|(left, right)| left != right);
         if let Some((left, right)) = differs {
-            write_divergence(name, (left, right), output)?;
+            write_divergence(name, left, right, output)?;
             worst = ExitCode::Diverged;
         } else if left.len() == right.len() && left.len() as u64 == arguments.seeds.count() {
             let count = left.len();
@@ -118,26 +137,25 @@ fn print_digests(
 /// not recur.
 fn write_divergence(
     name: &str,
-    (left, right): (&str, &str),
+    left: &SeedDigest,
+    right: &SeedDigest,
     output: &mut Output,
 ) -> Result<(), CommandError> {
-    let (seed, expected) = left.split_once(' ').unwrap_or((left, ""));
-    let (_, found) = right.split_once(' ').unwrap_or((right, ""));
+    let seed = &left.seed;
     let mut difference = None;
     for _ in 0..ATTEMPTS_MAX {
         let args = ["trace", name, "--seed", seed, "--format", "json"];
         let first = spawn(&args, &[])?;
         let second = spawn(&args, OTHER_ENVIRONMENT)?;
-        let traces = (trace(first)?, trace(second)?);
-        difference = first_difference(&traces.0, &traces.1);
+        difference = first_difference(&trace(first)?, &trace(second)?);
         if difference.is_some() {
             break;
         }
     }
     let difference = difference.unwrap_or_else(|| Difference {
         index: 0,
-        expected: expected.to_owned(),
-        found: found.to_owned(),
+        expected: left.result.clone(),
+        found: right.result.clone(),
     });
     output.line(format!(
         "{name} seed {seed}: runs diverged between two processes"
@@ -164,10 +182,12 @@ fn spawn(args: &[&str], environment: &[(&str, &str)]) -> Result<Child, CommandEr
         .map_err(|error| comparison_error(&error))
 }
 
-fn lines(process: &mut Child) -> Result<Vec<String>, CommandError> {
+/// Reads the output of [`print_digests`], and waits for the process.
+fn read_digests(process: &mut Child) -> Result<Vec<SeedDigest>, CommandError> {
     let lines: Result<Vec<_>, _> = BufReader::new(stdout(process)).lines().collect();
     process.wait().map_err(|error| comparison_error(&error))?;
-    lines.map_err(|error| comparison_error(&error))
+    let lines = lines.map_err(|error| comparison_error(&error))?;
+    Ok(lines.iter().map(|line| SeedDigest::parse(line)).collect())
 }
 
 fn trace(mut process: Child) -> Result<Vec<steadfast_sim::trace::Record>, CommandError> {

@@ -21,13 +21,19 @@ const LINE_INTERVAL: Duration = Duration::from_secs(60);
 /// The progress of a sweep and the failures found so far.
 pub(crate) struct Progress {
     bar: ProgressBar,
-    /// Elapsed time and time limit, if the sweep is time-limited.
-    time: Option<(Stopwatch, Duration)>,
+    time: Option<TimeLimit>,
     done: u64,
     failed: u64,
+    /// The distinct failures, by the index of their scenario and the key of their outcome.
     groups: BTreeSet<(usize, String)>,
     /// Time since the last progress line.
     since: Stopwatch,
+}
+
+/// The time that a sweep may take.
+struct TimeLimit {
+    since: Stopwatch,
+    limit: Duration,
 }
 
 impl Progress {
@@ -43,10 +49,17 @@ impl Progress {
     /// Tracks a time-limited sweep.
     pub(crate) fn of_time(left: Duration, done: u64) -> Self {
         let bar = bar(left.as_secs(), "{bar:20} {elapsed} of {len} s{msg}");
-        Self::new(bar, Some((Stopwatch::start(), left)), done)
+        Self::new(
+            bar,
+            Some(TimeLimit {
+                since: Stopwatch::start(),
+                limit: left,
+            }),
+            done,
+        )
     }
 
-    fn new(bar: ProgressBar, time: Option<(Stopwatch, Duration)>, done: u64) -> Self {
+    fn new(bar: ProgressBar, time: Option<TimeLimit>, done: u64) -> Self {
         Self {
             bar,
             time,
@@ -74,8 +87,8 @@ impl Progress {
         }
         match &self.time {
             None => self.bar.inc(1),
-            Some((since, time)) => {
-                let elapsed = since.elapsed().min(*time);
+            Some(TimeLimit { since, limit }) => {
+                let elapsed = since.elapsed().min(*limit);
                 self.bar.set_position(elapsed.as_secs());
             }
         }
@@ -91,16 +104,16 @@ impl Progress {
 
     /// Formats the progress as a log line.
     fn line(&self) -> String {
-        match self.time {
+        match &self.time {
             None => {
                 let done = with_separators(self.done);
                 let count = self.bar.length().map(with_separators);
                 let count = count.unwrap_or_default();
                 format!("{done} of {count} runs done{}", self.status())
             }
-            Some((since, time)) => {
+            Some(TimeLimit { since, limit }) => {
                 let elapsed = since.elapsed().as_secs();
-                let time = time.as_secs();
+                let time = limit.as_secs();
                 format!("{elapsed} s of {time} s elapsed{}", self.status())
             }
         }

@@ -35,6 +35,7 @@ pub(super) struct Names<'a> {
 impl<'a> Names<'a> {
     pub(super) fn of(file: &'a TestFile) -> Result<Self, Mistake> {
         let mut tables = Vec::from_iter(&file.hosts);
+        // Hosts get their nodes in the order of the file.
         tables.sort_by_key(|(key, _)| key.span().start);
         let mut members = Vec::new();
         for (key, table) in tables {
@@ -108,22 +109,22 @@ fn list_clients(
     clients: &Spanned<Clients>,
     members: &mut Vec<ClientMember>,
 ) -> Result<(), Mistake> {
-    let mut add = |command, has_history, has_own_machine| {
-        members.push(ClientMember {
-            name: format!("client{}", members.len() + 1).leak(),
-            command,
-            has_history,
-            has_own_machine,
-        });
-    };
+    let name = |index: usize| -> &'static str { format!("client{}", index + 1).leak() };
     match clients.get_ref() {
-        Clients::Command(command) => {
-            add(Spanned::new(clients.span(), command.clone()), true, false);
-        }
+        Clients::Command(command) => members.push(ClientMember {
+            name: name(members.len()),
+            command: Spanned::new(clients.span(), command.clone()),
+            has_history: true,
+            has_own_machine: false,
+        }),
         Clients::Group(group) => {
             for _ in 0..group.count.map_or(1, |count| count.0) {
-                let has_history = group.history.unwrap_or(true);
-                add(group.command.clone(), has_history, group.own_machine);
+                members.push(ClientMember {
+                    name: name(members.len()),
+                    command: group.command.clone(),
+                    has_history: group.history.unwrap_or(true),
+                    has_own_machine: group.own_machine,
+                });
             }
         }
         Clients::List(elements) => {

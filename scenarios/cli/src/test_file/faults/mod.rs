@@ -21,7 +21,7 @@ use self::kinds::{Kind, Random};
 use self::random::RandomFaults;
 use self::schedule::ScheduledEpisode;
 pub(crate) use self::schedule::is_advisory;
-use self::targets::Targets;
+use self::targets::{LateHost, Targets};
 use super::format::{FaultsTable, TestFile};
 use super::names::Names;
 use super::source::Mistake;
@@ -40,8 +40,7 @@ pub(super) struct Faults {
     nodes: u32,
     scheduled: Vec<ScheduledEpisode>,
     random: Option<RandomFaults>,
-    /// The late hosts, each with the time at which it starts.
-    late: Vec<(NodeId, Duration)>,
+    late: Vec<LateHost>,
     restarts: u16,
 }
 
@@ -94,7 +93,7 @@ impl Faults {
             if let Some(random) = &random {
                 random.add_to(plan);
             }
-            (plan.episodes).retain(|episode| !late.iter().any(|host| precedes(episode, *host)));
+            (plan.episodes).retain(|episode| !late.iter().any(|host| precedes(episode, host)));
         });
         (test, workload)
     }
@@ -102,11 +101,11 @@ impl Faults {
 
 /// Returns whether an episode of a late host ends before that starts. Its node is already up, so the
 /// fault would count as effective.
-fn precedes(episode: &Episode, (node, start): (NodeId, Duration)) -> bool {
+fn precedes(episode: &Episode, host: &LateHost) -> bool {
     let (Start::At(at), Some(duration)) = (&episode.start, episode.duration) else {
         return false;
     };
-    episode.target == Target::Node(node) && *at + duration <= start
+    episode.target == Target::Node(host.node) && *at + duration <= host.start
 }
 
 /// Returns the nodes of `hosts`, or none if they are exactly all machines.

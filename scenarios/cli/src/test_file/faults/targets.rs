@@ -22,6 +22,12 @@ pub(super) struct Named {
     pub(super) start: Duration,
 }
 
+/// A host that starts during the run.
+pub(super) struct LateHost {
+    pub(super) node: NodeId,
+    pub(super) start: Duration,
+}
+
 pub(super) struct Targets {
     /// The machines in the order of their nodes, followed by the selectors.
     all: Vec<Named>,
@@ -93,10 +99,12 @@ impl Targets {
         self.all[..self.machines].iter().map(|named| named.node)
     }
 
-    /// Returns the late hosts, each with the time at which it starts.
-    pub(super) fn late(&self) -> impl Iterator<Item = (NodeId, Duration)> {
+    pub(super) fn late(&self) -> impl Iterator<Item = LateHost> {
         let late = self.all.iter().filter(|named| !named.start.is_zero());
-        late.map(|named| (named.node, named.start))
+        late.map(|named| LateHost {
+            node: named.node,
+            start: named.start,
+        })
     }
 
     /// Returns the targets that have one of these names, each once.
