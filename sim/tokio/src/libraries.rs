@@ -16,9 +16,10 @@ pub(crate) async fn prepare() -> bool {
     let mut waits = runtime.start_tokio();
     // The runtime is visible to libraries only from the next poll, so yield once.
     poll_fn(|context| {
-        if !std::mem::take(&mut waits) {
+        if !waits {
             return Poll::Ready(());
         }
+        waits = false;
         context.waker().wake_by_ref();
         Poll::Pending
     })
