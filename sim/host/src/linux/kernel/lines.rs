@@ -40,12 +40,19 @@ pub(super) struct Line {
     pub(super) is_rest: bool,
 }
 
+/// Consecutive bytes of one thread.
+#[derive(Clone, Copy)]
+struct Run {
+    writer: Writer,
+    len: usize,
+}
+
 /// The unfinished lines of a stream.
 #[derive(Default)]
 pub(super) struct Lines {
     bytes: Vec<u8>,
-    /// The threads that have written those bytes, each with its number of consecutive ones.
-    runs: Vec<(Writer, usize)>,
+    /// The threads that have written those bytes, in order.
+    runs: Vec<Run>,
     /// The origins of their last writes.
     origins: BTreeMap<Writer, Origin>,
     /// The threads whose lines were ended early, by their length or by another thread.
@@ -97,9 +104,12 @@ impl Lines {
     fn push(&mut self, writer: Writer, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
         match self.runs.last_mut() {
-            Some((last, len)) if *last == writer => *len += bytes.len(),
+            Some(last) if last.writer == writer => last.len += bytes.len(),
             _ if bytes.is_empty() => {}
-            _ => self.runs.push((writer, bytes.len())),
+            _ => self.runs.push(Run {
+                writer,
+                len: bytes.len(),
+            }),
         }
     }
 
@@ -113,22 +123,19 @@ impl Lines {
         if self.bytes.is_empty() {
             return;
         }
-        let is_own = matches!(self.runs[..], [(only, _)] if Some(only) == ender);
+        let is_own = matches!(self.runs[..], [only] if Some(only.writer) == ender);
         let is_whole = |objects: Objects<'_>| objects.unfinished.is_empty() || ender.is_none();
         let is_mixed = || {
-            let writers: BTreeSet<_> = self.runs.iter().map(|(writer, _)| *writer).collect();
             let is_changed = |writer| self.has_foreign_value(writer, is_evidence);
-            writers.into_iter().any(is_changed)
+            self.writers().into_iter().any(is_changed)
         };
         if is_own || Objects::split(&self.bytes).is_some_and(is_whole) && !is_mixed() {
             return self.take_line(is_evidence, lines);
         }
+        // The bytes are interleaved. A thread's complete evidence becomes a line of its own, its
+        // unfinished object waits for its next write, and all other bytes stay together as text.
         let mut unfinished = Vec::new();
-        let mut seen = BTreeSet::new();
-        for (writer, _) in self.runs.clone() {
-            if !seen.insert(writer) {
-                continue;
-            }
+        for writer in self.writers() {
             let (mut own, others) = self.partition(writer);
             match Objects::split(&own.bytes) {
                 Some(it) if is_all_evidence(&it, is_evidence) => own.take_line(is_evidence, lines),
@@ -137,7 +144,8 @@ impl Lines {
                 }
                 Some(_) | None => continue,
             }
-            (self.bytes, self.runs) = (others.bytes, others.runs);
+            self.bytes = others.bytes;
+            self.runs = others.runs;
         }
         self.take_line(is_evidence, lines);
         for (writer, bytes) in unfinished {
@@ -148,14 +156,26 @@ impl Lines {
         }
     }
 
+    /// Returns the threads that have unfinished bytes, in the order of their first ones.
+    fn writers(&self) -> Vec<Writer> {
+        let mut writers = Vec::new();
+        for run in &self.runs {
+            if !writers.contains(&run.writer) {
+                writers.push(run.writer);
+            }
+        }
+        writers
+    }
+
     /// Returns whether the bytes of `writer` are evidence, into whose strings or numbers unrelated
     /// threads have written. Whole elements belong to it: a pool of threads can flush one buffer.
     fn has_foreign_value(&self, writer: Writer, is_evidence: &dyn Fn(&[u8]) -> bool) -> bool {
-        let is_foreign = |(other, _): &&(Writer, usize)| *other != writer;
+        let is_foreign = |run: &&Run| run.writer != writer;
+        // The runs from the first to the last one of `writer`.
         let first = self.runs.iter().take_while(is_foreign).count();
         let end = self.runs.len() - self.runs.iter().rev().take_while(is_foreign).count();
-        let is_unrelated = |(other, _): &(Writer, usize)| {
-            let origins = self.origins.get(&writer).zip(self.origins.get(other));
+        let is_unrelated = |run: &Run| {
+            let origins = self.origins.get(&writer).zip(self.origins.get(&run.writer));
             origins.is_some_and(|(own, other)| own.is_unrelated(*other))
         };
         if end - first == 1
@@ -166,9 +186,10 @@ impl Lines {
         {
             return false;
         }
-        let offset = |run: usize| self.runs[..run].iter().map(|(_, len)| len).sum::<usize>();
+        let offset = |index: usize| self.runs[..index].iter().map(|run| run.len).sum::<usize>();
         let mixed = &self.bytes[offset(first)..offset(end)];
         let (own, _) = self.partition(writer);
+        // Bytes that add no value have changed one.
         Objects::split(&own.bytes).is_some_and(|it| is_all_evidence(&it, is_evidence))
             && count_values(&own.bytes) == count_values(mixed)
     }
@@ -177,7 +198,7 @@ impl Lines {
     fn partition(&self, chosen: Writer) -> (Self, Self) {
         let (mut own, mut others) = (Self::default(), Self::default());
         let mut start = 0;
-        for &(writer, len) in &self.runs {
+        for &Run { writer, len } in &self.runs {
             let side = if writer == chosen {
                 &mut own
             } else {
@@ -197,7 +218,7 @@ impl Lines {
         let is_rest = self
             .runs
             .iter()
-            .any(|(writer, _)| self.interrupted.contains(writer));
+            .any(|run| self.interrupted.contains(&run.writer));
         let bytes = std::mem::take(&mut self.bytes);
         // Most lines need not be parsed here.
         let is_simple = !is_rest && self.runs.len() == 1 && !has_adjacent_objects(&bytes);
@@ -214,7 +235,7 @@ impl Lines {
             lines.push(Line { bytes, is_rest });
         }
         // Their lines continue, until their own newlines.
-        while let Some((writer, _)) = self.runs.pop() {
+        while let Some(Run { writer, .. }) = self.runs.pop() {
             self.interrupted.insert(writer);
         }
     }

@@ -77,6 +77,7 @@ pub(super) async fn read(call: Call<'_>, at: At, buffer: u64, room: u64) -> Outc
         target
     } else {
         let target = target_on_disk(call.kernel, &path);
+        // A missing path has its own error, and the lookup is an operation of the disk.
         metadata::access(call, at, libc::F_OK, libc::AT_SYMLINK_NOFOLLOW).await?;
         target.ok_or(Errno::EINVAL)?
     };

@@ -222,10 +222,12 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
     let kernel = call.kernel;
     let reopens = kernel.machine.has(Feature::Reopening);
     let is_handle = flags & libc::O_PATH != 0;
-    let flags = match is_handle {
-        true if !kernel.machine.has(Feature::PathHandles) => flags & !libc::O_PATH,
-        true => flags & PATH_FLAGS,
-        false => flags,
+    let flags = if !is_handle {
+        flags
+    } else if kernel.machine.has(Feature::PathHandles) {
+        flags & PATH_FLAGS
+    } else {
+        flags & !libc::O_PATH
     };
     let has = |flag: i32| flags & flag == flag;
     let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
