@@ -13,7 +13,8 @@ use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Clock as _, Identity as _, Timestamp};
 
 use super::history::{self, Balances};
-use super::ledger::{announce, ledger, member, simulator};
+use super::ledger::{ledger, member, simulator};
+use super::messages::{announce, check_handled, check_sent, next_id};
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{Stamp, check_order, run_shape};
 use super::scripts::{Clerk, Script, Step, padding};
@@ -129,6 +130,8 @@ pub(super) enum Order {
     Delete,
     Fail,
     Panic,
+    /// An order that has a caller.
+    Called(MessageId, Box<Self>),
 }
 
 impl Actor for Wallet {
@@ -225,9 +228,22 @@ impl Wallet {
         order: Order,
     ) -> Result<(), ActorError> {
         let id = announce(context, Self::key(key), route);
-        ActorRef::send(address, Order::Sent(id, Box::new(order))).await?;
-        simulator(context).fact(Note::Accepted(id));
-        Ok(())
+        let result = ActorRef::send(address, Order::Sent(id, Box::new(order))).await;
+        check_sent(context, id, &result);
+        result.inspect(|()| simulator(context).fact(Note::Accepted(id)))
+    }
+
+    /// Calls the actor with this key. Its calls and messages from one process share one order.
+    pub(super) async fn call(
+        context: &Context,
+        address: &ActorRef<Self>,
+        (key, route): (&str, Route),
+        order: Order,
+    ) -> Result<Balances, ActorError> {
+        let id = next_id(context, Self::key(key), route);
+        let result = ActorRef::call(address, Order::Called(id, Box::new(order))).await;
+        check_sent(context, id, &result);
+        result
     }
 
     fn send_self(&self, context: &mut ActorContext<Self>, order: Order) -> ActorResult {
@@ -251,6 +267,11 @@ impl Wallet {
         match order {
             Order::Sent(id, order) => {
                 simulator(context).fact(Note::Handles(id));
+                check_handled(context, id);
+                Box::pin(self.perform(*order, context)).await?;
+            }
+            Order::Called(id, order) => {
+                check_handled(context, id);
                 Box::pin(self.perform(*order, context)).await?;
             }
             Order::Read | Order::Repeat(0, _) => {}
@@ -264,9 +285,9 @@ impl Wallet {
                 drop(Self::send(context, &other, (&key, Route::Send), Order::Tip).await);
             }
             Order::Forward(key) => {
-                let other = context.system()?.actor::<Self>(key)?;
+                let other = context.system()?.actor::<Self>(&key)?;
                 simulator(context).fact(Note::CallsOthers(context.id()));
-                drop(other.call(Order::Read).await);
+                drop(Self::call(context, &other, (&key, Route::Send), Order::Read).await);
             }
             Order::Remind(delay) => {
                 self.send_self(context, Order::Tip)?;

@@ -13,7 +13,7 @@ use steadfast::store::Revision;
 use steadfast_sim::SimRuntime;
 
 use super::history::History;
-use super::notes::{MessageId, Note, Route};
+use super::messages::Messages;
 use super::programs::Stamp;
 use super::scripts::Script;
 use crate::common::Mutex;
@@ -27,8 +27,7 @@ pub(super) struct Ledger {
     pub(super) increments: (i64, i64),
     /// The number of calls that have started, and that are running.
     pub(super) calls: (u64, u64),
-    /// The number of messages that have received an ID.
-    messages: u64,
+    pub(super) messages: Messages,
     /// The incarnations that serve their names.
     pub(super) ready: SortedSet<Member>,
     /// The nodes whose probes of the cluster have succeeded.
@@ -120,18 +119,4 @@ pub(super) const fn member_of(process: ProcessId) -> Member {
         node: process.node,
         incarnation: process.incarnation,
     }
-}
-
-/// Returns the ID of a message that a process is about to send.
-pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> MessageId {
-    let ledger = ledger(context);
-    ledger.lock().messages += 1;
-    let id = MessageId(ledger.lock().messages);
-    simulator(context).fact(Note::Sends {
-        id,
-        from: context.id(),
-        to,
-        route,
-    });
-    id
 }

@@ -13,6 +13,7 @@
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
 //! | `actors.rs`, `scripts.rs`, `database.rs` | an actor, its random programs, and a database for its states |
 //! | `ledger.rs`, `history.rs` | what the nodes have been promised so far |
+//! | `messages.rs` | the order and the at-most-once delivery of the messages to actors |
 //! | `notes.rs` | what the workload passes to the checkers |
 //! | `calm.rs`, `settle.rs` | the kinds of plan and their planned stops; the wait for a settled state |
 //! | `oracle.rs` | the checker that matches errors with their causes |
@@ -37,6 +38,7 @@ mod incidents;
 mod ledger;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod losses;
+mod messages;
 mod misbehaviour;
 mod node;
 mod notes;

@@ -19,7 +19,7 @@ use crate::common::panics::PanicOnDrop;
 use crate::common::{Rng, invariants};
 
 invariants! {
-    ONCE_AND_IN_ORDER = "messages_arrive_once_and_in_order":
+    pub(super) ONCE_AND_IN_ORDER = "messages_arrive_once_and_in_order":
         "messages are delivered at most once and in order";
     CONCURRENT_IN_ORDER = "concurrent_messages_stay_in_order":
         "concurrently sent messages stay in order";

@@ -45,7 +45,8 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
     let adds = matches!(order, Order::Deposit | Order::Promise(_));
     let least = known.unwrap_or_default().acknowledged + u64::from(adds);
     let has_checkpoint = adds || matches!(order, Order::Confirm);
-    let state = ActorRef::call(&wallet(caller, key)?, order).await?;
+    let address = wallet(caller, key)?;
+    let state = Wallet::call(&caller.context, &address, (key, Route::Send), order).await?;
     if state.saved < least {
         // Without a checkpoint, an instance cannot know that its lease was revoked.
         let stale = caller
@@ -156,8 +157,8 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
-/// Calls a wallet at up to five times its capacity. A call that it rejects must not be handled, and a
-/// send that it accepts must be.
+/// Calls a wallet at up to five times its capacity. Load shedding must keep the order of the
+/// remaining calls, and must not drop a send that was accepted.
 pub(super) async fn overload(caller: &mut Caller) -> Outcome {
     const CALLS: u32 = 80;
     const SEND_INTERVAL: u32 = 9;
@@ -167,6 +168,7 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
     let pace = Duration::from_millis(40);
     let interval = pace / caller.rng.one_of(&[2, 5]);
     let hurried = address.within(pace * 8);
+    let (context, to) = (&caller.context, (&*key, Route::Send));
     let results = join_all((0..CALLS).map(async |number| {
         caller.system.sleep(interval * number).await;
         let stamp = Stamp {
@@ -176,22 +178,19 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
         };
         let order = Order::Serve(pace, stamp);
         if number.is_multiple_of(SEND_INTERVAL) {
-            Wallet::send(&caller.context, &hurried, (&key, Route::Send), order).await
+            Wallet::send(context, &hurried, to, order).await
         } else {
-            hurried.call(order).await.map(drop)
+            Wallet::call(context, &hurried, to, order).await.map(drop)
         }
     }))
     .await;
-    address.call(Order::Read).await?;
+    Wallet::call(context, &address, to, Order::Read).await?;
     let handled = caller.ledger.lock().handled.get(&caller.id).cloned();
     for (number, result) in (0..CALLS).zip(&results) {
         let is_handled = handled
             .iter()
             .flatten()
             .any(|other| *other == u64::from(number));
-        let is_rejected = matches!(result, Err(ActorError::NotDelivered(_)));
-        let invariant = REJECTED_NOT_DELIVERED;
-        caller.ensure(!(is_handled && is_rejected), invariant, (number, result));
         if result.is_ok() && !is_handled {
             let detail = format!("message {number} is missing");
             caller.complain(Scope::NoAccident, ACCEPTED_IS_HANDLED, detail);
@@ -256,7 +255,9 @@ pub(super) async fn local(caller: &mut Caller) -> Outcome {
         Order::Panic
     };
     let orders = [Order::Tip, failure, Order::Tip, Order::Tip];
-    let mut results = join_all(orders.map(|order| address.call(order))).await;
+    let key = caller.own_name();
+    let call = |order| Wallet::call(&caller.context, &address, (&key, Route::Local), order);
+    let mut results = join_all(orders.map(call)).await;
     let last = results.pop().transpose()?;
     caller.ensure(
         last.is_some_and(|state| state.total == 2),

@@ -19,7 +19,8 @@ use super::{Outcome, actor, store};
 use crate::common::invariants;
 use crate::system::actors::Wallet;
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
-use crate::system::ledger::{announce, simulator};
+use crate::system::ledger::simulator;
+use crate::system::messages::announce;
 use crate::system::notes::{Note, Route, Scope, Topic};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,

@@ -74,16 +74,17 @@ async fn play(
         caller.system.actor(&key)?
     };
     let must_stop = caller.rng.chance(0.7);
+    let to = (&*key, if is_local { Route::Local } else { Route::Send });
     let run = async {
         for steps in script.messages {
-            let to = (&*key, if is_local { Route::Local } else { Route::Send });
             Wallet::send(&caller.context, &address, to, Order::Run(steps)).await?;
         }
         if must_stop {
             address.stop().await?;
         }
         if !must_stop || !is_local {
-            address.within(SCRIPT_MAX).call(Order::Read).await?;
+            let address = address.within(SCRIPT_MAX);
+            Wallet::call(&caller.context, &address, to, Order::Read).await?;
         }
         Ok(())
     };

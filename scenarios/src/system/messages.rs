@@ -1,0 +1,94 @@
+//! The order of the messages and calls that actors receive, and their at-most-once delivery.
+
+use std::fmt::{self, Display};
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::Context;
+use steadfast::actor::ActorError;
+use steadfast::process::ProcessId;
+use steadfast::registry::RegistryKey;
+
+use super::ledger::{ledger, simulator};
+use super::notes::{MessageId, Note, Route, Scope, Topic};
+use super::programs::ONCE_AND_IN_ORDER;
+use crate::common::{Checks as _, Deliveries, Order};
+
+/// The messages of one process to one receiver.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Stream {
+    from: ProcessId,
+    to: RegistryKey,
+    /// The messages of `send_self` bypass the mailbox, so they are a stream of their own.
+    is_local: bool,
+}
+
+impl Display for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the messages from {} to {}", self.from, self.to)
+    }
+}
+
+/// The messages of a run.
+#[derive(Default)]
+pub(super) struct Messages {
+    streams: SortedMap<MessageId, Stream>,
+    order: Order<Stream>,
+    deliveries: Deliveries<ProcessId>,
+}
+
+/// Returns the ID of a message or call. IDs define the expected order, so the operation that sends it
+/// must be polled before the process next yields.
+pub(super) fn next_id(context: &Context, to: RegistryKey, route: Route) -> MessageId {
+    let stream = Stream {
+        from: context.id(),
+        to,
+        is_local: route == Route::Local,
+    };
+    let ledger = ledger(context);
+    let streams = &mut ledger.lock().messages.streams;
+    let id = MessageId(streams.len() as u64 + 1);
+    streams.insert(id, stream);
+    id
+}
+
+/// Like [`next_id`], for a message without a caller, whose loss must be reported.
+pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> MessageId {
+    let id = next_id(context, to.clone(), route);
+    simulator(context).fact(Note::Sends {
+        id,
+        from: context.id(),
+        to,
+        route,
+    });
+    id
+}
+
+/// Checks a message that the process is about to handle.
+pub(super) fn check_handled(context: &Context, id: MessageId) {
+    let ledger = ledger(context);
+    let (delivery, order) = {
+        let messages = &mut ledger.lock().messages;
+        let stream = &messages.streams[&id];
+        (
+            messages.deliveries.handled((stream.from, id.0)),
+            messages.order.increases(ONCE_AND_IN_ORDER, stream, id.0),
+        )
+    };
+    context.enforce(delivery);
+    if let Err(violation) = order {
+        // Two instances that run at the same time do not keep an order.
+        let scope = Scope::LeaseOf(context.id());
+        let topic = Topic::Process(context.id());
+        simulator(context).fact(scope.complaint(violation.invariant, &topic, violation.detail));
+    }
+}
+
+/// Checks the result that the sender of a message has received.
+pub(super) fn check_sent<T>(context: &Context, id: MessageId, result: &Result<T, ActorError>) {
+    if let Err(ActorError::NotDelivered(_)) = result {
+        let ledger = ledger(context);
+        let key = (context.id(), id.0);
+        let verdict = ledger.lock().messages.deliveries.rejected(key);
+        context.enforce(verdict);
+    }
+}
