@@ -592,10 +592,12 @@ fn starts_with_discard(code: &str) -> bool {
     let is_unused = rest.starts_with(';') && !expression.contains('=');
     let starts = |starts: &[&str]| starts.iter().any(|start| expression.starts_with(start));
     let ends = |ends: &[&str]| ends.iter().any(|end| expression.ends_with(end));
+    // Their outputs are not `#[must_use]`.
+    let wrappers = ["world.within(", "self.world.within(", "join_all("];
     (starts(&["let_=", "_="]) && !starts(&["_=>"]))
         || (starts(&["drop("]) && ends(&[".await)", ".await,)"]))
         || (is_unused && !starts(&["."]) && ends(&[".ok()"]))
-        || (is_unused && starts(&["world.within(", "self.world.within("]) && ends(&[".await"]))
+        || (is_unused && starts(&wrappers) && ends(&[".await"]))
 }
 
 /// Returns the numbers of the lines that discard a result without a comment that gives the reason.
@@ -626,6 +628,7 @@ fn discards_are_told_from_uses() {
         ("_ => drop(call().await),", true),
         ("call()\n .await\n .ok();", true),
         ("world.within(limit, call).await;", true),
+        ("join_all(calls).await;", true),
         ("drop(call().await?);", false),
         ("_ => drop(guard),", false),
         ("let found = call()\n .ok();", false),
@@ -645,8 +648,7 @@ fn scenarios_discard_no_result() {
     let mut violations = Vec::new();
     for source in sources() {
         // Specimens have bugs on purpose.
-        let is_exempt = source.path.contains("/specimens") || source.is_in("scenarios/src/system/");
-        if source.is_in("scenarios/src/") && !is_exempt {
+        if source.is_in("scenarios/src/") && !source.path.contains("/specimens") {
             violations.extend(discards(&source.text).iter().map(|line| {
                 format!(
                     "{}:{line}: use `Checks::check`, or give a reason in `// Discarded: …`",

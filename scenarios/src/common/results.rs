@@ -2,13 +2,14 @@
 
 use std::fmt::Display;
 
-use steadfast::Context;
 use steadfast::cluster::{ChildError, Rejection, RemoteError};
 use steadfast::coordination::{BarrierError, CloseError, ReleaseError};
-use steadfast::store::TransferError;
+use steadfast::registry::RegistryError;
+use steadfast::store::{LeaseError, TransferError};
 use steadfast::supervision::{
     RestartChildError, RestartGroupError, StopError, SupervisorCallError,
 };
+use steadfast::{Context, SystemError};
 use steadfast_sim::{SimRuntime, World};
 
 use super::{CONFIRMED_HOLDS, EXPECTED_ERRORS, failure_note};
@@ -128,6 +129,7 @@ expected! {
             | ChildError::TimedOut(_)
     );
     CloseError => |error| matches!(error, CloseError::Unconfirmed(_));
+    LeaseError => |error| !matches!(error, LeaseError::Invalid(_) | LeaseError::Exists { .. });
     // Only a second release returns this error.
     ReleaseError => |error| !matches!(error, ReleaseError::NotHeld);
     RemoteError => |error| !matches!(
@@ -151,6 +153,17 @@ expected! {
         RestartGroupError::NotFound | RestartGroupError::Call(SupervisorCallError::WouldDeadlock)
     );
     StopError => |error| !matches!(error, StopError::WouldDeadlock);
+    SystemError => |error| !matches!(
+        error,
+        SystemError::Config { .. }
+            | SystemError::Missing { .. }
+            | SystemError::Registry(
+                RegistryError::InvalidKey { .. }
+                    | RegistryError::InvalidMetadata { .. }
+                    | RegistryError::NotLocal { .. }
+                    | RegistryError::Unsupported { .. }
+            )
+    );
     // The leader and the voters can change at any time.
     TransferError => |_| true;
 }

@@ -282,11 +282,13 @@ impl Wallet {
                 // Two wallets may wait for room in each other's mailboxes.
                 let other = context.system()?.actor::<Self>(&key)?;
                 let other = other.within(Duration::from_millis(20));
+                // Discarded: `send` has checked the result.
                 drop(Self::send(context, &other, (&key, Route::Send), Order::Tip).await);
             }
             Order::Forward(key) => {
                 let other = context.system()?.actor::<Self>(&key)?;
                 simulator(context).fact(Note::CallsOthers(context.id()));
+                // Discarded: `call` has checked the result.
                 drop(Self::call(context, &other, (&key, Route::Send), Order::Read).await);
             }
             Order::Remind(delay) => {

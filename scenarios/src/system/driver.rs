@@ -197,6 +197,7 @@ async fn remove(world: &World, node: NodeId, cause: Cause) {
             if let Some(Ok(())) = removed {
                 world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
                 world.fact(Note::Removed(node));
+                // Discarded: the node passes the result of its stop to the oracle.
                 world.within(CALL_MAX, stop_removed(world, node)).await;
                 return;
             }
@@ -249,6 +250,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
             let round_trips = world.plan().topology.delay_max * 4;
             world.sleep(round_trips.max(POLL_INTERVAL / 10)).await;
         }
+        // Discarded: a call that exceeds this timeout reports that itself.
         world.within(CALL_MAX, await_calls(world)).await;
         world.sleep(PROPAGATION).await;
         // The views differ for a moment while a child is rebalanced or retried.

@@ -85,6 +85,7 @@ pub(super) fn check_handled(context: &Context, id: MessageId) {
 
 /// Checks the result that the sender of a message has received.
 pub(super) fn check_sent<T>(context: &Context, id: MessageId, result: &Result<T, ActorError>) {
+    context.check_error("ActorRef", result);
     if let Err(ActorError::NotDelivered(_)) = result {
         let ledger = ledger(context);
         let key = (context.id(), id.0);

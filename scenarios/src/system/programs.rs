@@ -16,7 +16,7 @@ use super::history::{NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, member, simulator};
 use super::notes::{MessageId, Note, Program, Scope, Topic};
 use crate::common::panics::PanicOnDrop;
-use crate::common::{Rng, invariants};
+use crate::common::{Checks as _, Rng, invariants};
 
 invariants! {
     pub(super) ONCE_AND_IN_ORDER = "messages_arrive_once_and_in_order":
@@ -370,7 +370,8 @@ pub(super) async fn account(
                 // Its own mailbox may be full, so it must not wait for long.
                 let own: ClusterAddress<Request> = cluster.address(ACCOUNTS, &*name);
                 let send = own.send(AMPLE / 100, Request::Reminder);
-                drop(Calling(&context, Some(&name)).during(send).await);
+                let sent = Calling(&context, Some(&name)).during(send).await;
+                context.check_error("send", &sent);
             }
             Request::Work(time) => context.sleep(time).await,
             Request::Fail => return Err("injected failure of the account".into()),
@@ -414,8 +415,10 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
     let pause = Duration::from_millis(200);
     while registry.held_by(context.id()).len() < 2 {
         // A registration fails while the store is unavailable or an earlier holder is still known.
-        drop(Context::serve(&context, NAMES, &*name, &address).await);
-        drop(Context::serve(&context, GROUPS, SERVICES, &group).await);
+        let served = Context::serve(&context, NAMES, &*name, &address).await;
+        context.check_error("serve", &served);
+        let joined = Context::serve(&context, GROUPS, SERVICES, &group).await;
+        context.check_error("serve", &joined);
         if registry.held_by(context.id()).len() < 2 {
             context.sleep(pause).await;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use steadfast::System;
 use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
-use steadfast::cluster::Rejection;
+use steadfast::cluster::{ChildError, Rejection};
 use steadfast_sim::TestError;
 
 use super::Outcome;
@@ -208,7 +208,9 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
     };
     caller.misbehaves(Wallet::key(FLAKY));
     let orders = [Order::Deposit, Order::Tip, failure, Order::Deposit];
-    join_all(orders.map(|order| checked_call(caller, FLAKY, order))).await;
+    // The failures of concurrent calls can fail each of these.
+    let results = join_all(orders.map(|order| checked_call(caller, FLAKY, order))).await;
+    caller.ensure(results[2].is_err(), FAILED_CALL_IS_ERROR, &results[2]);
     Ok(())
 }
 
@@ -216,6 +218,8 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
 pub(super) async fn delete(caller: &mut Caller) -> Outcome {
     let key = format!("wallet-{}", caller.id);
     let address = wallet(caller, &key)?;
+    // A failed move must not skip the checks of the state.
+    let mut moved = Ok(());
     for (order, expected) in [(Order::Deposit, 1), (Order::Delete, 0)] {
         let stored = address.call(order).await?;
         if let Some(known) = caller.ledger.lock().wallets.get_mut(&key) {
@@ -226,12 +230,12 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         } else {
             let node = caller.any_node();
             let cluster = caller.system.cluster()?;
-            // The operation `restart` checks the result.
-            drop(
-                cluster
-                    .move_child(Wallet::NAME, &*key, node, caller.limit)
-                    .await,
-            );
+            let request = cluster.move_child(Wallet::NAME, &*key, node, caller.limit);
+            match request.await {
+                // The actor may have been passivated, and the node drained.
+                Ok(()) | Err(ChildError::NotFound(_) | ChildError::UnavailableNode(_)) => {}
+                Err(error) => moved = Err(error),
+            }
         }
         caller.linger().await;
         let state = address.call(Order::Confirm).await?;
@@ -242,7 +246,7 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
     let pause = Duration::from_millis(caller.rng.one_of(&[0, 300, 3_000]));
     caller.context.sleep(pause).await;
     address.call(Order::Read).await?;
-    Ok(())
+    Ok(moved?)
 }
 
 /// Runs an actor on this node through a failure, which must spare its queued messages.

@@ -11,12 +11,12 @@ use steadfast::cluster::{
     RemoteError,
 };
 use steadfast::registry::RegistryKey;
-use steadfast::store::{KeyRange, Read};
+use steadfast::store::{KeyRange, Read, Revoked};
 use steadfast_sim::TestError;
 
 use super::actor::{ACCEPTED_IS_HANDLED, REJECTED_NOT_DELIVERED};
 use super::{Outcome, actor, store};
-use crate::common::invariants;
+use crate::common::{Checks as _, invariants};
 use crate::system::actors::Wallet;
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::simulator;
@@ -139,12 +139,10 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
         }
     });
     let messages: Vec<_> = messages.collect();
-    join_all(
-        messages
-            .into_iter()
-            .map(|message| address.send(SHORT, message)),
-    )
-    .await;
+    let sends = messages.into_iter().map(|it| address.send(SHORT, it));
+    for sent in join_all(sends).await {
+        caller.context.check_error("send", &sent);
+    }
     Ok(())
 }
 
@@ -369,11 +367,15 @@ pub(super) async fn revoke_lease(caller: &mut Caller) -> Outcome {
     let store = caller.store()?;
     let hosts = Read::new(KeyRange::prefix("steadfast-cluster/hosts/"));
     let hosts = store.read(hosts).await?.entries;
-    for lease in hosts.iter().filter_map(|host| host.lease) {
-        if caller.rng.chance(0.6) {
-            caller.note(Note::Revokes(lease));
+    for host in hosts {
+        if let Some(lease) = host.lease
+            && caller.rng.chance(0.6)
+        {
             // Even a request that fails may take effect.
-            drop(store.revoke(lease).await);
+            caller.note(Note::Revokes(lease));
+            let revoked = store.revoke(lease).await;
+            let is_later = |revoked: &Revoked| revoked.revision > host.mod_revision;
+            caller.context.check("revoke", &revoked, is_later);
         }
     }
     Ok(())
@@ -385,16 +387,22 @@ pub(super) async fn rogue(caller: &mut Caller) -> Outcome {
     caller.misbehaves(RegistryKey::new(ROGUES, &*name));
     let shape = Shape::draw(&mut caller.rng);
     let cluster = caller.system.cluster()?;
-    drop(cluster.start_child(ROGUES, &*name, SHORT, shape).await);
+    let context = &caller.context;
+    // Concurrent calls start and stop the same child, so neither effect has to last.
+    let started = cluster.start_child(ROGUES, &*name, SHORT, shape).await;
+    context.check_error("start_child", &started);
     let address: Address = cluster.address(ROGUES, &*name);
     match caller.rng.between(0, 3) {
-        0 => drop(
-            address
-                .send(SHORT, Request::Misbehave(Shape::draw(&mut caller.rng)))
-                .await,
-        ),
-        1 => drop(cluster.stop_child(ROGUES, name, SHORT).await),
-        _ => drop(address.call(SHORT, Request::Deposit).await),
+        0 => {
+            let request = Request::Misbehave(Shape::draw(&mut caller.rng));
+            context.check_error("send", &address.send(SHORT, request).await);
+        }
+        1 => context.check_error("stop_child", &cluster.stop_child(ROGUES, name, SHORT).await),
+        _ => {
+            let reply = address.call(SHORT, Request::Deposit).await;
+            // It never replies.
+            context.check("call", &reply, |_| false);
+        }
     }
     Ok(())
 }

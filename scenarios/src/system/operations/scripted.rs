@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use steadfast::__private::system::delete_state;
-use steadfast::actor::{ActorRef, ClusterActor as _};
+use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
 use steadfast::cluster::Cluster;
 use steadfast::runtime::{Clock as _, timeout};
 
 use super::Outcome;
-use crate::common::Rng;
-use crate::common::invariants;
+use crate::common::{Checks as _, Rng, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::{CALL_MAX, Caller};
 use crate::system::disturbances::Cause;
@@ -86,14 +85,16 @@ async fn play(
             let address = address.within(SCRIPT_MAX);
             Wallet::call(&caller.context, &address, to, Order::Read).await?;
         }
-        Ok(())
+        Ok::<_, ActorError>(())
     };
     if script.misbehaves {
-        // The standard checkers verify that its failures are reported.
-        drop(caller.within(run).await);
+        // It may hang or fail. The standard checkers verify that its failures are reported.
+        if let Ok(result) = caller.within(run).await {
+            caller.context.check_error("ActorRef", &result);
+        }
         return Ok(());
     }
-    timeout(caller.context.runtime(), SCRIPT_MAX, run).await?
+    Ok(timeout(caller.context.runtime(), SCRIPT_MAX, run).await??)
 }
 
 pub(super) async fn local(caller: &mut Caller) -> Outcome {

@@ -13,7 +13,7 @@ use steadfast::store::{
 };
 
 use super::{Outcome, unless};
-use crate::common::invariants;
+use crate::common::{Checks as _, invariants};
 use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
 
 invariants! {
@@ -217,11 +217,18 @@ pub(super) async fn compact(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
-/// Must not disturb other calls. Its own result depends on concurrent transfers.
+/// Must not disturb other calls. Its errors depend on concurrent transfers.
 pub(super) async fn transfer_leadership(caller: &mut Caller) -> Outcome {
     let successor = caller.any_node();
     if let Ok(raft) = caller.system.raft() {
-        drop(RaftStore::transfer_lead(raft, successor, caller.limit).await);
+        let before = raft.status();
+        let result = RaftStore::transfer_lead(raft, successor, caller.limit).await;
+        caller.context.check("transfer_lead", &result, |()| {
+            let statuses = before.zip(raft.status());
+            statuses.is_none_or(|(before, after)| {
+                after.leader == Some(successor) || after.term > before.term
+            })
+        });
     }
     Ok(())
 }

@@ -1,17 +1,22 @@
-//! Supervisors with misbehaving children. Such a supervisor may give up at any time, so most
-//! results are ignored here: the standard checkers verify restarts, orphans and errors.
+//! Supervisors with misbehaving children. Such a supervisor may give up at any time, so any
+//! call may find it stopping or gone. The standard checkers verify restarts, orphans and errors.
 
 use std::time::Duration;
 
 use steadfast::Context;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::SupervisorCallError::{Gone, Stopping};
 use steadfast::supervision::tasks::{
     StreamOptions, Task, TaskStream, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
     WaitMany, wait_many,
 };
 use steadfast::supervision::{
-    ChildSpec, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy,
-    SupervisorRef, SupervisorSpec, TerminateChildError,
+    ChildInfo, ChildSpec, DeleteChildError, DynamicSupervisorRef, DynamicSupervisorSpec,
+    ReconfigureError, Restart, RestartChildError, RestartGroupError, ShutdownPolicy,
+    StartChildError, StopError, Strategy, SupervisorRef, SupervisorSpec, TerminateChildError,
+    WhichChildError,
 };
+use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
 use crate::common::Rng;
@@ -22,6 +27,17 @@ use crate::system::programs::{Shape, behave, run_shape};
 
 const SHORT: Duration = Duration::from_millis(20);
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
+
+/// Evaluates to whether a call has succeeded, and returns its error unless that matches.
+macro_rules! tolerate {
+    ($result:expr, $expected:pat) => {
+        match $result {
+            Ok(_) => true,
+            Err($expected) => false,
+            Err(error) => return Err(error.into()),
+        }
+    };
+}
 
 fn shutdown_policy(rng: &mut Rng) -> ShutdownPolicy {
     rng.one_of(&[ShutdownPolicy::Brutal, ShutdownPolicy::Timeout(SHORT)])
@@ -65,14 +81,102 @@ async fn dismiss(caller: &Caller) -> Outcome {
     Ok(())
 }
 
-/// Terminates a child, whose process must have exited if that succeeds.
-async fn terminate(caller: &Caller, supervisor: &SupervisorRef, id: &str) {
-    let child = supervisor.which_child(id).await;
-    let process = child.ok().and_then(|child| child.process);
-    if let (Ok(_), Some(process)) = (supervisor.terminate_child(id).await, process) {
-        let has_exited = !caller.system.node().is_alive(process);
-        caller.ensure(has_exited, CHANGE_IN_EFFECT, process);
+/// Checks that a process has exited, as a call has confirmed.
+fn ensure_exited(caller: &Caller, process: ProcessId) {
+    let has_exited = !caller.system.node().is_alive(process);
+    caller.ensure(has_exited, CHANGE_IN_EFFECT, process);
+}
+
+/// Checks the result of `stop`, which returns only once the supervisor has exited.
+fn check_stop(
+    caller: &Caller,
+    process: ProcessId,
+    result: Result<ExitReason, StopError>,
+) -> Outcome {
+    tolerate!(result, StopError::Gone | StopError::Killed { .. });
+    ensure_exited(caller, process);
+    Ok(())
+}
+
+async fn find(own: &SupervisorRef, id: &str) -> Result<Option<ChildInfo>, TestError> {
+    match SupervisorRef::which_child(own, id).await {
+        Err(WhichChildError::NotFound | WhichChildError::Call(Gone)) => Ok(None),
+        found => Ok(Some(found?)),
     }
+}
+
+/// Makes a random call to a static supervisor. `deleted` holds the children whose deletion it has
+/// confirmed, and that no call has added since.
+async fn call_static(
+    caller: &mut Caller,
+    (root, own): (&SupervisorRef, &SupervisorRef),
+    deleted: &mut Vec<&'static str>,
+) -> Outcome {
+    let rng = &mut caller.rng;
+    let id = rng.one_of(&CHILDREN);
+    let was_deleted = deleted.contains(&id);
+    let mut is_present = false;
+    match rng.between(0, 10) {
+        0 => {
+            use StartChildError as E;
+            deleted.retain(|other| *other != id);
+            match own.start_child(child(rng, id)).await {
+                Err(E::AlreadyStarted(_) | E::AlreadyPresent) => is_present = true,
+                Ok(_) | Err(E::Failed(_) | E::Call(Gone | Stopping)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        1 => {
+            use TerminateChildError as E;
+            let process = find(own, id).await?.and_then(|child| child.process);
+            let result = own.terminate_child(id).await;
+            is_present = tolerate!(result, E::NotFound | E::Call(Gone | Stopping));
+            if let Some(process) = process.filter(|_| is_present) {
+                ensure_exited(caller, process);
+            }
+        }
+        2 => {
+            use RestartChildError as E;
+            match SupervisorRef::restart_child(own, id).await {
+                Ok(_) | Err(E::Running | E::Restarting | E::Failed(_)) => is_present = true,
+                Err(E::NotFound | E::Call(Gone | Stopping)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        3 => {
+            use DeleteChildError as E;
+            let result = SupervisorRef::delete_child(own, id).await;
+            deleted.extend(result.is_ok().then_some(id));
+            is_present = matches!(result, Ok(()) | Err(E::Running | E::Restarting));
+            tolerate!(
+                result,
+                E::Running | E::Restarting | E::NotFound | E::Call(Gone | Stopping)
+            );
+        }
+        4 => {
+            use RestartGroupError as E;
+            let result = SupervisorRef::restart_group(own, id).await;
+            is_present = tolerate!(
+                result,
+                E::NotFound | E::Failed { .. } | E::Call(Gone | Stopping)
+            );
+        }
+        5 => {
+            deleted.clear();
+            let result = SupervisorRef::upgrade(own, supervisor(rng)).await;
+            tolerate!(result, ReconfigureError::Call(Gone | Stopping));
+        }
+        6 => {
+            let result = SupervisorRef::reconfigure(own, supervisor(rng).flags()).await;
+            tolerate!(result, ReconfigureError::Call(Gone | Stopping));
+        }
+        7 => is_present = find(own, id).await?.is_some(),
+        8 => check_stop(caller, own.id(), SupervisorRef::stop(own, SHORT).await)?,
+        9 => drop(SupervisorRef::count_children(root).await?),
+        _ => drop(SupervisorRef::which_children(root).await?),
+    }
+    caller.ensure(!(was_deleted && is_present), CHANGE_IN_EFFECT, id);
+    Ok(())
 }
 
 pub(super) async fn tree(caller: &mut Caller) -> Outcome {
@@ -80,30 +184,29 @@ pub(super) async fn tree(caller: &mut Caller) -> Outcome {
     let spec = supervisor(&mut caller.rng);
     adopt(caller, ChildSpec::supervisor(&*name, spec)).await?;
     let root = caller.system.supervisor()?.clone();
-    let Ok(own) = SupervisorRef::child_supervisor(&root, &name).await else {
-        return Ok(());
-    };
+    let own = SupervisorRef::child_supervisor(&root, &name).await;
+    let own = unless!(own, WhichChildError::NotFound);
+    let mut deleted = Vec::new();
     for _ in 0..caller.rng.between(0, 6) {
         caller.linger().await;
-        let rng = &mut caller.rng;
-        let id = rng.one_of(&CHILDREN);
-        match rng.between(0, 10) {
-            0 => drop(own.start_child(child(rng, id)).await),
-            1 => terminate(caller, &own, id).await,
-            2 => drop(SupervisorRef::restart_child(&own, id).await),
-            3 => drop(SupervisorRef::delete_child(&own, id).await),
-            4 => drop(SupervisorRef::restart_group(&own, id).await),
-            5 => drop(SupervisorRef::upgrade(&own, supervisor(rng)).await),
-            6 => drop(SupervisorRef::reconfigure(&own, supervisor(rng).flags()).await),
-            7 => drop(SupervisorRef::which_child(&own, id).await),
-            8 => drop(SupervisorRef::stop(&own, SHORT).await),
-            9 => drop(SupervisorRef::count_children(&root).await?),
-            _ => drop(SupervisorRef::which_children(&root).await?),
-        }
+        call_static(caller, (&root, &own), &mut deleted).await?;
     }
     SupervisorRef::tree(&root).await?;
     dismiss(caller).await?;
     caller.within(SupervisorRef::ended(&own)).await?;
+    Ok(())
+}
+
+/// Terminates each running child of a dynamic supervisor.
+async fn terminate_all(caller: &Caller, own: &DynamicSupervisorRef) -> Outcome {
+    use TerminateChildError as E;
+    let children = unless!(DynamicSupervisorRef::which_children(own).await, Gone);
+    for process in children.into_iter().filter_map(|child| child.process) {
+        let result = DynamicSupervisorRef::terminate_child(own, process).await;
+        if tolerate!(result, E::NotFound | E::Call(Gone | Stopping)) {
+            ensure_exited(caller, process);
+        }
+    }
     Ok(())
 }
 
@@ -113,24 +216,39 @@ pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
     let flags = spec.clone().max_children(1).flags();
     adopt(caller, ChildSpec::dynamic_supervisor(&*name, spec)).await?;
     let own = SupervisorRef::child_dynamic_supervisor(caller.system.supervisor()?, &name).await?;
+    let mut is_limited = false;
     for _ in 0..caller.rng.between(1, 8) {
         caller.linger().await;
         let rng = &mut caller.rng;
         let id = rng.one_of(&CHILDREN);
         match rng.between(0, 7) {
-            0 => drop(DynamicSupervisorRef::terminate_child_by_id(&own, id).await),
-            1 => drop(DynamicSupervisorRef::reconfigure(&own, flags).await),
-            2 => drop(DynamicSupervisorRef::count_children(&own).await),
-            3 => {
-                let children = DynamicSupervisorRef::which_children(&own).await;
-                for process in children.iter().flatten().filter_map(|child| child.process) {
-                    drop(DynamicSupervisorRef::terminate_child(&own, process).await);
+            0 => {
+                use TerminateChildError as E;
+                let result = DynamicSupervisorRef::terminate_child_by_id(&own, id).await;
+                // The ID of a listed child ends with a number, so this one matches none.
+                let is_found = tolerate!(result, E::NotFound | E::Call(Gone | Stopping));
+                caller.ensure(!is_found, CHANGE_IN_EFFECT, id);
+            }
+            1 => {
+                let result = DynamicSupervisorRef::reconfigure(&own, flags).await;
+                is_limited |= tolerate!(result, ReconfigureError::Call(Gone | Stopping));
+            }
+            2 => {
+                tolerate!(DynamicSupervisorRef::count_children(&own).await, Gone);
+            }
+            3 => terminate_all(caller, &own).await?,
+            _ => {
+                use StartChildError as E;
+                match DynamicSupervisorRef::start_child(&own, child(rng, id)).await {
+                    Err(E::MaxChildren { .. }) if is_limited => {}
+                    Ok(_) | Err(E::Failed(_) | E::Call(Gone | Stopping)) => {}
+                    Err(error) => return Err(error.into()),
                 }
             }
-            _ => drop(DynamicSupervisorRef::start_child(&own, child(rng, id)).await),
         }
     }
-    drop(DynamicSupervisorRef::stop(&own, SHORT).await);
+    let stopped = DynamicSupervisorRef::stop(&own, SHORT).await;
+    check_stop(caller, own.id(), stopped)?;
     caller.within(DynamicSupervisorRef::ended(&own)).await?;
     Ok(())
 }
