@@ -154,6 +154,7 @@ impl<A: Actor, F: Send + Sync> Stoppable for Shared<A, F> {
             && let Some(path) = node.path(process)
         {
             node.lose(&path, Loss::PROCESS);
+            node.runtime().attest_failed_process(process);
             node.failure(StopTimedOut(path, limit))
                 .report(Severity::Error);
             node.kill(process);

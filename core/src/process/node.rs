@@ -543,6 +543,7 @@ impl<R: Runtime> Node<R> {
                 path,
                 reason,
             };
+            self.0.runtime.attest_failed_process(process);
             self.failure(unhandled).report(Severity::Error);
         }
         for watcher in effects.external {

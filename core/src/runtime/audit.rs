@@ -320,7 +320,7 @@ pub enum FailureEvidence {
         /// Whether the thread is unwinding.
         panicking: bool,
     },
-    /// The next incident concerns the process with this path, or the cluster child `TYPE/NAME`.
+    /// The next incident concerns the process with this path or ID, or the cluster child `TYPE/NAME`.
     Concerns(Label),
     /// A node has accounted for work that it had accepted, and neither done nor passed on.
     Lost {
@@ -429,6 +429,11 @@ impl AnyRuntime {
     pub(crate) fn attest_concern(&self, child: &Key) {
         let name = || child.path().into();
         self.attest(|| Evidence::Failure(FailureEvidence::Concerns(name())));
+    }
+
+    /// Attests that the next incident concerns a process.
+    pub(crate) fn attest_failed_process(&self, process: ProcessId) {
+        self.attest(|| Evidence::Failure(FailureEvidence::Concerns(process.to_string().into())));
     }
 }
 

@@ -317,6 +317,9 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     }
 
     fn settle(&mut self, failure: ChildFailed, handling: Handling) {
+        if let (Handling::Report(_), Some(process)) = (&handling, failure.process()) {
+            self.context.runtime().attest_failed_process(process);
+        }
         let is_logged = failure.is_logged();
         let Err(failure) = self.context.track_failure::<Infallible, _>(Err(failure));
         match handling {

@@ -273,6 +273,16 @@ pub enum ChildFailed {
 }
 
 impl ChildFailed {
+    /// Returns the child's process, unless it failed to start.
+    pub(super) const fn process(&self) -> Option<ProcessId> {
+        match self {
+            Self::Ended { process, .. }
+            | Self::Stop { process, .. }
+            | Self::StopTimedOut { process, .. } => Some(*process),
+            Self::Start { .. } => None,
+        }
+    }
+
     /// Returns `true` if another event (the process exit, the failed start or the kill)
     /// logs the same information.
     pub(super) const fn is_logged(&self) -> bool {

@@ -79,17 +79,22 @@ impl Incidents {
             return;
         };
         let (on, what, holder) = (incident.on, &incident.what, incident.holder.or(by));
-        // Most incidents name their subject only in their text.
+        // Peers, and the subjects for which there is no evidence, are named only in the text.
         let words = || what.split([' ', ',', ':', ';', '`', '(', ')']);
         let programs = case.programs;
         let is_warning = incident.severity == Severity::Warning;
-        let is_of_program = match &incident.concerns {
+        let is_identified = match &incident.concerns {
             Some(subject) => programs.includes_name(on, subject),
-            None => {
-                holder.is_some_and(|holder| programs.includes(holder))
-                    || words().any(|word| programs.includes_name(on, word))
-            }
+            None => holder.is_some_and(|holder| programs.includes(holder)),
         };
+        let is_of_program = is_identified
+            || incident.concerns.is_none() && words().any(|word| programs.includes_name(on, word));
+        if is_of_program {
+            case.count(
+                "an incident's program is known without its text",
+                is_identified,
+            );
+        }
         let path = holder.and_then(|holder| programs.path(holder));
         let is_of_save = is_warning && path.is_some_and(|path| self.unsaved.contains(path));
         let is_matched = self.announced.remove(&on) || is_of_program || is_of_save;

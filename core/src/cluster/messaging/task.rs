@@ -135,6 +135,7 @@ impl Tasks {
                 caller,
                 reason,
             };
+            node.runtime().attest_failed_process(process);
             node.failure(failed).report(Severity::Warning);
         }
     }

@@ -90,6 +90,12 @@ fn incident_needs_its_own_program() {
     {
         let concerned = hostile().evidence(FailureEvidence::Concerns(name.into()));
         concerned.incident(Severity::Error, "failed").ends(expected);
+        let subject = FailureEvidence::Concerns(instance.to_string().into());
+        let mentions = format!("{instance} failed after {A}");
+        let identified = hostile().evidence(subject);
+        identified
+            .incident(Severity::Error, &mentions)
+            .ends(expected);
         let named = hostile().incident(Severity::Error, &format!("{instance} failed"));
         named.ends(expected);
         let by = FailureEvidence::Settling {
