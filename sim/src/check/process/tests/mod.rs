@@ -2,6 +2,7 @@
 
 mod error_accounting;
 mod exits;
+mod near_misses;
 mod orphans;
 mod receipts;
 mod signals;

@@ -1,0 +1,255 @@
+//! Evidence for the two guarantees that is almost sufficient: at the wrong receiver, in the wrong
+//! state, or too late.
+
+use steadfast::__private::audit::{Evidence, FailureEvidence};
+use steadfast::event::{Event, FailureEvent, ProcessEvent};
+use steadfast::failure::{Settlement, Severity};
+use steadfast::process::ExitReason;
+use steadfast::supervision::Strategy;
+
+use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::{Checker, ErrorAccounting, Orphans};
+
+const NORMAL: ExitReason = ExitReason::Normal;
+
+/// Asserts that the traces pass if they are `valid`, and otherwise violate `invariant` first. Each
+/// continues with `end`.
+#[track_caller]
+fn assert_rule<C: Checker + Default>(
+    invariant: &str,
+    end: fn(Trace) -> Trace,
+    valid: Vec<Trace>,
+    near_misses: Vec<Trace>,
+) {
+    for (traces, expected) in [(valid, None), (near_misses, Some(invariant))] {
+        for (case, trace) in traces.into_iter().enumerate() {
+            let violated = end(trace.on(1, 1)).violated(&mut C::default());
+            assert_eq!(
+                violated.first().map(String::as_str),
+                expected,
+                "case {case}"
+            );
+        }
+    }
+}
+
+fn attest(trace: Trace, evidence: impl FnOnce(&Trace) -> FailureEvidence) -> Trace {
+    let evidence = evidence(&trace);
+    trace.audited(Evidence::Failure(evidence))
+}
+
+/// Process `by` settles failure 1.
+fn settle(trace: Trace, by: u64, how: Settlement, panicking: bool) -> Trace {
+    let by = Some(trace.process(by));
+    attest(trace, |_| FailureEvidence::Settling { by, panicking }).settled_as(1, how)
+}
+
+/// Starts node 2, with the same local IDs as [`Trace::top`].
+fn second_node(trace: Trace) -> Trace {
+    trace.on(2, 1).started().spawned(1, 0, "top")
+}
+
+#[test]
+fn top_level_process_must_itself_exit_before_its_node_stops() {
+    assert_rule::<Orphans>(
+        "nothing_lives_after_a_stop",
+        |trace| trace.stopped(true),
+        vec![Trace::top().exited(1, NORMAL)],
+        vec![
+            Trace::top().spawned(2, 0, "other").exited(2, NORMAL),
+            second_node(Trace::top()).exited(1, NORMAL),
+            second_node(Trace::top()).crashed(),
+            Trace::tree(Strategy::OneForOne, &[]).supervisor_stopping(1),
+            Trace::top().stopped(true).exited(1, NORMAL),
+        ],
+    );
+}
+
+#[test]
+fn child_must_itself_exit_before_its_parent() {
+    let tree = || Trace::tree(Strategy::OneForOne, &["a", "b"]).exited(3, NORMAL);
+    assert_rule::<Orphans>(
+        "no_child_outlives_its_parent",
+        |trace| trace.exited(1, NORMAL),
+        vec![tree().exited(2, NORMAL)],
+        vec![
+            tree(),
+            tree().spawned(4, 2, "top/a/inner").exited(4, NORMAL),
+            second_node(tree()).spawned(2, 1, "top/a").exited(2, NORMAL),
+            tree().child_stopping(1, "a", 2, GRACEFUL),
+            tree().child_killed(1, "a", 2),
+            tree().exited(1, NORMAL).exited(2, NORMAL),
+        ],
+    );
+}
+
+#[test]
+fn parent_must_be_alive_in_the_incarnation_of_its_child() {
+    let child_of = |node, incarnation| {
+        let parent = Some(Trace::new().on(node, incarnation).process(1));
+        let trace = Trace::top();
+        let process = trace.process(2);
+        let path = "top/a".into();
+        trace.core(Event::Process(ProcessEvent::Spawned {
+            process,
+            parent,
+            path,
+        }))
+    };
+    assert_rule::<Orphans>(
+        "born_under_the_living",
+        |trace| trace,
+        vec![child_of(1, 1)],
+        vec![child_of(2, 1), child_of(1, 0)],
+    );
+}
+
+#[test]
+fn raw_task_must_itself_end_promptly_after_its_spawner() {
+    let detached = || {
+        let spawned = Trace::top().task_spawned(2, 1, "pump");
+        spawned.task_spawned(3, 0, "other").exited(1, NORMAL)
+    };
+    assert_rule::<Orphans>(
+        "no_task_outlives_its_owner",
+        |trace| trace.after(60).note("later"),
+        vec![detached().task_ended(2), detached().paused(1)],
+        vec![
+            detached().task_ended(3),
+            second_node(detached())
+                .task_spawned(2, 1, "pump")
+                .task_ended(2),
+            second_node(detached()).paused(2),
+            second_node(detached()).crashed(),
+            detached().after(51).task_ended(2),
+        ],
+    );
+}
+
+#[test]
+fn failure_must_itself_be_settled_before_its_node_stops() {
+    let open = || Trace::top().delivered(1, 1);
+    assert_rule::<ErrorAccounting>(
+        "every_failure_is_settled",
+        |trace| trace.stopped(true),
+        vec![open().settled(1), open().crashed()],
+        vec![
+            open().delivered(2, 1).settled(2),
+            second_node(open()).delivered(1, 1).settled(1),
+            open().on(1, 2).delivered(1, 0).settled(1),
+            second_node(open()).crashed(),
+            open().incident(1, Severity::Error),
+            open().exited(1, NORMAL),
+            open().stopped(true).settled(1),
+        ],
+    );
+}
+
+#[test]
+fn reported_failure_needs_an_earlier_incident_with_its_id() {
+    let open = || Trace::top().delivered(1, 1);
+    let without_id = Event::Failure(FailureEvent::Incident {
+        severity: Severity::Error,
+        failure: None,
+        what: "failure 1".into(),
+    });
+    assert_rule::<ErrorAccounting>(
+        "what_is_reported_is_an_incident",
+        |trace| trace.settled_as(1, Settlement::Reported),
+        vec![open().incident(1, Severity::Error)],
+        vec![
+            open().delivered(2, 1).settled(2),
+            second_node(open()).delivered(1, 1).settled(1),
+            open().core(without_id),
+            Trace::top().incident(1, Severity::Error).delivered(1, 1),
+        ],
+    );
+}
+
+#[test]
+fn result_of_a_task_must_be_received_after_it_is_returned() {
+    let receive =
+        |trace, ordinal| attest(trace, |it| FailureEvidence::Received(it.failure(ordinal)));
+    let returns = |trace: Trace| {
+        let sent = attest(trace, |it| FailureEvidence::InTransit(it.failure(1)));
+        settle(sent, 1, Settlement::Returned, false)
+    };
+    let held = || Trace::top().delivered(1, 1);
+    assert_rule::<ErrorAccounting>(
+        "a_returned_failure_is_received",
+        |trace| trace.stopped(true),
+        vec![
+            receive(returns(held()), 1),
+            returns(held()).incident(1, Severity::Error),
+            // Its holder has called `into_error`.
+            settle(held(), 1, Settlement::Returned, false),
+        ],
+        vec![
+            receive(returns(held()), 2),
+            receive(second_node(returns(held())), 1),
+            returns(held()).incident(2, Severity::Error),
+            returns(held()).exited(1, ExitReason::Killed),
+            returns(receive(held(), 1)),
+            receive(returns(held()).stopped(true), 1),
+        ],
+    );
+}
+
+#[test]
+fn failure_ends_with_its_holder_only_during_a_panic_or_after_its_interruption() {
+    let held = || Trace::top().delivered(1, 1);
+    let ends = |trace, panicking| settle(trace, 1, Settlement::EndedWithHolder, panicking);
+    let interrupt = |trace| attest(trace, |it| FailureEvidence::Interrupted(it.process(1)));
+    assert_rule::<ErrorAccounting>(
+        "a_failure_ends_only_with_its_holder",
+        |trace| trace.note("later"),
+        vec![ends(held(), true), ends(interrupt(held()), false)],
+        vec![
+            ends(interrupt(second_node(held())).on(1, 1), false),
+            interrupt(ends(held(), false)),
+        ],
+    );
+}
+
+#[test]
+fn failed_remote_task_needs_an_incident_on_its_node_before_its_parent_exits() {
+    let parent = || {
+        attest(Trace::top(), |it| {
+            FailureEvidence::ReportsChildren(it.process(1))
+        })
+    };
+    let fail = |trace: Trace, child| {
+        let reason = ExitReason::failed("failure 1");
+        let exited = trace
+            .spawned(child, 1, "top/task")
+            .exited(child, reason.clone());
+        attest(exited, |it| FailureEvidence::Signalled {
+            to: it.process(1),
+            from: Some(it.process(child)),
+            is_child_exit: true,
+            reason,
+        })
+    };
+    let report = |trace: Trace, what: &str| {
+        let incident = FailureEvent::Incident {
+            severity: Severity::Warning,
+            failure: Some(trace.failure(9)),
+            what: what.into(),
+        };
+        trace.core(Event::Failure(incident))
+    };
+    let text = "the task failed: error: failure 1";
+    let failed = || fail(parent(), 2);
+    assert_rule::<ErrorAccounting>(
+        "a_supervisor_settles_each_failed_child",
+        |trace| trace.exited(1, NORMAL),
+        vec![report(failed(), text)],
+        vec![
+            report(failed(), "the task failed: error: failure 2"),
+            report(second_node(failed()), text),
+            report(fail(failed(), 3), text),
+            fail(report(parent(), text), 2),
+            report(failed().exited(1, NORMAL), text),
+        ],
+    );
+}
