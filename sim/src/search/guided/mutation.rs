@@ -56,6 +56,21 @@ fn is_same_kind(a: Fault, b: Fault) -> bool {
     }
 }
 
+/// Returns whether `original` shows that the scenario permits the target and duration of `episode`.
+///
+/// A limit may depend on the kind of target, as for the downtime of one node and of all. A fault with
+/// a permanent effect may be permitted only on one node.
+fn is_permitted_by(episode: &Episode, original: &Episode) -> bool {
+    let is_wipe = episode.fault == Fault::Crash { wipe_disk: true };
+    let has_target = if is_wipe || episode.duration.is_none() {
+        episode.fault == original.fault && episode.target == original.target
+    } else {
+        discriminant(&episode.target) == discriminant(&original.target)
+    };
+    let length = |episode: &Episode| episode.duration.unwrap_or(Duration::MAX);
+    has_target && length(episode) <= length(original)
+}
+
 /// Returns the period in which an episode may be active.
 fn period(episode: &Episode) -> Range<Duration> {
     match episode.start {
@@ -104,6 +119,9 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
         EpisodeChange::Retarget => retarget(&mut episode, &alike, key),
         EpisodeChange::Stretch => stretch(&mut episode, &alike, key),
         EpisodeChange::Move | EpisodeChange::Repeat => move_episode(&mut episode, &alike, key),
+    }
+    if !alike.iter().any(|other| is_permitted_by(&episode, other)) {
+        return;
     }
     let target = episode.target.clone();
     if change == EpisodeChange::Repeat && changed.len() < EPISODES_MAX {

@@ -107,6 +107,36 @@ fn mutation_neither_stacks_faults_nor_lengthens_them() {
 }
 
 #[test]
+fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
+    let during = |fault, target, start, end| {
+        Episode::during(
+            fault,
+            target,
+            Duration::from_secs(start)..Duration::from_secs(end),
+        )
+    };
+    let on = |node| Target::Node(NodeId(node));
+    let wipe = Fault::Crash { wipe_disk: true };
+    let mut plan = Plan::new("guided", 0, 3);
+    plan.episodes = vec![
+        during(Fault::Pause, on(1), 0, 1),
+        during(Fault::Pause, Target::All, 20, 35),
+        during(wipe, on(3), 40, 41),
+        during(Fault::Crash { wipe_disk: false }, on(2), 50, 51),
+    ];
+    for seed in 0..500 {
+        for episode in mutate(&plan, Key::new(seed, "test")).episodes {
+            let is_short = episode.duration <= Some(Duration::from_secs(1));
+            assert!(is_short || episode.target == Target::All, "{episode:?}");
+            assert!(
+                episode.fault != wipe || episode.target == on(3),
+                "{episode:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn plans_with_new_coverage_are_kept_and_mutated() {
     let mut guide = Guide::new(7);
     let mut plans = Vec::new();
