@@ -33,7 +33,7 @@ enum DirectoryError {
 }
 
 /// The source of a change of the view.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     Load,
     Watch,

@@ -338,9 +338,7 @@ async fn supervise(
                         metrics.running_state.clone(),
                     )
                 };
-                if let Some(term) = term
-                    && last_term != Some(term)
-                {
+                if let Some(term) = term.filter(|term| last_term != Some(*term)) {
                     last_term = Some(term);
                     replica.events.led(term);
                 }
