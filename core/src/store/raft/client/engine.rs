@@ -1,16 +1,16 @@
 //! Client-side request handling: forwarding to the leader, retries and timeouts.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::dedup::Dedup;
 use crate::runtime::{
     AnyRuntime, Clock, Identity, NodeId, RequestError, Requester, Timestamp, timeout,
 };
-use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
+use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
 use crate::store::permit::{Permit, Permits};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::Replica;
@@ -27,15 +27,6 @@ const SEARCH_AFTER: u32 = 2;
 
 /// The longest wait for the leader's response to one attempt, in election timeouts.
 const ATTEMPT_ELECTIONS_MAX: u32 = 4;
-
-/// The deduplication identity of this node, under which each of its proposals is applied at most
-/// once. It is unrelated to the sessions of `coordination`, which are leases.
-#[derive(Default)]
-struct DedupSession {
-    id: Option<SessionId>,
-    last_serial: u64,
-    open: BTreeSet<u64>,
-}
 
 /// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,20 +63,8 @@ pub(crate) struct RaftEngine {
     replica: Mutex<Option<Arc<Replica>>>,
     /// Opened once: requests in flight may outlive a run.
     pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
-    session: Mutex<DedupSession>,
+    dedup: Dedup,
     in_flight: Permits,
-}
-
-/// The serial number of a pending proposal. Dropping it withdraws the proposal.
-struct Serial<'a> {
-    session: &'a Mutex<DedupSession>,
-    serial: u64,
-}
-
-impl Drop for Serial<'_> {
-    fn drop(&mut self) {
-        self.session.lock().open.remove(&self.serial);
-    }
 }
 
 impl RaftEngine {
@@ -99,7 +78,7 @@ impl RaftEngine {
             options,
             replica: Mutex::new(None),
             requester: Mutex::new(None),
-            session: Mutex::default(),
+            dedup: Dedup::default(),
             in_flight: Permits::default(),
         }
     }
@@ -150,70 +129,35 @@ impl RaftEngine {
     ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
         let _permit = self.permit()?;
         let deadline = self.runtime.now() + limit;
-        let (session, serial, answered) = loop {
-            let session = self.session(deadline, limit).await?;
-            if let Some((serial, answered)) = self.next_serial(session) {
-                break (session, serial, answered);
+        let guard = loop {
+            match self.dedup.next_stamp() {
+                Some(guard) => break guard,
+                None => self.dedup.open(self.open_session(deadline, limit).await?),
             }
         };
-        let stamp = Some(Stamp {
-            session,
-            serial: serial.serial,
-            answered,
-        });
+        let stamp = Some(guard.stamp);
         let proposal = Proposal { stamp, command };
         let response = self.propose_until(&proposal, deadline, limit).await;
         if response == Ok(Err(Refusal::SessionForgotten)) {
-            let mut current = self.session.lock();
-            if current.id == Some(session) {
-                current.id = None;
-            }
+            self.dedup.forget(guard.stamp.session);
         }
         response
     }
 
-    /// Returns this node's session, opening one if necessary.
-    async fn session(
+    async fn open_session(
         &self,
         deadline: Timestamp,
         limit: Duration,
     ) -> Result<SessionId, RequestFailure> {
-        if let Some(session) = self.session.lock().id {
-            return Ok(session);
-        }
         let proposal = Proposal::from(Command::OpenSession);
         // Retries may open extra sessions; the store evicts unused ones.
         let opened = self.propose_until(&proposal, deadline, limit).await;
         match opened {
-            Ok(Ok(machine::Response::Opened(opened))) => {
-                let mut session = self.session.lock();
-                // Another request may have opened one meanwhile.
-                if session.id.is_none() {
-                    session.id = Some(opened);
-                    session.last_serial = 0;
-                    session.open.clear();
-                }
-                Ok(session.id.unwrap_or(opened))
-            }
+            Ok(Ok(machine::Response::Opened(opened))) => Ok(opened),
             // The command itself was not proposed.
             Ok(_) | Err(RequestFailure::Unknown(_)) => Err(Unavailable::TimedOut { limit }.into()),
             Err(unavailable) => Err(unavailable),
         }
-    }
-
-    /// Allocates a serial number, and returns it with the value for [`Stamp::answered`]. Returns
-    /// `None` if another request found the session evicted.
-    fn next_serial(&self, id: SessionId) -> Option<(Serial<'_>, u64)> {
-        let mut session = self.session.lock();
-        if session.id != Some(id) {
-            return None;
-        }
-        session.last_serial += 1;
-        let serial = session.last_serial;
-        session.open.insert(serial);
-        let answered = session.open.first().map_or(0, |oldest| oldest - 1);
-        let session = &self.session;
-        Some((Serial { session, serial }, answered))
     }
 
     async fn propose_until(

@@ -2,10 +2,12 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `engine.rs` | forwarding to the leader, retries, timeouts and deduplication |
+//! | `engine.rs` | forwarding to the leader, retries and timeouts |
+//! | `dedup.rs` | the stamps by which the store applies a retried proposal only once |
 //! | `operations.rs` | the operations of [`Engine`](crate::store::Engine) |
 //! | `leader_calls.rs` | membership changes and leadership transfer |
 
+mod dedup;
 mod engine;
 pub(super) mod leader_calls;
 mod operations;
