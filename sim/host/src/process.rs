@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{self, Path, PathBuf};
 use std::process::Termination;
 use std::time::Duration;
@@ -286,5 +287,25 @@ pub(crate) fn find_executable(program: &Path) -> Option<PathBuf> {
             .map(|directory| directory.join(program))
             .collect()
     };
-    path::absolute(candidates.iter().find(|path| path.is_file())?).ok()
+    path::absolute(first_executable(&candidates)?).ok()
+}
+
+fn first_executable(candidates: &[PathBuf]) -> Option<&PathBuf> {
+    let mut files = candidates.iter().filter(|path| path.is_file());
+    let is_executable =
+        |path: &&PathBuf| (path.metadata()).is_ok_and(|status| status.mode() & 0o111 != 0);
+    // A file without that permission is a last resort, for which the caller reports the cause.
+    files.clone().find(is_executable).or_else(|| files.next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_file_does_not_hide_a_later_executable() {
+        let candidates = ["/missing", "/etc/passwd", "/bin/sh"].map(PathBuf::from);
+        assert_eq!(first_executable(&candidates), Some(&candidates[2]));
+        assert_eq!(first_executable(&candidates[..2]), Some(&candidates[1]));
+    }
 }

@@ -115,6 +115,10 @@ pub(super) fn process(
     })
 }
 
+fn lacks_permission(program: &Path) -> bool {
+    (program.metadata()).is_ok_and(|status| status.permissions().mode() & 0o111 == 0)
+}
+
 /// Returns the path of `program`, which is the first word of `command`.
 fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mistake> {
     let local: PathBuf = directory.join(program).components().collect();
@@ -123,8 +127,9 @@ fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mist
     let found = if program.contains('/') {
         Some(local.clone()).filter(|path| path.is_file())
     } else {
-        let mut candidates = searched.map(|searched| searched.join(program));
-        candidates.find(|path| path.is_file())
+        let candidates = searched.map(|searched| searched.join(program));
+        // As in a shell, a plain file does not hide a later executable.
+        (candidates.filter(|path| path.is_file())).min_by_key(|path| lacks_permission(path))
     };
     let Some(path) = found else {
         let hint = if local.is_file() {
@@ -138,10 +143,7 @@ fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mist
             hint,
         ));
     };
-    if path
-        .metadata()
-        .is_ok_and(|status| status.permissions().mode() & 0o111 == 0)
-    {
+    if lacks_permission(&path) {
         let hint = "run `chmod +x` on it, or start the command with its interpreter";
         return Err(Mistake::at(
             command,
