@@ -206,6 +206,9 @@ async fn perform(call: Call<'_>, request: &Request, description: &Description) -
             let data = io::Data::Process(&buffers);
             file::write(call, description, data, Some(offset), durability).await
         }
+        WRITE | WRITE_VECTORS => {
+            return hints::refuse(call, "`io_submit` with `RWF_APPEND`", Errno::EINVAL);
+        }
         SYNC | SYNC_DATA => file::sync(call, request.descriptor).await,
         other => return hints::refuse(call, &format!("`io_submit` {other}"), Errno::EINVAL),
     };

@@ -438,6 +438,11 @@ pub(super) async fn set_times(call: Call<'_>, at: At, times: u64, flags: i32) ->
             .memory
             .words(times.wrapping_add(size_of::<libc::timespec>() as u64))?,
     };
+    if nanoseconds >= SECOND && !matches!(nanoseconds as i64, libc::UTIME_OMIT | libc::UTIME_NOW) {
+        return fail(Errno::EINVAL);
+    }
+    // Times are unsigned here, so one before 1970 becomes the earliest.
+    let seconds = (seconds as i64).max(0) as u64;
     let set = |attributes: &mut Attributes, _: &Metadata, now| match nanoseconds as i64 {
         libc::UTIME_OMIT => {}
         libc::UTIME_NOW => attributes.modified = now,
