@@ -203,7 +203,9 @@ fn escaped(text: &str) -> String {
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
             '\'' => escaped.push_str("&apos;"),
-            '\n' => escaped.push('\n'),
+            '\n' | '\t' => escaped.push(char),
+            // A parser would turn the character itself into a newline.
+            '\r' => escaped.push_str("&#13;"),
             '\u{fffe}' | '\u{ffff}' => escaped.push(char::REPLACEMENT_CHARACTER),
             control if control.is_control() => escaped.push(char::REPLACEMENT_CHARACTER),
             other => escaped.push(other),
@@ -222,7 +224,7 @@ mod tests {
         assert_eq!(
             escaped(hostile),
             "]]&gt; &lt;a href=&quot;x&quot;&gt;&amp;amp;&lt;/a&gt; &apos;q&apos; \
-             \u{fffd}\u{fffd}[31m\u{fffd}\u{fffd}\u{fffd}\nend"
+             \u{fffd}\u{fffd}[31m\u{fffd}\t&#13;\nend"
         );
     }
 }
