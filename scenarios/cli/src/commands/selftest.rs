@@ -8,7 +8,7 @@ use std::sync::Arc;
 use clap::Args;
 use steadfast_sim::__private::isolation::OTHER_ENVIRONMENT;
 use steadfast_sim::sweep::{Keep, Seeds, Source, run_isolated};
-use steadfast_sim::trace::{Difference, file, first_difference};
+use steadfast_sim::trace::{file, first_difference};
 use steadfast_sim::{Build, Scenario};
 
 use crate::catalogue::Catalogue;
@@ -77,7 +77,7 @@ pub(super) fn selftest(
         let right = read_digests(&mut second)?;
         let differs = left.iter().zip(&right).find(|(left, right)| left != right);
         if let Some((left, right)) = differs {
-            write_divergence(name, left, right, output)?;
+            write_divergence(name, left, right, &watchdog, output)?;
             worst = ExitCode::Diverged;
         } else if left.len() == right.len() && left.len() as u64 == arguments.seeds.count() {
             let count = left.len();
@@ -139,12 +139,14 @@ fn write_divergence(
     name: &str,
     left: &SeedDigest,
     right: &SeedDigest,
+    watchdog: &[String],
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let seed = &left.seed;
+    let mut args = vec!["trace", name, "--seed", seed, "--format", "json"];
+    args.extend(watchdog.iter().map(String::as_str));
     let mut difference = None;
     for _ in 0..ATTEMPTS_MAX {
-        let args = ["trace", name, "--seed", seed, "--format", "json"];
         let first = spawn(&args, &[])?;
         let second = spawn(&args, OTHER_ENVIRONMENT)?;
         difference = first_difference(&trace(first)?, &trace(second)?);
@@ -152,17 +154,20 @@ fn write_divergence(
             break;
         }
     }
-    let difference = difference.unwrap_or_else(|| Difference {
-        index: 0,
-        expected: left.result.clone(),
-        found: right.result.clone(),
-    });
     output.line(format!(
         "{name} seed {seed}: runs diverged between two processes"
     ));
-    output.line(format!("  first difference: record {}", difference.index));
-    output.line(format!("  first process:  {}", difference.expected));
-    output.line(format!("  second process: {}", difference.found));
+    let (first, second) = if let Some(difference) = &difference {
+        output.line(format!("  first difference: record {}", difference.index));
+        (&difference.expected, &difference.found)
+    } else {
+        output.line(format!(
+            "  first difference: unknown, because {ATTEMPTS_MAX} further pairs of runs agreed"
+        ));
+        (&left.result, &right.result)
+    };
+    output.line(format!("  first process:  {first}"));
+    output.line(format!("  second process: {second}"));
     output.line(format!(
         "  reproduce with: {} selftest {name} --seeds {seed}",
         program()
