@@ -3,6 +3,7 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -66,7 +67,7 @@ impl TokioHarness {
     async fn addresses() -> BTreeMap<NodeId, SocketAddr> {
         let mut addresses = BTreeMap::new();
         for node in NODES {
-            let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+            let any = SocketAddr::new(IpAddr::V4(own_loopback_address()), 0);
             let network = TcpNetwork::bind(any).await.unwrap();
             addresses.insert(node, network.local_address());
         }
@@ -110,6 +111,19 @@ impl TokioHarness {
         };
         RunningNode { executor, runtime }
     }
+}
+
+/// Returns an address for one node. Its port is free before each start, and on a shared address, a
+/// parallel test could take that for longer than a case may last. Only Linux has more than one.
+fn own_loopback_address() -> Ipv4Addr {
+    static NODES_STARTED: AtomicU16 = AtomicU16::new(1);
+    if !cfg!(target_os = "linux") {
+        return Ipv4Addr::LOCALHOST;
+    }
+    let [high, low] = NODES_STARTED.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+    // nextest runs each test in a process of its own.
+    let process = u8::try_from(1 + std::process::id() % 254).unwrap();
+    Ipv4Addr::new(127, process, high, low)
 }
 
 /// Listens on the node's own executor, so that the listener stops with it.
