@@ -78,8 +78,8 @@ pub(crate) enum Recovered {
 /// Checks a log against its mark. Returns the value of [`LogContent::suspect`] if its end is in
 /// doubt. `mark` is the result of [`last_mark`].
 ///
-/// `durable_writes` is an exact mark that an earlier run has left in memory. It is never behind the
-/// file, and so takes precedence.
+/// `durable_writes` is an exact mark that an earlier run has left in memory. It applies only if the
+/// log ends there, because the files may have been replaced since, as by a restore.
 fn check_log(
     log: &LogContent,
     tail: Tail,
@@ -99,16 +99,15 @@ fn check_log(
     {
         return Err(Loss::Entries(missing));
     }
-    let marked_writes = mark.map(|(mark, _)| mark.writes).max(durable_writes);
-    if let Some(expected) = marked_writes.filter(|marked| *marked > log.writes) {
-        let found = log.writes;
-        return Err(Loss::Writes { found, expected });
-    }
     let vote = Some(log.vote.unwrap_or_default());
     match (mark, tail) {
+        (Some((mark, _)), _) if mark.writes > log.writes => Err(Loss::Writes {
+            found: log.writes,
+            expected: mark.writes,
+        }),
         (_, Tail::Intact) => Ok(None),
         // The log has every write up to an exact mark, so its torn end was not acknowledged.
-        _ if durable_writes.is_some() => Ok(None),
+        (Some(_), _) if durable_writes == Some(log.writes) => Ok(None),
         (Some((mark, true)), _) if mark.is_exact => Ok(None),
         (Some((_, true)), _) => Ok(vote),
         // Both files may have lost a vote, so no later leader is known to be complete.
@@ -230,7 +229,7 @@ mod tests {
             (7, Tail::Interrupted, Some((mark(7, true), true)), Ok(None)),
             (7, Tail::Torn, Some((mark(5, false), true)), Ok(Some(vote))),
             (7, Tail::Torn, Some((mark(7, true), false)), unbounded),
-            (7, Tail::Intact, Some((mark(8, true), true)), cut.clone()),
+            (7, Tail::Intact, Some((mark(8, true), true)), cut),
             (7, Tail::Intact, None, Ok(None)),
             (7, Tail::Torn, None, Err(Loss::Log)),
             (0, Tail::Torn, None, Ok(Some(vote))),
@@ -240,15 +239,15 @@ mod tests {
             assert_eq!(verdict, expected, "{tail:?} {mark:?}");
         }
 
-        // A mark in memory is exact, whatever the state of the file.
-        let lagging = mark(5, false);
-        for file in [Some((lagging, true)), Some((lagging, false)), None] {
-            for tail in [Tail::Intact, Tail::Torn, Tail::Interrupted] {
-                let check = |durable| check_log(&log(7), tail, file, Some(durable), None);
-                assert_eq!(check(6), Ok(None));
-                assert_eq!(check(7), Ok(None));
-                assert_eq!(check(8), cut);
-            }
+        // A mark in memory counts only for a log that ends there.
+        let lagging = Some((mark(5, false), true));
+        for (tail, durable, expected) in [
+            (Tail::Torn, 7, None),
+            (Tail::Torn, 8, Some(vote)),
+            (Tail::Intact, 8, None),
+        ] {
+            let verdict = check_log(&log(7), tail, lagging, Some(durable), None);
+            assert_eq!(verdict, Ok(expected), "{tail:?} {durable}");
         }
     }
 }

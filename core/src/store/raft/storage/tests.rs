@@ -308,24 +308,6 @@ fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
 }
 
 #[test]
-fn log_without_the_last_durable_write_of_the_previous_run_is_lost() {
-    run(0, async |node| {
-        let node = node.erased();
-        let durable = DurableWrites::default();
-        tear_busy_log(&node, &durable).await;
-        let expected = durable.get().unwrap();
-        let file = files(&node).list("log").await.unwrap().pop().unwrap();
-        let bytes = node.runtime().read(&file).await.unwrap();
-        // This removes the torn end and one byte of the last durable write.
-        let cut = &bytes[..bytes.len() - 6];
-        node.runtime().replace(&file, cut).await.unwrap();
-        let found = expected - 1;
-        let loss = start_run(&node, &durable).await.err();
-        assert_eq!(loss, Some(Loss::Writes { found, expected }));
-    });
-}
-
-#[test]
 fn parts_of_interrupted_snapshots_are_removed_before_the_next_is_written() {
     run(0, async |node| {
         let node = node.erased();
