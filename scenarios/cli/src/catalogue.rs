@@ -136,6 +136,7 @@ impl Catalogue {
         named.cloned().ok_or_else(|| {
             let names = self.iter().map(|entry| entry.scenario.name());
             let hint = match suggestions(name, names).as_slice() {
+                _ if name.contains(['/', '.']) => "if this is a file, check its path".to_owned(),
                 [] => "run `list` to see all scenarios".to_owned(),
                 suggestions => format!("did you mean {}?", suggestions.join(" or ")),
             };

@@ -23,7 +23,7 @@ pub enum SeedsError {
         text: String,
     },
     /// A bound is not a valid seed.
-    #[error("{text:?} is not a seed: {source}")]
+    #[error("{text:?} is not a seed: {source}; for a range, write A..B")]
     Number {
         /// The input.
         text: String,
