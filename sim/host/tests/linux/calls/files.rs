@@ -122,7 +122,7 @@ on_both_kernels! {
         assert!(after.modified()? > before.modified()? && after.created().ok() == before.created().ok());
         assert!(after.modified()?.elapsed()? < 60_000 * MILLISECOND);
         let invalid = nix::sys::time::TimeSpec::new(0, 1_000_000_000);
-        assert_eq!(nix::sys::stat::futimens(&file, &invalid, &invalid), Err(nix::errno::Errno::EINVAL));
+        assert_eq!(nix::sys::stat::futimens(&file, &invalid, &invalid), Err(Errno::EINVAL));
         file.set_modified(SystemTime::UNIX_EPOCH + MILLISECOND * 5_000)?;
         file.set_permissions(Permissions::from_mode(0o751))?;
         fs::remove_file(&path)?;
