@@ -27,7 +27,8 @@ struct Child {
     state: State,
     /// The process most recently requested to stop.
     stop_requested: Option<ProcessId>,
-    /// Whether it has exceeded its own restart limit since it last started.
+    /// Whether it has exceeded its own restart limit since its last start attempt. A request or a
+    /// restart of its group can make another, to which the limit applies anew.
     given_up: bool,
 }
 
@@ -108,6 +109,7 @@ impl Child {
                 self.given_up = false;
             }
             E::ChildStartFailed { .. } => {
+                self.given_up = false;
                 self.state = match self.restart {
                     Restart::Temporary => State::StartFailed,
                     Restart::Permanent | Restart::Transient => State::NeedsRestart,

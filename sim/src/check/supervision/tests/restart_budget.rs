@@ -176,6 +176,12 @@ fn restart_of_child_above_its_own_limit_is_reported() {
     assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
     let on_request = restart(given_up().start_child(1, "a", 3), 3, 1);
     assert!(violated(on_request).is_empty());
+    let attempted = || given_up().start_failed(1, "a");
+    let retried = attempted().scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    assert!(violated(retried).is_empty());
+    let again = attempted().limit_exceeded(1, "a").scheduled(1, "a", 0, 1);
+    let again = again.start_child(1, "a", 3);
+    assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
 }
 
 #[test]
