@@ -177,7 +177,7 @@ impl ClusterChildren {
         } else {
             return;
         }
-        // Recovery starts anew after each disturbance.
+        // Recovery starts again after each disturbance.
         self.missing.clear();
     }
 

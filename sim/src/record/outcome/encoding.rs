@@ -11,11 +11,11 @@ pub const WALL_CLOCK: &str = "wall clock";
 /// The cause of an [`Outcome::Stalled`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StallBound {
-    /// The time limit of the safety phase.
+    /// The timeout of the safety phase.
     Safety,
-    /// The time limit of the liveness phase.
+    /// The timeout of the liveness phase.
     Liveness,
-    /// The time limit of the stop phase.
+    /// The timeout of the stop phase.
     Stop,
     /// The maximum number of trace records.
     Records,

@@ -28,7 +28,7 @@ struct Child {
     /// The process most recently requested to stop.
     stop_requested: Option<ProcessId>,
     /// Whether it has exceeded its own restart limit since its last start attempt. A request or a
-    /// restart of its group can make another, to which the limit applies anew.
+    /// restart of its group can make another, to which the limit applies again.
     given_up: bool,
 }
 
