@@ -17,6 +17,10 @@ use crate::system::notes::{Route, Scope};
 use crate::system::programs::Stamp;
 use crate::system::scripts::Step;
 
+super::operations! {
+    actor: call, confirm, stream, overload, flaky, delete, local, audit,
+}
+
 invariants! {
     FAILED_CALL_IS_ERROR = "a_failed_call_returns_an_error": "a failed call returns an error";
     pub(super) ACCEPTED_IS_HANDLED = "an_accepted_message_is_handled":

@@ -27,6 +27,11 @@ use crate::system::programs::{
     Stamp, echo_name,
 };
 
+super::operations! {
+    cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
+        dispatch, restart, drain, call_every_object, probe, revoke_lease,
+}
+
 invariants! {
     FAILED_TASK_IS_ERROR = "a_failed_task_returns_an_error": "a failed task returns an error";
     NOT_ABANDONED = "a_healthy_child_is_not_given_up": "a healthy child is not abandoned";

@@ -14,6 +14,11 @@ use super::{Outcome, unless};
 use crate::common::invariants;
 use crate::system::caller::Caller;
 
+super::operations! {
+    coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
+        election, counter, consensus, barrier, double_barrier, revoke_session,
+}
+
 invariants! {
     INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
     DECISION_FINAL = "a_decision_is_final": "a decided value never changes";

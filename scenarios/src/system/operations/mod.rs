@@ -72,31 +72,33 @@ const CALLS_LATER: &str = "scripted.calls_later";
 /// The operations that act as faults. The standard checkers verify less after them.
 pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 
+/// Declares the `OPERATIONS` of a component. Plans name each as `COMPONENT.FUNCTION`.
 macro_rules! operations {
-    ($($module:ident: $($name:ident),+;)+) => {
-        &[$($((
-            concat!(stringify!($module), ".", stringify!($name)),
-            |caller| Box::pin($module::$name(caller)),
-        ),)+)+]
+    ($component:ident: $($name:ident),+ $(,)?) => {
+        pub(super) const OPERATIONS: &[(&str, super::Operation)] = &[$((
+            concat!(stringify!($component), ".", stringify!($name)),
+            |caller| Box::pin($name(caller)),
+        ),)+];
     };
 }
+use operations;
 
-const OPERATIONS: &[(&str, Operation)] = operations! {
-    store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact, transfer_leadership, back_up,
-        probe;
-    coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
-        election, counter, consensus, barrier, double_barrier, revoke_session;
-    registry: register, register_many, watch, lock, scope, via;
-    supervision: tree, dynamic_children, tasks;
-    cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
-        dispatch, restart, drain, call_every_object, probe, revoke_lease;
-    actor: call, confirm, stream, overload, flaky, delete, local, audit;
-    scripted: local, in_cluster, broken_node, repair, convert, backlog, calls_later, fill_the_store;
-};
+fn all() -> impl Iterator<Item = &'static (&'static str, Operation)> {
+    let components = [
+        store::OPERATIONS,
+        coordination::OPERATIONS,
+        registry::OPERATIONS,
+        supervision::OPERATIONS,
+        cluster::OPERATIONS,
+        actor::OPERATIONS,
+        scripted::OPERATIONS,
+    ];
+    components.into_iter().flatten()
+}
 
 /// Returns the operations that may run at the same time.
 pub(super) fn names() -> Vec<&'static str> {
-    let names = OPERATIONS.iter().map(|(name, _)| *name);
+    let names = all().map(|(name, _)| *name);
     let special = [
         &[
             EVERY_OBJECT,
@@ -139,7 +141,7 @@ pub(super) fn survives_stops(name: &str) -> bool {
 }
 
 pub(super) fn find(name: &str) -> Option<Operation> {
-    let found = OPERATIONS.iter().find(|(known, _)| *known == name);
+    let found = all().find(|(known, _)| *known == name);
     found.map(|(_, operation)| *operation)
 }
 

@@ -12,6 +12,10 @@ use crate::common::invariants;
 use crate::system::caller::Caller;
 use crate::system::programs::{LookUp, NAMES};
 
+super::operations! {
+    registry: register, register_many, watch, lock, scope, via,
+}
+
 invariants! {
     RESOLVES_TO_HOLDER = "a_name_resolves_to_its_holder": "a name resolves to its holder";
 }

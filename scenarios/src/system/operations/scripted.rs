@@ -18,6 +18,10 @@ use crate::system::notes::{Note, Route, Scope};
 use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
 use crate::system::settings::{Deployment, SMALL_QUOTA};
 
+super::operations! {
+    scripted: local, in_cluster, broken_node, repair, convert, backlog, calls_later, fill_the_store,
+}
+
 invariants! {
     REPAIR_PERSISTS = "a_deleted_state_stays_deleted":
         "a repaired state is not overwritten by an earlier instance";

@@ -16,6 +16,11 @@ use super::{Outcome, unless};
 use crate::common::{Checks as _, invariants};
 use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
 
+super::operations! {
+    store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact,
+        transfer_leadership, back_up, probe,
+}
+
 invariants! {
     WRITE_VISIBLE = "a_write_is_visible": "an acknowledged write is visible";
     APPLIED_ONCE = "a_write_is_applied_once": "a write is applied at most once";

@@ -25,6 +25,10 @@ use crate::system::ledger::{member, simulator};
 use crate::system::notes::{Note, Program};
 use crate::system::programs::{Shape, behave, run_shape};
 
+super::operations! {
+    supervision: tree, dynamic_children, tasks,
+}
+
 const SHORT: Duration = Duration::from_millis(20);
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
 
