@@ -290,12 +290,17 @@ pub(crate) fn find_executable(program: &Path) -> Option<PathBuf> {
     path::absolute(first_executable(&candidates)?).ok()
 }
 
-fn first_executable(candidates: &[PathBuf]) -> Option<&PathBuf> {
-    let mut files = candidates.iter().filter(|path| path.is_file());
-    let is_executable =
-        |path: &&PathBuf| (path.metadata()).is_ok_and(|status| status.mode() & 0o111 != 0);
-    // A file without that permission is a last resort, for which the caller reports the cause.
-    files.clone().find(is_executable).or_else(|| files.next())
+/// Returns the first executable file or else the first file, for which the caller reports the cause.
+#[must_use]
+pub fn first_executable(candidates: &[PathBuf]) -> Option<&PathBuf> {
+    let files = candidates.iter().filter(|path| path.is_file());
+    files.min_by_key(|path| !is_executable(path))
+}
+
+/// Returns whether any user may execute a file.
+#[must_use]
+pub fn is_executable(path: &Path) -> bool {
+    (path.metadata()).is_ok_and(|status| status.mode() & 0o111 != 0)
 }
 
 #[cfg(test)]

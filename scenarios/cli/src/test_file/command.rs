@@ -2,9 +2,9 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use steadfast_host::__private::{first_executable, is_executable};
 use steadfast_host::Process;
 
 use super::format::Text;
@@ -115,10 +115,6 @@ pub(super) fn process(
     })
 }
 
-fn lacks_permission(program: &Path) -> bool {
-    (program.metadata()).is_ok_and(|status| status.permissions().mode() & 0o111 == 0)
-}
-
 /// Returns the path of `program`, which is the first word of `command`.
 fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mistake> {
     let local: PathBuf = directory.join(program).components().collect();
@@ -127,9 +123,8 @@ fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mist
     let found = if program.contains('/') {
         Some(local.clone()).filter(|path| path.is_file())
     } else {
-        let candidates = searched.map(|searched| searched.join(program));
-        // As in a shell, a plain file does not hide a later executable.
-        (candidates.filter(|path| path.is_file())).min_by_key(|path| lacks_permission(path))
+        let candidates = Vec::from_iter(searched.map(|searched| searched.join(program)));
+        first_executable(&candidates).cloned()
     };
     let Some(path) = found else {
         let hint = if local.is_file() {
@@ -143,7 +138,7 @@ fn find(program: &str, command: &Text, directory: &Path) -> Result<PathBuf, Mist
             hint,
         ));
     };
-    if lacks_permission(&path) {
+    if !is_executable(&path) {
         let hint = "run `chmod +x` on it, or start the command with its interpreter";
         return Err(Mistake::at(
             command,
