@@ -177,9 +177,9 @@ impl<R: Runtime> ChildSpec<R> {
 
     /// Sets a restart limit for this child, in addition to its supervisor's.
     ///
-    /// Each restart counts against both limits. A child that exceeds its own limit is not
-    /// restarted again, and its siblings keep running. If the child is significant, this
-    /// counts as its exit.
+    /// Each restart counts against both limits. A child that exceeds its own limit stays stopped
+    /// until a request or a restart of its group starts it, and its siblings keep running. If the
+    /// child is significant, this counts as its exit.
     #[must_use]
     pub fn limit(mut self, limit: RestartLimit) -> Self {
         self.policy.limit = Some(limit);
