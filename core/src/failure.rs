@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::event::{Event, FailureEvent};
 use crate::label::Label;
-use crate::runtime::audit::FailureEvidence;
+use crate::runtime::audit::{Concern, FailureEvidence};
 use crate::runtime::{NodeId, RequestError, SendError};
 use crate::types::{ErrorCause, ExitReason, ProcessId};
 
@@ -55,12 +55,16 @@ struct Unsettled {
     what: Label,
     /// The unreachable peer, if that is the only cause of the failure.
     peer: Option<NodeId>,
+    concerns: Vec<Concern>,
     interrupted: Option<InterruptFlag>,
     sink: Arc<dyn FailureBook>,
 }
 
 impl Unsettled {
     fn report(&self, severity: Severity, log_state: LogState) {
+        for concern in &self.concerns {
+            self.sink.attest(FailureEvidence::About(concern.clone()));
+        }
         let incident = Event::Failure(FailureEvent::Incident {
             severity,
             failure: Some(self.id),
@@ -97,12 +101,14 @@ impl<E: Error + 'static> Failure<E> {
             what: what.clone(),
         }));
         let peer = unreachable_peer(&error);
+        let concerns = Vec::from_iter(peer.or_else(|| congested_peer(&error)).map(Concern::Node));
         Self {
             error,
             unsettled: Some(Box::new(Unsettled {
                 id,
                 what,
                 peer,
+                concerns,
                 interrupted,
                 sink,
             })),
@@ -134,6 +140,14 @@ impl<E> Failure<E> {
     /// Returns the underlying error.
     pub const fn error(&self) -> &E {
         &self.error
+    }
+
+    /// Adds subjects, by which the simulator matches an incident with its cause.
+    pub(crate) fn about(mut self, concerns: impl IntoIterator<Item = Concern>) -> Self {
+        if let Some(unsettled) = &mut self.unsettled {
+            unsettled.concerns.extend(concerns);
+        }
+        self
     }
 
     /// Returns the failure's id, or `None` once it is settled. Only the settling methods
@@ -270,6 +284,16 @@ fn unreachable_peer(error: &(dyn Error + 'static)) -> Option<NodeId> {
     match error.downcast_ref() {
         Some(RequestError::NoConnection { peer }) => Some(*peer),
         Some(_) | None => None,
+    }
+}
+
+/// Returns the peer if `error` means that its send queue is full.
+fn congested_peer(error: &(dyn Error + 'static)) -> Option<NodeId> {
+    match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(SendError::QueueFull { peer }), _) | (_, Some(RequestError::QueueFull { peer })) => {
+            Some(*peer)
+        }
+        _ => None,
     }
 }
 

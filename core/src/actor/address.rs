@@ -4,8 +4,8 @@ use std::any::type_name;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ use crate::cluster::{
 };
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, ExitReason, Loss, Node, Reply};
-use crate::runtime::audit::{ActorFact, FailureEvidence, Owner};
+use crate::process::{Address, ExitReason, Loss, Node, ProcessId, Reply};
+use crate::runtime::audit::{ActorFact, Concern, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::telemetry::CallOutcome;
@@ -87,6 +87,7 @@ struct Unhandled(Label, usize);
 pub(super) fn reject<A: Actor>(
     node: Option<&Node>,
     actor: impl FnOnce() -> Label,
+    instance: Option<ProcessId>,
     envelopes: impl Iterator<Item = Envelope<A>>,
     more: usize,
 ) -> usize {
@@ -102,10 +103,10 @@ pub(super) fn reject<A: Actor>(
         && count > 0
     {
         let actor = actor();
-        node.lose(&actor, Loss::messages(count));
-        node.runtime()
-            .attest_failure(FailureEvidence::Concerns(actor.clone()));
+        let concern = instance.map_or_else(|| Concern::Unstarted(actor.clone()), Concern::Process);
+        node.lose(concern.clone(), Loss::messages(count));
         node.failure(Unhandled(actor, count))
+            .about([concern])
             .report(Severity::Warning);
     }
     count
@@ -183,6 +184,8 @@ pub(super) struct LocalState {
     pub(super) actor_type: &'static str,
     /// Known once the actor has started.
     pub(super) node: Latch<Node>,
+    /// Identifies the actor if its mailbox outlives it.
+    pub(super) first_instance: OnceLock<ProcessId>,
     /// The number of requests to stop, for an actor that cannot start and so reads no message.
     pub(super) stop_requests: AtomicUsize,
     /// The timer of an earlier operation, which is still set. Setting and cancelling one for each

@@ -6,11 +6,12 @@ use super::address::{Envelope, reject};
 use super::definition::Actor;
 use crate::cluster::Activity;
 use crate::label::Label;
-use crate::process::{Address, DeliveryError, Node};
+use crate::process::{Address, DeliveryError, Node, ProcessId};
 
 pub(super) struct Inheritance<A: Actor> {
     pub(super) node: Node,
     pub(super) path: Label,
+    pub(super) instance: ProcessId,
     pub(super) envelopes: Vec<Envelope<A>>,
     /// The number of them that were already queued at the last failure that counted.
     pub(super) repeats: usize,
@@ -34,6 +35,12 @@ pub(super) fn inherit<A: Actor>(activity: &Activity, mailbox: &Address<Envelope<
 impl<A: Actor> Drop for Inheritance<A> {
     fn drop(&mut self) {
         let envelopes = self.envelopes.drain(..);
-        reject(Some(&self.node), || self.path.clone(), envelopes, 0);
+        reject(
+            Some(&self.node),
+            || self.path.clone(),
+            Some(self.instance),
+            envelopes,
+            0,
+        );
     }
 }

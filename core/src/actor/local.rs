@@ -17,6 +17,7 @@ use crate::cluster::Origin;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Loss, Node, ProcessId};
+use crate::runtime::audit::Concern;
 use crate::supervision::{
     Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit, Served,
 };
@@ -64,6 +65,7 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
                 reject(
                     reporter.node.peek(),
                     || type_name::<A>().into(),
+                    reporter.first_instance.get().copied(),
                     left.into_iter(),
                     0,
                 );
@@ -153,9 +155,9 @@ impl<A: Actor, F: Send + Sync> Stoppable for Shared<A, F> {
         if let Some(process) = instances.latest
             && let Some(path) = node.path(process)
         {
-            node.lose(&path, Loss::PROCESS);
-            node.runtime().attest_failed_process(process);
+            node.lose(Concern::Process(process), Loss::PROCESS);
             node.failure(StopTimedOut(path, limit))
+                .about([Concern::Process(process)])
                 .report(Severity::Error);
             node.kill(process);
         }
@@ -188,11 +190,18 @@ async fn run<A: Actor>(
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
         shared.set_node(context.node());
+        shared.local.first_instance.get_or_init(|| context.id());
         let mut mailbox = shared.mailbox.lend(&context)?;
         if !shared.admit(context.id(), mailbox.len()) {
             mailbox.close();
             let left = std::iter::from_fn(|| mailbox.try_receive());
-            reject(Some(context.node()), || context.path().clone(), left, 0);
+            reject(
+                Some(context.node()),
+                || context.path().clone(),
+                Some(context.id()),
+                left,
+                0,
+            );
             return Ok(ExitReason::Normal);
         }
         let context = ActorContext::new(Some((context, shared.address())), None);

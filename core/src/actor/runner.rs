@@ -268,7 +268,13 @@ impl<A: Actor> Runner<A> {
     fn reject(&mut self, envelopes: Vec<Envelope<A>>) -> usize {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
         let actor = || self.context.path().clone();
-        reject(Some(self.context.node()), actor, envelopes.into_iter(), own)
+        reject(
+            Some(self.context.node()),
+            actor,
+            Some(self.context.id()),
+            envelopes.into_iter(),
+            own,
+        )
     }
 
     fn leave_to_host(&mut self, activity: &Activity) {
@@ -286,6 +292,7 @@ impl<A: Actor> Runner<A> {
             Box::new(Inheritance {
                 node: self.context.node().clone(),
                 path: self.context.path().clone(),
+                instance: self.context.id(),
                 repeats: self.intake.repeats_among(envelopes.len()),
                 envelopes,
             }) as _

@@ -15,7 +15,7 @@ use crate::collections::{CompactSort, SortedMap};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, Node, ProcessId, QueueStatus};
-use crate::runtime::audit::FailureEvidence;
+use crate::runtime::audit::Concern;
 use crate::runtime::timeout;
 use crate::supervision::{ChildSpec, StartChildError, SupervisorRef};
 use crate::sync::{Mutex, Notify, yield_now};
@@ -83,9 +83,9 @@ pub struct ActorStatus {
 #[derive(Debug, thiserror::Error)]
 enum Warning {
     #[error("the actor {0} is stuck: it has been in one handler or hook for {STUCK_AFTER:?}")]
-    Stuck(Label),
+    Stuck(Label, ProcessId),
     #[error("the mailbox of the actor {0} has been full for {FULL_AFTER:?}, so its senders wait")]
-    Full(Label),
+    Full(Label, ProcessId),
     #[error("{0} more actors are stuck or have full mailboxes: see `steadfastctl actor top`")]
     More(usize),
 }
@@ -134,7 +134,12 @@ struct Entry {
 
 impl Entry {
     /// Returns its status unless it has been idle, and adds new warnings.
-    fn sample(&mut self, interval: Duration, warnings: &mut Vec<Warning>) -> Option<ActorStatus> {
+    fn sample(
+        &mut self,
+        process: ProcessId,
+        interval: Duration,
+        warnings: &mut Vec<Warning>,
+    ) -> Option<ActorStatus> {
         let counter = self.instance.counter();
         let messages = counter.messages.load(Ordering::Relaxed);
         let is_idle = counter.is_idle.load(Ordering::Relaxed);
@@ -149,12 +154,12 @@ impl Entry {
             .busy
             .update(is_stalled && !is_idle, interval, STUCK_AFTER);
         if got_stuck {
-            warnings.push(Warning::Stuck(self.name.clone()));
+            warnings.push(Warning::Stuck(self.name.clone(), process));
         }
         let is_full = mailbox.is_some_and(|mailbox| mailbox.is_full && !mailbox.is_held);
         let stayed_full = self.full.update(is_full, interval, FULL_AFTER);
         if stayed_full {
-            warnings.push(Warning::Full(self.name.clone()));
+            warnings.push(Warning::Full(self.name.clone(), process));
         }
         mailbox.map(|mailbox| ActorStatus {
             name: self.name.clone(),
@@ -279,11 +284,11 @@ impl Watch {
             {
                 let mut entries = self.entries.lock();
                 let mut following = entries.range_mut(first..);
-                for (_, entry) in following.by_ref().take(ACTORS_PER_TURN) {
+                for (process, entry) in following.by_ref().take(ACTORS_PER_TURN) {
                     if !types.contains_key(entry.actor_type) {
                         types.insert(entry.actor_type.into(), unused(entry.actor_type.into()));
                     }
-                    let actor = entry.sample(interval, &mut warnings);
+                    let actor = entry.sample(*process, interval, &mut warnings);
                     if let Some(totals) = types.get_mut(entry.actor_type) {
                         status.add(totals, actor);
                     }
@@ -298,11 +303,15 @@ impl Watch {
             warnings.push(Warning::More(more));
         }
         for warning in warnings {
-            if let Warning::Stuck(actor) | Warning::Full(actor) = &warning {
-                node.runtime()
-                    .attest_failure(FailureEvidence::Concerns(actor.clone()));
-            }
-            node.failure(warning).report(Severity::Warning);
+            let concern = match warning {
+                Warning::Stuck(_, process) | Warning::Full(_, process) => {
+                    Some(Concern::Process(process))
+                }
+                Warning::More(_) => None,
+            };
+            node.failure(warning)
+                .about(concern)
+                .report(Severity::Warning);
         }
         status.types = types.into_values().collect();
         let is_active = !status.busiest.is_empty() || !status.stuck.is_empty();

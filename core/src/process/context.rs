@@ -13,6 +13,7 @@ use super::table::{Link, Watcher};
 use crate::event::Event;
 use crate::failure::{Failure, Severity};
 use crate::label::Label;
+use crate::runtime::audit::Concern;
 use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
 use crate::types::{ExitReason, IntoExit, ProcessId};
 
@@ -235,7 +236,10 @@ impl<R: Runtime> Context<R> {
                 return reason;
             }
             if let Some(exit) = exited.and_then(|process| self.control.take_unread(process)) {
-                self.node.failure(exit).report(Severity::Error);
+                self.node
+                    .failure(exit)
+                    .about(exited.map(Concern::Process))
+                    .report(Severity::Error);
             }
         }
     }

@@ -23,7 +23,7 @@ use crate::collections::SortedSet;
 use crate::event::{Event, ProcessEvent};
 use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
-use crate::runtime::audit::FailureEvidence;
+use crate::runtime::audit::{Concern, FailureEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner};
 use crate::sync::{Mutex, RwLock};
 use crate::telemetry::{Reporter, spans};
@@ -507,10 +507,11 @@ impl<R: Runtime> Node<R> {
         let mut has_failed = reason.is_abnormal();
         for exit in control.take_all_unread() {
             has_failed = true;
-            self.failure(exit).report(Severity::Error);
+            let concern = Concern::Process(exit.process);
+            self.failure(exit).about([concern]).report(Severity::Error);
         }
         if has_failed && control.must_finish() {
-            self.erased().lose(&process, Loss::PROCESS);
+            self.erased().lose(Concern::Process(process), Loss::PROCESS);
         }
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
@@ -543,8 +544,9 @@ impl<R: Runtime> Node<R> {
                 path,
                 reason,
             };
-            self.0.runtime.attest_failed_process(process);
-            self.failure(unhandled).report(Severity::Error);
+            self.failure(unhandled)
+                .about([Concern::Process(process)])
+                .report(Severity::Error);
         }
         for watcher in effects.external {
             // The watcher may have stopped waiting.

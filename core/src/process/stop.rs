@@ -1,6 +1,5 @@
 //! The stop of a node, and the account of the work that it loses.
 
-use std::fmt::Display;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use super::node::Node;
 use super::table::Watcher;
 use crate::collections::SortedSet;
 use crate::label::Label;
-use crate::runtime::audit::{Evidence, FailureEvidence};
+use crate::runtime::audit::{Concern, Evidence, FailureEvidence};
 use crate::runtime::{BoxFuture, Identity as _, timeout};
 use crate::sync::Mutex;
 use crate::types::{ExitReason, Member, ProcessId};
@@ -113,7 +112,7 @@ impl Stage {
 struct Progress {
     loss: Loss,
     /// The children that `loss.states` counts. Each may fail several times.
-    lost_states: SortedSet<Label>,
+    lost_states: SortedSet<Concern>,
     /// Whether the supervision trees have begun to stop.
     is_final: bool,
     /// Whether any caller has had to kill a top-level process.
@@ -179,13 +178,13 @@ impl Stop {
     }
 
     /// Adds to the result of the stop, if that has begun.
-    fn count(&self, subject: &dyn Display, loss: Loss) {
+    fn count(&self, subject: Concern, loss: Loss) {
         let mut state = self.0.lock();
         if matches!(state.stage, Stage::Running) {
             return;
         }
         let progress = &mut state.progress;
-        if loss.states > 0 && progress.lost_states.insert(subject.to_string().into()) {
+        if loss.states > 0 && progress.lost_states.insert(subject) {
             progress.loss.states += loss.states;
         }
         progress.loss.messages += loss.messages;
@@ -216,9 +215,7 @@ impl Stop {
 impl Node {
     /// Accounts for lost work. This is the only way into the result of a stop. The caller reports
     /// the cause as an incident.
-    ///
-    /// `subject` is the path of a process, or a cluster child's `TYPE/NAME`.
-    pub(crate) fn lose(&self, subject: &dyn Display, loss: Loss) {
+    pub(crate) fn lose(&self, subject: Concern, loss: Loss) {
         if loss == Loss::NONE {
             return;
         }
@@ -229,7 +226,7 @@ impl Node {
                     node: runtime.node(),
                     incarnation: runtime.incarnation(),
                 },
-                subject: subject.to_string().into(),
+                subject: subject.clone(),
                 states: loss.states,
                 messages: loss.messages,
             })

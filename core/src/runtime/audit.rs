@@ -310,6 +310,22 @@ pub enum WorkEvidence {
     },
 }
 
+/// The subject of an incident or a loss.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Concern {
+    /// A process.
+    Process(ProcessId),
+    /// A child that has not started, by its path, or such an actor, by its Rust type.
+    Unstarted(Label),
+    /// A cluster child.
+    Child(Key),
+    /// A peer, or the reporting node itself.
+    Node(NodeId),
+    /// The queued messages of a node that the reporting one has suspended.
+    OtherOutbox,
+}
+
 /// Evidence about the receivers of failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailureEvidence {
@@ -320,14 +336,16 @@ pub enum FailureEvidence {
         /// Whether the thread is unwinding.
         panicking: bool,
     },
-    /// The next incident concerns the process with this path or ID, or the cluster child `TYPE/NAME`.
+    /// Never emitted: see [`About`](Self::About).
     Concerns(Label),
+    /// A subject of the next incident.
+    About(Concern),
     /// A node has accounted for work that it had accepted, and neither done nor passed on.
     Lost {
         /// The node.
         by: Member,
-        /// The path or the ID of a process, or the cluster child `TYPE/NAME`.
-        subject: Label,
+        /// The receiver of the work.
+        subject: Concern,
         /// The number of states with a change that was not stored.
         states: usize,
         /// The number of messages.
@@ -423,17 +441,6 @@ impl AnyRuntime {
         if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
             self.attest(|| Evidence::Actor(ActorEvidence::Mode(text.to_string())));
         }
-    }
-
-    /// Attests that the next incident concerns a cluster child.
-    pub(crate) fn attest_concern(&self, child: &Key) {
-        let name = || child.path().into();
-        self.attest(|| Evidence::Failure(FailureEvidence::Concerns(name())));
-    }
-
-    /// Attests that the next incident concerns a process.
-    pub(crate) fn attest_failed_process(&self, process: ProcessId) {
-        self.attest(|| Evidence::Failure(FailureEvidence::Concerns(process.to_string().into())));
     }
 }
 

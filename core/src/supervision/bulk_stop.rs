@@ -12,6 +12,7 @@ use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::Context;
+use crate::runtime::audit::Concern;
 
 /// The number of children above which a shutdown is a bulk stop.
 const THRESHOLD: usize = 256;
@@ -58,7 +59,11 @@ impl BulkStop {
                 children: self.children,
                 first: child.clone(),
             };
-            supervisor.node().failure(slow).report(Severity::Warning);
+            supervisor
+                .node()
+                .failure(slow)
+                .about([Concern::Process(step.process)])
+                .report(Severity::Warning);
         }
         true
     }

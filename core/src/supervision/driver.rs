@@ -317,11 +317,10 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     }
 
     fn settle(&mut self, failure: ChildFailed, handling: Handling) {
-        if let (Handling::Report(_), Some(process)) = (&handling, failure.process()) {
-            self.context.runtime().attest_failed_process(process);
-        }
+        let concern = failure.concern(self.context.path());
         let is_logged = failure.is_logged();
         let Err(failure) = self.context.track_failure::<Infallible, _>(Err(failure));
+        let failure = failure.about([concern]);
         match handling {
             Handling::Report(Severity::Warning) if is_logged => {
                 failure.report_logged(Severity::Warning);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::policy::SpecError;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, impl_into_exit_reason};
+use crate::runtime::audit::Concern;
 
 /// An error starting a supervisor. None of its processes is left running.
 ///
@@ -273,13 +274,13 @@ pub enum ChildFailed {
 }
 
 impl ChildFailed {
-    /// Returns the child's process, unless it failed to start.
-    pub(super) const fn process(&self) -> Option<ProcessId> {
+    /// Identifies the child, given the path of its supervisor.
+    pub(super) fn concern(&self, supervisor: &str) -> Concern {
         match self {
             Self::Ended { process, .. }
             | Self::Stop { process, .. }
-            | Self::StopTimedOut { process, .. } => Some(*process),
-            Self::Start { .. } => None,
+            | Self::StopTimedOut { process, .. } => Concern::Process(*process),
+            Self::Start { child, .. } => Concern::Unstarted(format!("{supervisor}/{child}").into()),
         }
     }
 

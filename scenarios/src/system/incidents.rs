@@ -1,13 +1,13 @@
 //! The cause of each incident: the misbehaving program that it concerns, or a disturbance of the
-//! nodes that it names.
+//! nodes that it concerns. Its text serves only the report.
 
+use steadfast::__private::audit::Concern;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::FailureEvent;
 use steadfast::failure::{FailureId, Severity};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
 
 use super::calm::NO_ERROR;
 use super::disturbances::Cause;
@@ -22,17 +22,17 @@ crate::common::invariants! {
 struct Incident {
     on: Member,
     holder: Option<ProcessId>,
-    concerns: Option<Label>,
+    concerns: Vec<Concern>,
     severity: Severity,
     what: Label,
 }
 
 #[derive(Default)]
 pub(super) struct Incidents {
-    /// The subject of the next incident.
-    pub(super) concerns: Option<Label>,
-    /// The nodes whose next incident reports a loss that was already matched with its cause.
-    pub(super) announced: SortedSet<Member>,
+    /// The subjects of the next incident.
+    pub(super) concerns: Vec<Concern>,
+    /// The senders and receivers of lost casts that have a cause, but no incident yet.
+    pub(super) expired_casts: SortedSet<(Member, Concern)>,
     /// The process that has received each unsettled failure.
     holders: SortedMap<FailureId, ProcessId>,
     /// An incident that waits for the evidence of the process that has reported it.
@@ -65,7 +65,7 @@ impl Incidents {
                 self.pending = Some(Incident {
                     on,
                     holder: failure.and_then(|failure| self.holders.get(&failure).copied()),
-                    concerns: self.concerns.take(),
+                    concerns: std::mem::take(&mut self.concerns),
                     severity: *severity,
                     what: what.clone(),
                 });
@@ -78,41 +78,41 @@ impl Incidents {
         let Some(incident) = self.pending.take() else {
             return;
         };
-        let (on, what, holder) = (incident.on, &incident.what, incident.holder.or(by));
-        // Peers, and the subjects for which there is no evidence, are named only in the text.
-        let words = || what.split([' ', ',', ':', ';', '`', '(', ')']);
-        let programs = case.programs;
+        let Incident {
+            on, concerns, what, ..
+        } = &incident;
         let is_warning = incident.severity == Severity::Warning;
-        let is_identified = match &incident.concerns {
-            Some(subject) => programs.includes_name(on, subject),
-            None => holder.is_some_and(|holder| programs.includes(holder)),
-        };
-        let is_of_program = is_identified
-            || incident.concerns.is_none() && words().any(|word| programs.includes_name(on, word));
-        if is_of_program {
-            case.count(
-                "an incident's program is known without its text",
-                is_identified,
-            );
-        }
-        let path = holder.and_then(|holder| programs.path(holder));
-        let is_of_save = is_warning && path.is_some_and(|path| self.unsaved.contains(path));
-        let is_matched = self.announced.remove(&on) || is_of_program || is_of_save;
-        let peers = words().filter_map(|word| word.strip_prefix('n')?.parse().ok());
-        let peers = Vec::from_iter(peers.map(NodeId));
-        case.count(
-            "an incident is matched by its program or peer",
-            is_matched || !peers.is_empty(),
-        );
         let cause = [Cause::Accident, Cause::PlannedStop][usize::from(is_warning)];
         let exposure = case.disturbances.current();
-        let is_cause = |node: &NodeId| {
-            exposure.affects(*node, cause) || is_warning && case.disturbances.removed == Some(*node)
+        let is_affected = |node| {
+            exposure.affects(node, cause) || is_warning && case.disturbances.removed == Some(node)
         };
-        if is_matched
-            || peers.is_empty() && exposure.has(cause)
-            || peers.iter().chain([&on.node]).any(is_cause)
-        {
+        let names_node = concerns.iter().any(|it| matches!(it, Concern::Node(_)));
+        let has_own_cause = match incident.holder.or(by).filter(|_| concerns.is_empty()) {
+            Some(holder) => {
+                let path = case.programs.path(holder);
+                case.programs.includes(holder)
+                    || is_warning && path.is_some_and(|path| self.unsaved.contains(path))
+            }
+            None => concerns.iter().any(|concern| {
+                matches!(concern, Concern::Node(node) if is_affected(*node))
+                    || case.programs.includes_concern(*on, concern)
+                    || names_node && self.expired_casts.remove(&(*on, concern.clone()))
+            }),
+        };
+        case.count(
+            "an incident is explained by its own program or peer",
+            has_own_cause,
+        );
+        let is_disturbed = if names_node {
+            is_affected(on.node)
+        } else if concerns.is_empty() {
+            exposure.affects_store_of(on.node, cause)
+        } else {
+            // A healthy program may call any node. `losses.rs` knows whether it has.
+            exposure.has(cause)
+        };
+        if has_own_cause || is_disturbed {
             return;
         }
         let is_calm_error = !is_warning && !exposure.has(Cause::Restart);

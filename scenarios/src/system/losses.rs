@@ -4,6 +4,7 @@
 //! crashed. The same holds for the changes of each instance. Conversely, each report needs a loss in
 //! this account, and that loss needs a cause of its own.
 
+use steadfast::__private::audit::Concern;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::actor::ClusterActor as _;
@@ -17,7 +18,7 @@ use super::calm::{LOSES_NOTHING, NO_ERROR};
 use super::disturbances::Cause;
 use super::history::LOSS_NEEDS_FAULT;
 use super::ledger::member_of;
-use super::misbehaviour::{CHILDREN, name_of, parse_process};
+use super::misbehaviour::{CHILDREN, name_of};
 use super::notes::{MessageId, Note, Program, Route};
 use super::oracle::Case;
 use super::programs::REMOVAL_HANDS_OVER;
@@ -32,13 +33,10 @@ crate::common::invariants! {
 const MESSAGE_RULE: &str = "a message is handled, or its loss is reported";
 pub(super) const INSTANCE_RULE: &str = "an instance stops in order, or its loss is reported";
 
-/// The subject under which a voter reports the queued messages of a node that it has suspended.
-const OTHER_OUTBOX: &str = "the outbox of another node";
-
 /// The library's report of a loss. Without states and messages, a process has not finished.
 pub(super) struct Report {
     pub(super) by: Member,
-    pub(super) subject: Label,
+    pub(super) subject: Concern,
     pub(super) states: usize,
     pub(super) messages: usize,
 }
@@ -243,32 +241,31 @@ impl Losses {
     /// Returns the name that a report concerns, and its instance on the reporting node.
     fn subject_of(&self, report: &Report, case: &Case<'_>) -> (Label, Option<ProcessId>) {
         let Report { by, subject, .. } = report;
-        let own = self.latest.iter().filter(|((on, _), _)| on == by);
-        let own = own.map(|((_, name), process)| (&**name, *process));
-        let found = if let Some(process) = parse_process(subject) {
-            self.instances.get(&process).map(|it| (&*it.name, process))
-        } else if subject.ends_with("::Wallet") {
-            // The mailbox of a local actor knows only its type once the actor is gone.
-            let is_local = |process| {
-                let path = case.programs.path(process);
-                path.is_some_and(|path| !path.starts_with(CHILDREN))
-            };
-            own.filter(|(name, it)| is_local(*it) && self.unreported(name) >= report.messages)
-                .min_by_key(|(name, it)| (!case.programs.includes(*it), self.unreported(name)))
-        } else {
-            let mut own = own;
-            own.find(|(name, it)| *name == &**subject || case.programs.path(*it) == Some(subject))
+        if let Concern::Child(child) = subject {
+            let name = name_of(child);
+            let latest = self.latest.get(&(*by, name.clone())).copied();
+            return (name, latest);
+        }
+        let Concern::Process(process) = subject else {
+            return (format!("{subject:?}").into(), None);
         };
-        let name = subject.strip_prefix(CHILDREN).unwrap_or(subject);
-        found.map_or((name.into(), None), |(name, it)| (name.into(), Some(it)))
+        if let Some(instance) = self.instances.get(process) {
+            return (instance.name.as_str().into(), Some(*process));
+        }
+        // An instance of a local actor may exit before it has noted its name.
+        let path = case.programs.path(*process);
+        let mut latest = self.latest.iter();
+        match latest.find(|((on, _), it)| on == by && case.programs.path(**it) == path) {
+            Some(((_, name), other)) if report.messages > 0 => (name.clone(), Some(*other)),
+            Some(_) | None => (process.to_string().into(), None),
+        }
     }
 
-    /// Matches a report with a loss and its cause. Returns whether an incident will follow that does
-    /// not name its subject.
+    /// Matches a report with a loss and its cause. Returns whether it is that of an expired cast.
     pub(super) fn report(&mut self, report: &Report, case: &mut Case<'_>) -> bool {
         let (name, process) = self.subject_of(report, case);
         let instance = process.and_then(|process| self.instances.get(&process));
-        let misbehaves = case.programs.includes_name(report.by, &report.subject);
+        let misbehaves = case.programs.includes_concern(report.by, &report.subject);
         let is_cast = report.states == 0 && report.messages > 0 && !is_actor(&name);
         let exposure = case.disturbances.current();
         let is_in_doubt = exposure.affects_store_of(report.by.node, Cause::Accident);
@@ -303,13 +300,13 @@ impl Losses {
         // A report of other messages must not account for a later loss.
         let messages = report.messages.min(self.unreported(&name));
         *self.reported.entry(name).or_default() += messages;
-        is_cast && !misbehaves || report.subject.ends_with("::Wallet")
+        is_cast && !misbehaves
     }
 
     /// Returns whether a reported cast is missing, and whether it has a reason to be.
     fn check_cast(&self, report: &Report, name: &Label, case: &Case<'_>) -> (bool, bool) {
         let exposure = case.disturbances.current();
-        let is_own = report.subject != OTHER_OUTBOX;
+        let is_own = report.subject != Concern::OtherOutbox;
         let casts = self.messages.values().filter(|it| {
             it.route == Route::Cast
                 && is_own == (member_of(it.from) == report.by)

@@ -1,11 +1,11 @@
 //! The identities of the programs that misbehave on purpose.
 
+use steadfast::__private::audit::Concern;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
-use steadfast::runtime::{Incarnation, NodeId};
 
 use super::ledger::member_of;
 use super::notes::Program;
@@ -16,16 +16,6 @@ pub(super) const CHILDREN: &str = "system/cluster/children/";
 /// Returns the `TYPE/NAME` of a cluster child.
 pub(super) fn name_of(child: &RegistryKey) -> Label {
     format!("{}/{}", child.scope, child.name).into()
-}
-
-/// Returns the process that the library has printed as this word, as in `<n1.2.3>`.
-pub(super) fn parse_process(word: &str) -> Option<ProcessId> {
-    let mut numbers = word.strip_prefix("<n")?.strip_suffix('>')?.split('.');
-    Some(ProcessId {
-        node: NodeId(numbers.next()?.parse().ok()?),
-        incarnation: Incarnation(numbers.next()?.parse().ok()?),
-        local: numbers.next()?.parse().ok()?,
-    })
 }
 
 #[derive(Default)]
@@ -65,11 +55,27 @@ impl Misbehaviour {
             })
     }
 
-    /// Returns whether the process ID, path or `TYPE/NAME` that a node reports misbehaves.
+    /// Returns whether the subject of a node's report misbehaves.
+    pub(super) fn includes_concern(&self, on: Member, concern: &Concern) -> bool {
+        match concern {
+            Concern::Process(process) => self.includes(*process),
+            Concern::Child(child) => self.children.contains(&name_of(child)),
+            Concern::Unstarted(path) => {
+                let attempt = self
+                    .tree
+                    .iter()
+                    .rev()
+                    .find(|(process, (_, it))| member_of(**process) == on && it == path);
+                self.includes_name(on, path)
+                    || attempt.is_some_and(|(process, _)| self.includes(*process))
+            }
+            Concern::Node(_) | Concern::OtherOutbox | _ => false,
+        }
+    }
+
+    /// Returns whether the processes of a node with this path or `TYPE/NAME` misbehave.
     pub(super) fn includes_name(&self, on: Member, name: &str) -> bool {
         let child = name.strip_prefix(CHILDREN).unwrap_or(name);
-        self.children.contains(&Label::from(child))
-            || self.paths.contains(&(on, name.into()))
-            || parse_process(name).is_some_and(|process| self.includes(process))
+        self.children.contains(&Label::from(child)) || self.paths.contains(&(on, name.into()))
     }
 }

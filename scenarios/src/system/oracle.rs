@@ -297,8 +297,8 @@ impl Checker for Oracle {
         let (rules, mut case) = self.split();
         if let Evidence::Failure(FailureEvidence::Settling { by, .. }) = evidence {
             rules.incidents.check(*by, &mut case);
-        } else if let Evidence::Failure(FailureEvidence::Concerns(subject)) = evidence {
-            rules.incidents.concerns = Some(subject.clone());
+        } else if let Evidence::Failure(FailureEvidence::About(subject)) = evidence {
+            rules.incidents.concerns.push(subject.clone());
         } else if let Evidence::Failure(FailureEvidence::Lost {
             by,
             subject,
@@ -313,8 +313,9 @@ impl Checker for Oracle {
                 messages: *messages,
             };
             rules.stops.report(&report);
-            let is_announced = rules.losses.report(&report, &mut case);
-            (rules.incidents.announced).extend(is_announced.then_some(*by));
+            if rules.losses.report(&report, &mut case) {
+                rules.incidents.expired_casts.insert((*by, report.subject));
+            }
         }
     }
 

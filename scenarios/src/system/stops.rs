@@ -2,11 +2,12 @@
 //! the workload has seen.
 
 use serde::{Deserialize, Serialize};
+use steadfast::__private::audit::Concern;
 use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::SystemError;
 use steadfast::membership::Member;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
-use steadfast::{Label, SystemError};
 use steadfast_sim::check::Subject;
 
 use super::disturbances::Cause;
@@ -49,9 +50,9 @@ impl From<Result<(), SystemError>> for StopResult {
 /// The losses that a node has reported since its system received the signal.
 #[derive(Default)]
 struct Reported {
-    states: SortedSet<Label>,
+    states: SortedSet<Concern>,
     messages: usize,
-    first: Option<Label>,
+    first: Option<Concern>,
 }
 
 #[derive(Default)]
@@ -151,9 +152,9 @@ impl Stops {
         if *result != expected && !is_killed {
             let is_clean = *result == StopResult::Clean;
             let invariant = [UNCLEAN_STOP_HAS_CAUSE, CLEAN_STOP_LOSSLESS][usize::from(is_clean)];
-            let first = reported.first.as_deref().unwrap_or("nothing");
+            let first = reported.first;
             let detail = format!(
-                "the stop of {on} ends as {result:?}, but its reports, first of {first}, make it \
+                "the stop of {on} ends as {result:?}, but its reports, first of {first:?}, make it \
                  {expected:?}"
             );
             case.violated(invariant, detail, subject);

@@ -18,7 +18,7 @@ use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
-use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
+use crate::runtime::audit::{ClusterEvidence, Concern, FailureEvidence};
 use crate::runtime::{
     Clock as _, Inbox, Message, Network as _, NodeId, Observer as _, Port, SendError, Timestamp,
 };
@@ -433,14 +433,23 @@ impl Driver {
                 node,
                 source: reason,
             };
-            self.hub.node.failure(lost).report(Severity::Warning);
+            self.hub
+                .node
+                .failure(lost)
+                .about([Concern::Node(node)])
+                .report(Severity::Warning);
         }
     }
 
     fn report_lost_casts(&mut self) {
         while let Some((_, lost)) = self.effects.lost.pop_first() {
             self.hub.lock().counts.casts_lost += lost.count;
-            self.hub.node.failure(lost).report(Severity::Warning);
+            let concerns = lost.concerns();
+            self.hub
+                .node
+                .failure(lost)
+                .about(concerns)
+                .report(Severity::Warning);
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
-use crate::runtime::audit::{ClusterEvidence, Evidence, UpgradeEvidence};
+use crate::runtime::audit::{ClusterEvidence, Concern, Evidence, UpgradeEvidence};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
@@ -211,6 +211,7 @@ impl Hub {
             drop(state);
             self.node
                 .failure(Undecodable(node, problem))
+                .about([Concern::Node(node)])
                 .report(Severity::Warning);
         }
     }

@@ -25,7 +25,7 @@ use crate::cluster::message;
 use crate::collections::{SortedMap, SortedSet};
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Loss, ProcessId};
-use crate::runtime::audit::ClusterEvidence;
+use crate::runtime::audit::{ClusterEvidence, Concern};
 use crate::runtime::{Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Key;
@@ -494,7 +494,8 @@ impl State {
     fn report_losses(&mut self, hub: &Hub, effects: &mut Effects) {
         for LostCast { key, node, error } in self.lost.drain(..) {
             self.lost_at = Some(hub.runtime().now());
-            hub.node.lose(&key.path(), Loss::messages(1));
+            hub.node
+                .lose(Concern::Child(key.clone()), Loss::messages(1));
             effects.lose_cast(node, Some(key), error);
         }
     }

@@ -10,6 +10,7 @@ use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::collections::SortedMap;
 use crate::process::reply::ReplySender;
 use crate::runtime::NodeId;
+use crate::runtime::audit::Concern;
 use crate::types::Key;
 
 /// The number of queued bytes at which new requests wait.
@@ -52,6 +53,13 @@ pub(crate) struct LostCasts {
     name: Option<Key>,
     /// The error of the last one.
     pub(crate) source: RemoteError,
+}
+
+impl LostCasts {
+    pub(crate) fn concerns(&self) -> impl Iterator<Item = Concern> + use<> {
+        let child = self.name.clone().map(Concern::Child);
+        child.into_iter().chain([Concern::Node(self.node)])
+    }
 }
 
 fn describe_last(name: Option<&Key>) -> String {

@@ -14,6 +14,7 @@ use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
 use crate::runtime::BoxFuture;
+use crate::runtime::audit::Concern;
 use crate::types::Member;
 
 /// The input of a task that any node can [run](crate::cluster::Cluster::run) on a node that has
@@ -135,8 +136,9 @@ impl Tasks {
                 caller,
                 reason,
             };
-            node.runtime().attest_failed_process(process);
-            node.failure(failed).report(Severity::Warning);
+            node.failure(failed)
+                .about([Concern::Process(process)])
+                .report(Severity::Warning);
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::cluster::messaging::{Outbox, Urgency};
 use crate::collections::{SortedMap, SortedSet};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Loss, ProcessId};
+use crate::runtime::audit::Concern;
 use crate::runtime::{Identity as _, NodeId, Observer as _, Timestamp, panic_text};
 use crate::store::Revision;
 use crate::telemetry::ChildChange;
@@ -313,7 +314,7 @@ impl<'a> Children<'a> {
             }
             (Effect::Lose(loss), _) => {
                 self.abandoned_states += loss.states * usize::from(mode.is_over());
-                hub.node.lose(&key.path(), loss);
+                hub.node.lose(Concern::Child(key.clone()), loss);
             }
             (Effect::Report(problem), _) => self.report(key, problem),
             (Effect::Settled, _) => self.moves.record_progress(now),
@@ -338,8 +339,8 @@ impl<'a> Children<'a> {
     fn report(&self, key: &Key, problem: Problem) {
         let node = self.parent.context.node();
         let severity = problem.severity();
-        node.runtime().attest_concern(key);
         node.failure(ChildProblem(key.clone(), problem))
+            .about([Concern::Child(key.clone())])
             .report(severity);
     }
 
@@ -389,7 +390,8 @@ fn place(
         let failure = parent
             .context
             .node()
-            .failure(PlacementFailed(key.clone(), problem));
+            .failure(PlacementFailed(key.clone(), problem))
+            .about([Concern::Child(key.clone())]);
         failure.report(Severity::Warning);
     }
     placement::by_hash(key, record, nodes)
@@ -404,7 +406,7 @@ impl Drop for Children<'_> {
             let is_unsaved =
                 instance.is_some_and(|instance| instance.observe().status.has_change());
             if is_unsaved || entry.slot.holds_state() {
-                hub.node.lose(&key.path(), Loss::STATE);
+                hub.node.lose(Concern::Child(key.clone()), Loss::STATE);
             }
             instance.inspect(|instance| instance.unpublish(hub));
         }

@@ -11,7 +11,7 @@ use super::{activation, refresh};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
-use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{Clock as _, Identity as _, Observer as _};
 use crate::store::{Change, KeyRange, Read, ReadError, Revision, Unavailable, WatchError};
 use crate::sync::{first, join};
@@ -84,9 +84,8 @@ impl Directory {
                 Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
                 Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
             };
-            self.runtime().attest_concern(&key);
             let failure = self.coordinator.node().failure(error);
-            failure.report(Severity::Error);
+            failure.about([Concern::Child(key)]).report(Severity::Error);
         }
     }
 

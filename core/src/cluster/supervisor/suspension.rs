@@ -20,6 +20,7 @@ use super::directory::Directory;
 use super::record::{self, LOST, SUSPENDED};
 use crate::failure::Severity;
 use crate::process::Loss;
+use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
 use crate::store::{
     Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction,
@@ -138,8 +139,8 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
     drop(view);
     for child in &lost {
         match child {
-            Some(child) => node.lose(&child.path(), Loss::STATE),
-            None => node.lose(&"the outbox of another node", Loss::messages(1)),
+            Some(child) => node.lose(Concern::Child(child.clone()), Loss::STATE),
+            None => node.lose(Concern::OtherOutbox, Loss::messages(1)),
         }
     }
     if !lost.is_empty() {

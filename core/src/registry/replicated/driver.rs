@@ -16,6 +16,7 @@ use crate::failure::{Failure, Severity};
 use crate::membership::OpenError;
 use crate::process::{Context, ExitReason, Signal};
 use crate::registry::data::{Key, Metadata};
+use crate::runtime::audit::Concern;
 use crate::runtime::{
     Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, SendError, Timestamp,
 };
@@ -292,7 +293,11 @@ impl Driver {
     fn reject(&self, peer: NodeId, rejection: OpenError) {
         let error = self.shared.lock().dropped.reject(peer, rejection);
         if let Some(error) = error {
-            self.context.node().failure(error).report(Severity::Warning);
+            self.context
+                .node()
+                .failure(error)
+                .about([Concern::Node(peer)])
+                .report(Severity::Warning);
         }
     }
 

@@ -10,9 +10,10 @@ use super::shared_state::{Request, SharedState, TaskExit, TaskRecord};
 use super::task_table::Exited;
 use crate::event::SupervisionEvent;
 use crate::failure::{Failure, Severity};
+use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessId, Signal};
 use crate::runtime::Clock;
-use crate::runtime::audit::FailureEvidence;
+use crate::runtime::audit::{Concern, FailureEvidence};
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::bulk_stop::BulkStop;
 use crate::supervision::machine::StopStep;
@@ -179,26 +180,14 @@ impl Driver<'_> {
             expected,
         });
         shared.emit(SupervisionEvent::ChildRemoved { supervisor, child });
-        let failure = failed.then(|| {
-            let reason = reason.clone();
-            let name = name.clone();
-            self.failure(TaskError::Exited {
-                name,
-                process,
-                reason,
-            })
-        });
+        let failure = failed.then(|| self.failure(name.clone(), process, reason.clone()));
         let unsettled = match on_exit {
             Some(on_exit) => {
                 // This may drop an unclaimed value, whose destructor may panic.
                 let call = AssertUnwindSafe(|| on_exit(TaskExit::Exited { reason, failure }));
                 std::panic::catch_unwind(call).unwrap_or_else(|payload| {
                     let text = crate::runtime::panic_text(&*payload);
-                    let panicked = self.failure(TaskError::Exited {
-                        name,
-                        process,
-                        reason: ExitReason::Panic(text.into()),
-                    });
+                    let panicked = self.failure(name, process, ExitReason::Panic(text.into()));
                     // No link carries this panic, because the task has already exited.
                     panicked.report(Severity::Error);
                     None
@@ -215,7 +204,14 @@ impl Driver<'_> {
         }
     }
 
-    fn failure(&self, error: TaskError) -> Failure<TaskError> {
-        self.shared.failure(self.context.id(), error)
+    fn failure(&self, name: Label, process: ProcessId, reason: ExitReason) -> Failure<TaskError> {
+        let error = TaskError::Exited {
+            name,
+            process,
+            reason,
+        };
+        self.shared
+            .failure(self.context.id(), error)
+            .about([Concern::Process(process)])
     }
 }

@@ -88,16 +88,16 @@ fn incident_needs_its_own_program() {
     };
     for (name, instance, expected) in [("wallets/a", A, OK), ("wallets/b", process(1, 2), NO_ERROR)]
     {
-        let concerned = hostile().evidence(FailureEvidence::Concerns(name.into()));
-        concerned.incident(Severity::Error, "failed").ends(expected);
-        let subject = FailureEvidence::Concerns(instance.to_string().into());
         let mentions = format!("{instance} failed after {A}");
-        let identified = hostile().evidence(subject);
-        identified
+        for concern in [Concern::Child(key(name)), Concern::Process(instance)] {
+            hostile()
+                .about(concern)
+                .incident(Severity::Error, &mentions)
+                .ends(expected);
+        }
+        hostile()
             .incident(Severity::Error, &mentions)
-            .ends(expected);
-        let named = hostile().incident(Severity::Error, &format!("{instance} failed"));
-        named.ends(expected);
+            .ends(NO_ERROR);
         let by = FailureEvidence::Settling {
             by: Some(instance),
             panicking: false,
@@ -107,20 +107,26 @@ fn incident_needs_its_own_program() {
     }
     for (on, expected) in [(HOST, OK), (member(1, 2), INCIDENT)] {
         let run = Run::start().note(Note::Misbehaves(Program::Path(on, "app/a".into())));
-        run.incident(Severity::Warning, "app/a failed")
+        run.about(Concern::Unstarted("app/a".into()))
+            .incident(Severity::Warning, "failed")
             .ends(expected);
     }
 }
 
 #[test]
 fn incident_needs_a_disturbance_of_its_peer_and_an_error_needs_an_accident() {
-    let unreachable = |run: Run| run.incident(Severity::Warning, "n3 is unreachable");
+    let unreachable = |run: Run| {
+        run.about(Concern::Node(NodeId(3)))
+            .incident(Severity::Warning, "unreachable")
+    };
     unreachable(stop(Run::start(), 3)).ends(OK);
     unreachable(Run::start().pause(2)).ends(INCIDENT);
     unreachable(Run::start().pause(3).heal(3).settle()).ends(INCIDENT);
     let error = |run: Run| run.incident(Severity::Error, "failed");
     error(stop(Run::start(), 3)).ends(NO_ERROR);
-    error(Run::start().pause(3)).ends(OK);
+    error(Run::start().pause(1)).ends(OK);
+    error(Run::start().pause(2)).ends(OK);
+    error(Run::start().pause(3)).ends(INCIDENT);
 }
 
 #[test]

@@ -32,9 +32,18 @@ impl Run {
     fn report(self, by: Member, subject: &str, states: usize, messages: usize) -> Self {
         self.evidence(FailureEvidence::Lost {
             by,
-            subject: subject.into(),
+            subject: Concern::Child(key(subject)),
             states,
             messages,
+        })
+    }
+
+    fn report_exit(self) -> Self {
+        self.evidence(FailureEvidence::Lost {
+            by: HOST,
+            subject: Concern::Process(A),
+            states: 0,
+            messages: 0,
         })
     }
 
@@ -120,11 +129,8 @@ fn lost_state_needs_a_report_of_its_own_instance() {
             .exit(A, ExitReason::Killed)
     };
     killed().ends(UNREPORTED);
-    killed().report(HOST, &A.to_string(), 0, 0).ends(OK);
-    killed()
-        .report(HOST, &A.to_string(), 0, 0)
-        .lose(true)
-        .ends(UNREPORTED);
+    killed().report_exit().ends(OK);
+    killed().report_exit().lose(true).ends(UNREPORTED);
     killed()
         .report(HOST, "wallets/a", 1, 0)
         .lose(false)

@@ -6,7 +6,7 @@ mod losses;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::audit::{Evidence, FailureEvidence};
+use steadfast::__private::audit::{Concern, Evidence, FailureEvidence};
 use steadfast::event::{Event, FailureEvent, ProcessEvent, StoreEvent};
 use steadfast::failure::Severity;
 use steadfast::membership::Member;
@@ -18,7 +18,7 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 use super::calm::Kind;
-use super::misbehaviour::{CHILDREN, parse_process};
+use super::misbehaviour::CHILDREN;
 use super::notes::{Note, Program};
 use super::oracle::{Oracle, Shares};
 use super::settings::Engine;
@@ -90,6 +90,10 @@ impl Run {
         self
     }
 
+    fn about(self, concern: Concern) -> Self {
+        self.evidence(FailureEvidence::About(concern))
+    }
+
     fn lead(self, node: u32) -> Self {
         let store = "store".into();
         self.core(node, Event::Store(StoreEvent::Led { store, term: 1 }))
@@ -151,11 +155,6 @@ impl Run {
 }
 
 const OK: &str = "no violation";
-
-#[test]
-fn printed_process_id_is_parsed() {
-    assert_eq!(parse_process(&A.to_string()), Some(A));
-}
 
 #[test]
 fn plans_have_each_kind_and_keep_it_without_their_contents() {

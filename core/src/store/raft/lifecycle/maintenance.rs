@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId, StorageError};
 use crate::store::machine::Control;
 use crate::store::raft::adapter::Step;
@@ -56,7 +57,11 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
                 election,
                 fsync,
             };
-            replica.node.failure(slow).report(Severity::Warning);
+            replica
+                .node
+                .failure(slow)
+                .about([Concern::Node(node)])
+                .report(Severity::Warning);
         }
         let since = runtime.now() - election * ABANDONED_AFTER;
         replica.transport.buffers().expire(since);

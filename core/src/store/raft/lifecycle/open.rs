@@ -2,6 +2,7 @@
 
 use crate::failure::Severity;
 use crate::process::Node;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Entropy, Identity as _, StorageError};
 use crate::store::machine::Machine;
 use crate::store::raft::adapter::Membership;
@@ -91,8 +92,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
             }
             identity.abandon(run);
             health.damaged(loss.clone(), cluster);
-            node.failure(Problem::Damaged { node: own, loss })
-                .report(Severity::Error);
+            report(node, Problem::Damaged { node: own, loss }, Severity::Error);
             LogStore::blank(context, segments)
         }
     };
@@ -104,6 +104,12 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         machine,
         log: SharedLog::new(log),
     })
+}
+
+/// Reports a problem of this node's own files.
+fn report(node: &Node, problem: Problem, severity: Severity) {
+    let own = Concern::Node(node.runtime().node());
+    node.failure(problem).about([own]).report(severity);
 }
 
 /// Continues with the data that was found.
@@ -124,18 +130,23 @@ async fn resume(
     if data.is_affiliation_restored {
         identity.persist().await?;
         let file = files.name("cluster")?;
-        node.failure(Problem::Rewritten { node: own, file })
-            .report(Severity::Warning);
+        report(
+            node,
+            Problem::Rewritten { node: own, file },
+            Severity::Warning,
+        );
     } else if data.affiliation.is_some() {
         identity.sync().await?;
     }
     for file in std::mem::take(&mut data.log.damaged) {
-        node.failure(Problem::Obsolete { node: own, file })
-            .report(Severity::Warning);
+        report(
+            node,
+            Problem::Obsolete { node: own, file },
+            Severity::Warning,
+        );
     }
     if content.suspect.is_some() {
-        node.failure(Problem::Suspect { node: own })
-            .report(Severity::Warning);
+        report(node, Problem::Suspect { node: own }, Severity::Warning);
     }
     // A leader must be elected again. If it resumed its term after losing entries that it has
     // replicated, it would write different ones with the same IDs.
@@ -155,8 +166,11 @@ async fn resume(
     let log = LogStore::open(context, data.log).await?;
     if data.is_mark_damaged {
         let file = files.name("mark")?;
-        node.failure(Problem::Rewritten { node: own, file })
-            .report(Severity::Warning);
+        report(
+            node,
+            Problem::Rewritten { node: own, file },
+            Severity::Warning,
+        );
     }
     Ok(log)
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId};
 use crate::store::raft::client::{RaftEngine, leader_calls};
 use crate::store::raft::membership::ChangeMembersError;
@@ -54,7 +55,11 @@ pub(super) async fn run(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitR
                 Err(ChangeMembersError::Refused { reason }) if !has_warned => {
                     has_warned = true;
                     let warning = StillVoter { node, reason };
-                    replica.node.failure(warning).report(Severity::Warning);
+                    replica
+                        .node
+                        .failure(warning)
+                        .about([Concern::Node(node)])
+                        .report(Severity::Warning);
                 }
                 // The next round retries.
                 Err(error) => drop(replica.node.failure(error).into_error()),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, FileName, NodeId, StorageError};
 use crate::store::raft::identity;
 use crate::store::raft::options::RaftOptions;
@@ -141,7 +142,11 @@ impl Scrubber {
             node: NodeId(replica.id()),
             file: file.clone(),
         };
-        replica.node.failure(problem).report(severity);
+        replica
+            .node
+            .failure(problem)
+            .about([Concern::Node(NodeId(replica.id()))])
+            .report(severity);
         for attempt in 0..ATTEMPTS_MAX {
             replica.ok_or_report(self.rewrite(file, kind).await);
             let pause = replica.timeouts.election * (1 << attempt);

@@ -16,6 +16,7 @@ use openraft::error::RaftError;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, Entropy, NodeId};
 use crate::store::raft::identity::{Affiliation, ClusterId};
 use crate::store::raft::quorum::node_list;
@@ -191,8 +192,13 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
     }
     if !without.is_empty() {
         let node = NodeId(replica.id());
+        let concerns = Vec::from_iter(without.iter().map(|id| Concern::Node(NodeId(*id))));
         let warning = BootstrapWarning::Bootstrapped { node, without };
-        replica.node.failure(warning).report(Severity::Warning);
+        replica
+            .node
+            .failure(warning)
+            .about(concerns)
+            .report(Severity::Warning);
     }
     Some(ExitReason::Normal)
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use super::admission::POLL_INTERVAL;
 use crate::failure::Severity;
 use crate::process::ExitReason;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId};
 use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::{JoinProblem, Joining, Problem, Replica, health};
@@ -88,7 +89,11 @@ fn set_removed(replica: &Replica, removed: bool) {
     {
         let node = NodeId(replica.id());
         let removed = JoinProblem::Removed { node, cluster };
-        replica.node.failure(removed).report(Severity::Warning);
+        replica
+            .node
+            .failure(removed)
+            .about([Concern::Node(node)])
+            .report(Severity::Warning);
     }
 }
 

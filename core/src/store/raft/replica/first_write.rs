@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use super::run::Replica;
 use crate::failure::Severity;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId, Timestamp};
 use crate::store::raft::quorum::node_list;
 
@@ -61,8 +62,13 @@ pub(crate) fn is_delayed(replica: &Replica) -> bool {
     let is_reported = std::mem::replace(&mut state.is_reported, true);
     drop(state);
     if !is_reported {
+        let concerns = Vec::from_iter(voters.iter().map(|id| Concern::Node(NodeId(*id))));
         let warning = VotersWithoutData { voters, limit };
-        replica.node.failure(warning).report(Severity::Warning);
+        replica
+            .node
+            .failure(warning)
+            .about(concerns)
+            .report(Severity::Warning);
     }
     false
 }

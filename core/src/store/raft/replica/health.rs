@@ -7,6 +7,7 @@ use openraft::raft::AppendEntriesRequest;
 use super::joining::{self, JoinProblem};
 use super::run::Replica;
 use crate::failure::Severity;
+use crate::runtime::audit::Concern;
 use crate::runtime::{FileName, NodeId};
 use crate::store::raft::adapter::Types;
 use crate::store::raft::identity::{Affiliation, ClusterId};
@@ -206,6 +207,10 @@ async fn abandon_data(replica: &Replica, loss: Loss) {
     replica.health.damaged(loss.clone(), Some(cluster));
     let node = NodeId(replica.id());
     let problem = Problem::Damaged { node, loss };
-    replica.node.failure(problem).report(Severity::Error);
+    replica
+        .node
+        .failure(problem)
+        .about([Concern::Node(node)])
+        .report(Severity::Error);
     replica.ok_or_report(replica.identity.persist().await);
 }

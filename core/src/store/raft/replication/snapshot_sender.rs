@@ -4,6 +4,7 @@ use openraft::raft::InstallSnapshotRequest;
 
 use super::network::{PeerError, Peers};
 use crate::failure::Severity;
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId, RequestError};
 use crate::store::machine::{Machine, Pieces};
 use crate::store::raft::adapter::{Meta, Vote, Weight, current, discard, offload};
@@ -48,7 +49,9 @@ impl SnapshotTransfer<'_> {
         let is_repair = self.run.is_some();
         if followers.set_catching_up(self.vote, node.0, false) && !is_repair {
             let failure = self.peers.node.failure(FallingBehind { node });
-            failure.report(Severity::Warning);
+            failure
+                .about([Concern::Node(node)])
+                .report(Severity::Warning);
         }
         let higher = self.send_pieces().await?;
         followers.set_catching_up(self.vote, node.0, higher.is_none() && !is_repair);

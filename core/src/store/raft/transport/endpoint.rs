@@ -20,6 +20,7 @@ use super::window::Bounds;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
+use crate::runtime::audit::Concern;
 use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
 use crate::store::raft::codec::{decode, encode};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity, Relation};
@@ -201,7 +202,10 @@ impl Transport {
     pub(crate) fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
         let previous = self.table.lock().reported.insert(peer, mismatch.clone());
         if previous.as_ref() != Some(&mismatch) {
-            self.node.failure(mismatch).report(Severity::Error);
+            self.node
+                .failure(mismatch)
+                .about([Concern::Node(peer)])
+                .report(Severity::Error);
         }
     }
 
