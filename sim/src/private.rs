@@ -15,7 +15,7 @@ use crate::fault::{Swarm, Target};
 use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
-use crate::{BoxFuture, CapsuleFolder, NodeId, Scenario, SimRuntime, Test};
+use crate::{BoxFuture, CapsuleFolder, NodeId, Scenario, SimRuntime, Test, World};
 
 // For `assert_trace_snapshot!`, whose callers need not depend on insta.
 
@@ -88,7 +88,8 @@ pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, boo
 }
 
 // For `steadfast-scenarios`, which generates the manual's list of invariants, attributes failures to
-// objects, checks histories and stops whole systems. `steadfast-host` also declares `Names`.
+// objects, checks histories, waits for events and stops whole systems. `steadfast-host` also declares
+// `Names`.
 
 pub use crate::check::catalogue::names;
 pub use crate::check::framework::Names;
@@ -109,6 +110,19 @@ pub mod notes {
         ServiceStateNote, StatusNote, SupervisorAnswer, SupervisorCall, SupervisorNote,
         SupervisorRefusal, SupervisorRules,
     };
+}
+
+pub fn next_event(
+    world: &World,
+    events: &[&str],
+    node: Option<NodeId>,
+    skipped: u32,
+) -> impl Future<Output = NodeId> + Send + use<> {
+    world
+        .shared()
+        .lock()
+        .event_waits
+        .next_event(events, node, skipped)
 }
 
 pub fn stop_with(

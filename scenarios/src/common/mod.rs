@@ -2,6 +2,7 @@
 //!
 //! - `action` maps typed actions to their names in plans.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
+//! - `cues` starts operations at protocol events.
 //! - `results` and `delivery` have the rules for every call and every message.
 //! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
@@ -9,6 +10,7 @@
 //! - `model` is the harness of the model-based scenarios.
 
 mod action;
+pub(crate) mod cues;
 mod delivery;
 pub(crate) mod fault_profiles;
 mod handles;

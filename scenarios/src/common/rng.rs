@@ -25,6 +25,9 @@ pub(crate) fn generate_latency(plan: &mut Plan) {
 pub(crate) struct Rng(EntropyStream);
 
 impl Rng {
+    /// The earliest time of a generated operation, which lets the nodes start.
+    pub(crate) const FIRST_OPERATION: Duration = Duration::from_millis(200);
+
     /// Creates the stream named `label` for `seed`.
     pub(crate) fn new(seed: u64, label: &str) -> Self {
         let key = Key::new(seed, "plan").with_text(label);
@@ -82,7 +85,7 @@ impl Rng {
         let actions = self.weighted(actions);
         let mut operations: Vec<_> = (0..count)
             .map(|_| Operation {
-                at: self.time(Duration::from_millis(200), until),
+                at: self.time(Self::FIRST_OPERATION, until),
                 node: NodeId(self.between(1, u64::from(nodes)) as u32),
                 action: self.one_of(&actions).into(),
                 value: self.between(0, values.saturating_sub(1)),

@@ -16,7 +16,9 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Mutex, PlanAction, Rng, actions, fault_profiles, generate_latency, panics};
+use crate::common::{
+    Mutex, PlanAction, Rng, actions, cues, fault_profiles, generate_latency, panics,
+};
 
 const DRIVER: &str = "membership";
 /// Polling interval, in simulated time.
@@ -179,6 +181,7 @@ fn plan(plan: &mut Plan) {
         return;
     }
     plan.operations = rng.operations(count, until, nodes, &actions, u64::from(nodes));
+    cues::add_cues(plan, &["member.", "membership.", "node."]);
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
@@ -213,8 +216,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let Some(view) = world.shared_state::<Views>().get(operation.node) else {
             continue;
         };

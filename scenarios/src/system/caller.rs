@@ -1,8 +1,6 @@
-//! One call of an operation: its process, its arguments and its cancellation.
+//! One call of an operation: its process and its arguments.
 
 use std::fmt::Debug;
-use std::future::poll_fn;
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::process::{Node, ProcessSpec};
@@ -12,6 +10,7 @@ use steadfast::store::{Revision, Store};
 use steadfast::{Context, Label, System};
 use steadfast_sim::{TestError, World};
 
+use super::cancellation::Cancellation;
 use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
@@ -60,14 +59,6 @@ impl Call {
     }
 }
 
-/// The way in which a call is abandoned at an `await`.
-#[derive(Clone, Copy)]
-enum Cancellation {
-    Drop,
-    Kill,
-    Panic,
-}
-
 /// The process that runs an operation.
 pub(super) struct Caller {
     pub(super) context: Context,
@@ -88,9 +79,10 @@ pub(super) struct Caller {
 
 /// Starts a call in a process of its own, unless the node is stopping.
 pub(super) fn start(world: &World, system: &System, call: Call) {
-    let own = system.clone();
-    let settings = Settings::generate(world.plan());
-    let body = move |context| perform(context, own, settings, call);
+    let body = {
+        let (world, system) = (world.clone(), system.clone());
+        move |context| perform(world, context, system, call)
+    };
     // A panic that no process awaits would fail the run.
     let parent = async move |context: Context| {
         if let Ok(caller) = context.spawn_child(ProcessSpec::new("call"), body) {
@@ -102,42 +94,26 @@ pub(super) fn start(world: &World, system: &System, call: Call) {
     }
 }
 
-async fn perform(context: Context, system: System, settings: Settings, call: Call) {
+async fn perform(world: World, context: Context, system: System, call: Call) {
     let Some(operation) = operations::find(&call.action) else {
         return;
     };
-    let mut caller = Caller::new(context, system, settings, &call);
+    let mut caller = Caller::new(context, system, Settings::generate(world.plan()), &call);
     let runtime = simulator(&caller.context).clone();
     let node = caller.system.node().clone();
     let process = caller.context.id();
-    // The number of polls after which the call is cancelled.
     let is_cancelled = call.is_wild && caller.rng.chance(0.25);
-    let polls_max = caller.rng.one_of(&[2, 6, 20]);
-    let mut polls = is_cancelled.then(|| caller.rng.between(1, polls_max));
-    let cancellations = [Cancellation::Drop, Cancellation::Kill, Cancellation::Panic];
-    let cancellation = caller.rng.one_of(&cancellations);
-    if is_cancelled {
+    let running = async {
+        if !is_cancelled {
+            return Some(operation(&mut caller).await);
+        }
         caller.note(Note::Misbehaves(Program::Process(process)));
-    }
-    let outcome = {
-        let mut running = operation(&mut caller);
-        let cancellable = poll_fn(|task| {
-            let polled = running.as_mut().poll(task);
-            polls = polls.map(|polls| polls.saturating_sub(1));
-            match (polls, polled) {
-                (Some(0), Poll::Pending) => match cancellation {
-                    Cancellation::Drop => Poll::Ready(None),
-                    Cancellation::Kill => {
-                        node.kill(process);
-                        Poll::Pending
-                    }
-                    Cancellation::Panic => panic!("injected panic of the caller"),
-                },
-                (_, polled) => polled.map(Some),
-            }
-        });
-        timeout(&runtime, CALL_MAX, cancellable).await
+        let cancellation = Cancellation::draw(&world, process.node, &mut caller.rng);
+        cancellation
+            .run(&node, process, operation(&mut caller))
+            .await
     };
+    let outcome = timeout(&runtime, CALL_MAX, running).await;
     match outcome {
         Ok(Some(result)) if caller.limit == AMPLE => {
             let error = result.err().map(|error| error.to_string());

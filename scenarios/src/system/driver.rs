@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use steadfast::System;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Start};
@@ -17,10 +17,11 @@ use super::disturbances::Cause;
 use super::ledger::{Ledger, member};
 use super::node::{Main, NODE_STARTS};
 use super::notes::{Note, Scope, Topic};
-use super::plan::{BUSY_UNTIL, backlog_lead};
+use super::plan::{BUSY_UNTIL, EVENTS, backlog_lead};
 use super::settings::{Deployment, Engine, Settings};
 use super::settle::{QUIET_MAX, await_calls, compare_views, settle};
 use super::{calm, operations};
+use crate::common::cues::{self, Planned};
 use crate::common::{Handles, Mutex, Rng, invariants};
 
 invariants! {
@@ -87,6 +88,7 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
         let accidents = async {
             if removes && is_removable {
                 world.sleep_until(removal_at).await;
+                aim_step(&world, PROPAGATION).await;
                 remove(&world, node, Cause::Restart).await;
             }
             world.sleep_until(faults_end(plan)).await;
@@ -133,6 +135,7 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
         world.sleep(pause).await;
         leave_a_backlog(world, rng).await;
+        aim_step(world, POLL_INTERVAL).await;
         if let Some(node) = removed.take_if(|_| rng.chance(0.5) || stops.peek().is_none()) {
             remove(world, node, Cause::PlannedStop).await;
         } else if let Some((episode, note)) = stops.next() {
@@ -166,12 +169,12 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
         (Kind::Chaotic, true) => (CALM_PHASE, world.time()),
         _ => (Duration::ZERO, Duration::ZERO),
     };
-    let operations = plan.operations.iter();
-    for operation in
-        operations.filter(|it| (kind != Kind::Chaotic || it.at >= CALM_PHASE) == in_calm_phase)
-    {
-        world
-            .sleep_until(start + (operation.at - planned_start))
+    let mut calls = cues::planned(plan);
+    calls.retain(|it| (kind != Kind::Chaotic || it.operation.at >= CALM_PHASE) == in_calm_phase);
+    let make = async |planned: Planned<'_>| {
+        let operation = planned.operation;
+        planned
+            .wait(world, start + (operation.at - planned_start))
             .await;
         let call = Call {
             action: operation.action.clone(),
@@ -184,6 +187,26 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
         if let Some(system) = system(world, operation.node) {
             caller::start(world, &system, call);
         }
+    };
+    // Each cue is awaited on its own, so that a call can overtake the earlier ones.
+    let (cued, timed): (Vec<_>, Vec<_>) = calls.into_iter().partition(Planned::has_cue);
+    let in_order = async {
+        for planned in timed {
+            make(planned).await;
+        }
+    };
+    let mut waits = Vec::new();
+    for planned in cued {
+        waits.push(make(planned));
+    }
+    join(in_order, join_all(waits)).await;
+}
+
+/// In a plan with cues, waits for an event, so that the operator's next step interrupts a procedure.
+async fn aim_step(world: &World, limit: Duration) {
+    let mut rng = Rng::new(world.plan().seed, &format!("step at {:?}", world.time()));
+    if cues::planned(world.plan()).iter().any(Planned::has_cue) {
+        cues::await_event(world, rng.one_of(&EVENTS), None, limit, &mut rng).await;
     }
 }
 

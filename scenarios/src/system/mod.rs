@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
 //! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
-//! | `caller.rs` | one call of an operation: its process, arguments and cancellation |
+//! | `caller.rs`, `cancellation.rs` | one call of an operation; its abandonment at an `await` |
 //! | `operations/` | the operations, by component |
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
 //! | `actors.rs`, `scripts.rs`, `database.rs` | an actor, its random programs, and a database for its states |
@@ -29,6 +29,7 @@ mod actors;
 mod caller;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod calm;
+mod cancellation;
 mod database;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod disturbances;

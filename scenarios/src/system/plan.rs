@@ -13,7 +13,7 @@ use super::calm::{CALM_PHASE, Kind};
 use super::operations::{CALM, Needs};
 use super::settings::{Deployment, Engine, Settings};
 use super::{calm, driver, node, operations};
-use crate::common::{Rng, fault_profiles, generate_latency};
+use crate::common::{Rng, cues, fault_profiles, generate_latency};
 
 /// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
@@ -30,16 +30,24 @@ const HOSTILE_SHARE: f64 = 1.0 / 3.0;
 /// The share of calm plans among those that can be calm, which makes 40% of all plans.
 const CALM_SHARE: f64 = 0.58;
 
-/// The events that trigger faults.
-const EVENTS: [&str; 10] = [
+/// The events that trigger faults, calls and the operator's steps.
+pub(super) const EVENTS: [&str; 18] = [
     "store.led",
     "store.voted",
     "store.stored data/leader",
+    "store.stored membership",
+    "store.applied",
     "disk.sync",
+    "disk.replace",
     "coordination.",
     "coordination.session.",
     "registry.",
+    "member.",
     "child.",
+    "supervisor.stopping",
+    "process.spawned system/cluster/children/",
+    "process.exited",
+    "failure.incident",
     "node.started",
     "node.stopping",
 ];
@@ -69,6 +77,7 @@ pub(super) fn generate(plan: &mut Plan) {
         add_accidents(plan, count, &mut rng);
     }
     add_calm_phase(plan, count, &mut rng);
+    cues::add_cues(plan, &EVENTS);
     plan.limits.safety = driver::length_max(plan);
     if rng.chance(0.5) {
         let fault = ExtendedFault::FaultPoints;
@@ -166,7 +175,7 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
     }
 }
 
-/// Adds deployments, stops of the whole cluster, and crashes during the first start.
+/// Adds deployments, stops of the whole cluster, crashes during the first start, and restarts at events.
 fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
     let settings = Settings::generate(plan);
     let stop = Fault::from(ExtendedFault::Stop);
@@ -206,6 +215,17 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
         };
         let at = rng.time(Duration::ZERO, second * 6 / 10);
         add(Fault::Crash { wipe_disk: false }, target, at, rng);
+    }
+    if rng.chance(0.3) {
+        episodes.push(Episode {
+            fault: rng.one_of(&[stop, stop, ExtendedFault::Kill.into()]),
+            target: Target::Node(rng.one_of(&[Target::EVENT_NODE, Target::EVENT_PEER])),
+            start: Start::On {
+                event: Trigger::event(rng.one_of(&EVENTS)),
+                count: 1 << rng.between(0, 7),
+            },
+            duration: Some(rng.time(second / 100, second)),
+        });
     }
     plan.episodes.extend(episodes);
     plan.episodes

@@ -14,7 +14,7 @@ use steadfast_sim::fault::{Episode, Start};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, PlanAction, Rng, await_safety_end, fault_profiles, panics};
+use crate::common::{Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics};
 use crate::store::workload::{
     Change, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
 };
@@ -164,6 +164,7 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "members");
     let changes = rng.between(4, 16);
     plan.operations = rng.operations(changes, FAULTS_END, NODES, &CHANGES, 1);
+    cues::add_cues(plan, cues::STORE);
 }
 
 async fn boot(node: Node<SimRuntime>, mode: JoinMode) -> Result<(), TestError> {
@@ -179,8 +180,8 @@ async fn boot(node: Node<SimRuntime>, mode: JoinMode) -> Result<(), TestError> {
 
 async fn drive(world: World) -> Result<(), TestError> {
     let admin = ClusterAdmin::new(&world);
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let change = Change::from_name(&operation.action).unwrap_or(Change::RemoveLeader);
         admin.perform(change, operation.node).await;
     }

@@ -13,7 +13,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{
-    Checks as _, Handles, Rng, await_safety_end, fault_profiles, panics, retry_start,
+    Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, panics, retry_start,
 };
 use crate::store::reference::{RESTARTS, StoreResponses};
 use crate::store::workload::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
@@ -64,6 +64,7 @@ fn plan(plan: &mut Plan) {
     let restarts = rng.between(0, 4).saturating_sub(1);
     let until = plan.limits.safety;
     plan.operations = rng.operations(restarts, until, plan.topology.nodes, &["restart"], 3);
+    cues::add_cues(plan, cues::STORE);
 }
 
 fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
@@ -105,8 +106,8 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
 
 /// Occasionally restarts or kills the store process; its supervisor starts it again.
 async fn drive(world: World) -> Result<(), TestError> {
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let node = operation.node;
         let Some(top) = top_supervisor(&world, node) else {
             continue;

@@ -11,7 +11,7 @@ use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{PlanAction, Rng, actions};
+use crate::common::{PlanAction, Rng, actions, cues};
 use crate::store::workload::{
     AdminCall, CRASH, CUT, ClusterAdmin, Load, QuorumProgress, Replicas, SAFETY, boot_replica,
     scripted,
@@ -128,6 +128,7 @@ fn plan(plan: &mut Plan) {
         &ACTIONS,
         Step::VALUES,
     );
+    cues::add_cues(plan, cues::STORE);
     let outages = rng.one_of(&[0.0, 0.0, 0.05, 0.2]);
     let crashes = rng.one_of(&[0.0, 0.0, 0.2, 0.5]);
     plan.episodes = Vec::new();
@@ -193,8 +194,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         world: &world,
         settled: initial_voters(world.plan()),
     };
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         operator
             .perform(Step::decode(operation, world.plan()))
             .await;

@@ -18,7 +18,6 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
-use self::pattern::EventPattern;
 use crate::fault::{AnyFault, Episode, ExtendedFault, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
@@ -28,6 +27,7 @@ use crate::trace::{EventKind, TraceEvent};
 pub use moments::Moment;
 pub(crate) use moments::{Moments, Subject};
 pub(crate) use node_faults::{FaultPoints, NodeFaults};
+pub(crate) use pattern::EventPattern;
 pub(crate) use selection::Selection;
 
 /// The time after its end, in nanoseconds, for which a fault may explain an error. It exceeds a

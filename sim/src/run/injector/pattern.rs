@@ -11,8 +11,8 @@ use crate::trace::{NetEvent, TraceEvent};
 
 /// A pattern for an awaited event.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct EventPattern {
-    pub(super) kinds: KindSet,
+pub(crate) struct EventPattern {
+    pub(crate) kinds: KindSet,
     filter: Filter,
 }
 
@@ -66,7 +66,8 @@ impl EventPattern {
         (vec![Self { kinds, filter }], None)
     }
 
-    fn named(event: &str) -> Self {
+    /// Returns the pattern of an event in the syntax of [`Trigger::event`].
+    pub(crate) fn named(event: &str) -> Self {
         let (name, prefix) = split_event(event);
         let kinds = KindSet::named(name);
         let filter = match prefix {
@@ -78,7 +79,7 @@ impl EventPattern {
 
     /// Returns whether an event of a matching kind passes the filter. `is_leader` is whether
     /// its node is the leader of a store.
-    pub(super) fn matches(
+    pub(crate) fn matches(
         &self,
         node: Option<NodeId>,
         is_leader: bool,

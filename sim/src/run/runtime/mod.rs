@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `shared`, `state` | one simulated world, and its mutable state behind one lock |
 //! | `event_queue`, `dispatch` | the pending timers, messages and episodes, and their dispatch |
+//! | `event_waits` | the tasks of the workload that wait for an event |
 //! | `journal` | the recorded events, the checkers and the outcome |
 //! | `releases` | the release of each node in an upgrade, and the evidence about it |
 //! | `faults` | the effects of episodes on nodes |
@@ -28,6 +29,7 @@ mod clock;
 mod disk;
 mod dispatch;
 mod event_queue;
+mod event_waits;
 mod faults;
 mod journal;
 mod network;

@@ -18,6 +18,7 @@ use super::clock::NodeClock;
 use super::disk::Disk;
 use super::dispatch::Reseed;
 use super::event_queue::{EventQueue, QueuedEvent};
+use super::event_waits::EventWaits;
 use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
@@ -79,6 +80,7 @@ pub(crate) struct State {
     pub(super) bandwidth: Bandwidth,
     pub(crate) sockets: Sockets,
     pub(crate) injector: Injector,
+    pub(crate) event_waits: EventWaits,
     /// The world's own clock, which reads simulated time.
     pub(crate) clock: NodeClock,
     pub(crate) locations: LocationLabels,
@@ -106,7 +108,7 @@ pub(crate) struct State {
     pub(crate) workload_waker: WakerId,
     /// A reusable buffer for the wakers of fired timers.
     pub(crate) fired: Vec<Waker>,
-    /// Wakers of tasks whose disk has recovered or whose clock was set,
+    /// Wakers of tasks whose disk has recovered, whose clock was set or whose event has occurred,
     /// to be woken by the pump.
     pub(crate) released: Vec<Waker>,
     /// Whether nodes are being stopped, in which case a boot in progress may fail.
@@ -156,6 +158,7 @@ impl State {
             bandwidth: Bandwidth::default(),
             sockets: Sockets::new(ids.len()),
             injector: Injector::new(plan),
+            event_waits: EventWaits::default(),
             clock: NodeClock::new(0, 0),
             locations: LocationLabels::default(),
             tasks: 0,
@@ -267,6 +270,12 @@ impl State {
         })) = &event
         {
             on_register(self, *process);
+        }
+        if let Some(node) = node {
+            for waker in self.event_waits.observe(node, &event) {
+                self.released.push(waker);
+                self.event_queue.wake_pump();
+            }
         }
         let transitions = self.injector.triggered(node, &event);
         if self.journal.record(now, node, event) {
