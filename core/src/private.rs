@@ -10,6 +10,7 @@
 //! | `replay`, `replayed` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
 //! | `machine` | `steadfast-scenarios` | tests the store's state machine directly |
+//! | `recover`, `Recovery` | `steadfast-scenarios` | checks that a Raft store would recover from a power failure |
 //! | `control` | `steadfast-ctl` | the protocol of the control socket |
 //! | `BackupFile` | `steadfast-ctl` | writes a backup as `System::backup` does |
 //! | `few_or_all`, `seeds_or` | the tests of all packages | select the number of seeds |
@@ -28,6 +29,8 @@ pub use crate::collections;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 pub use crate::control;
 pub use crate::runtime::audit;
+#[cfg(all(feature = "raft", not(steadfast_minimal)))]
+pub use crate::store::dry_run::{Recovery, recover};
 #[cfg(not(steadfast_minimal))]
 pub use crate::store::machine;
 #[cfg(all(feature = "raft", not(steadfast_minimal)))]

@@ -88,11 +88,11 @@ pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, boo
 }
 
 // For `steadfast-scenarios`, which generates the manual's list of invariants, attributes failures to
-// objects, checks histories, waits for events and stops whole systems. `steadfast-host` also declares
-// `Names`.
+// objects, checks histories and disks, waits for events and stops whole systems. `steadfast-host`
+// also declares `Names`.
 
 pub use crate::check::catalogue::names;
-pub use crate::check::framework::Names;
+pub use crate::check::framework::{DiskChange, FileVersion, FileVersions, Names};
 pub use crate::diagnose::explain::objects;
 pub use crate::record::history::HistoryEvent;
 pub use crate::run::RUN_NAMES;

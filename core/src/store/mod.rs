@@ -99,6 +99,8 @@ pub use lease::{Granted, LeaseId, LeaseInfo, Revoked};
 pub use limits::Limits;
 pub use local::{LocalOptions, LocalStore};
 pub(crate) use outage::is_full;
+#[cfg(feature = "raft")]
+pub(crate) use raft::dry_run;
 #[cfg(fuzzing)]
 pub(crate) use raft::{Affiliation, LogContent, Manifest, is_damaged, rpc};
 #[cfg(feature = "raft")]

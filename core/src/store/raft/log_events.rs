@@ -112,7 +112,7 @@ impl LogEvents {
     }
 }
 
-fn position(log_id: LogId) -> LogPosition {
+pub(crate) fn position(log_id: LogId) -> LogPosition {
     LogPosition {
         term: log_id.leader_id.term,
         leader: NodeId(log_id.leader_id.node_id),

@@ -78,6 +78,7 @@ pub use election::TransferError;
 pub use identity::ClusterId;
 pub use membership::ChangeMembersError;
 pub use options::RaftOptions;
+pub(crate) use storage::dry_run;
 #[cfg(fuzzing)]
 pub(crate) use {
     identity::Affiliation,

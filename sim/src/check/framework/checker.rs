@@ -2,6 +2,7 @@
 
 use steadfast::__private::audit::Evidence;
 
+use super::disk_change::DiskChange;
 use super::facts::Attached;
 use super::requests::RecentRequests;
 use crate::record::{Subject, Violation};
@@ -71,6 +72,10 @@ pub trait Checker: Send {
     #[doc(hidden)]
     fn audit(&mut self, _time: u64, _evidence: &Evidence) {}
 
+    /// Receives the disk of a node after each attempt to remove or replace a file of its `Storage`.
+    #[doc(hidden)]
+    fn inspect_disk(&mut self, _change: &DiskChange<'_>, _findings: &mut Findings) {}
+
     /// Called when the run has ended.
     fn finish(&mut self, _findings: &mut Findings) {}
 }
@@ -105,6 +110,12 @@ pub struct Findings {
 impl Findings {
     /// Maximum number of violations kept. The first one determines the outcome.
     pub const KEPT_MAX: usize = 16;
+
+    /// Attributes further violations to the record with this index and time.
+    pub(crate) const fn move_to(&mut self, index: u64, time: u64) {
+        self.index = index;
+        self.time = time;
+    }
 
     /// Creates an empty collection.
     #[must_use]

@@ -3,6 +3,7 @@
 //! - `checker`: the trait, and the collection of violations.
 //! - `clock_tolerance`: bounds on a node's local time under clock faults.
 //! - `deadlines`: a queue of deadlines.
+//! - `disk_change`: the files of a node after a removal or replacement.
 //! - `facts`: the typed values of notes.
 //! - `names`: the declarations of invariants.
 //! - `records`: helpers for reading trace records and notes.
@@ -11,6 +12,7 @@
 mod checker;
 mod clock_tolerance;
 mod deadlines;
+mod disk_change;
 mod facts;
 mod names;
 mod records;
@@ -20,6 +22,7 @@ pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
 pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
 pub(crate) use deadlines::Deadlines;
+pub use disk_change::{DiskChange, FileVersion, FileVersions};
 pub(crate) use facts::EncodedFact;
 pub use names::Names;
 pub(crate) use names::{ANY_CHECKER, invariants};

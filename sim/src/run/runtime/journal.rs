@@ -5,6 +5,7 @@ use steadfast::runtime::NodeId;
 
 #[cfg(not(steadfast_minimal))]
 use super::releases::ReleaseLog;
+use crate::check::framework::DiskChange;
 use crate::check::{Checker, Findings};
 use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
@@ -96,6 +97,24 @@ impl Journal {
                 checker.audit(time, evidence);
             }
         }
+    }
+
+    /// Passes a disk to the checkers, and returns whether that ended the run.
+    pub(crate) fn inspect_disk(&mut self, time: u64, change: &DiskChange<'_>) -> bool {
+        if self.is_closed() {
+            return false;
+        }
+        // Violations refer to the record of the operation, which the checkers may have skipped.
+        self.findings
+            .move_to(self.records().saturating_sub(1), time);
+        let checked = catch(|| {
+            for checker in &mut self.checkers {
+                self.findings.about(checker.name(), None);
+                checker.inspect_disk(change, &mut self.findings);
+            }
+        });
+        self.end_on_findings(checked);
+        self.is_closed()
     }
 
     /// Records a network event, like [`record`](Self::record).

@@ -12,7 +12,9 @@
 //! | `snapshot_file.rs` | writing and loading snapshots |
 //! | `snapshot_progress.rs` | how far the log may be purged |
 //! | `recovery.rs` | loading all files, and distinguishing a crash from damage |
+//! | `dry_run.rs` | the result of recovery, for the simulator |
 
+pub(crate) mod dry_run;
 mod files;
 mod log_reader;
 mod log_store;

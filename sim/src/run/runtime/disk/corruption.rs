@@ -33,6 +33,7 @@ pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, h
     // Writeback that is due decides which data counts as synced.
     disk.tree.at(now, model);
     if let Some(text) = corrupt_file(disk, key, how) {
+        disk.damages += 1;
         state.mark_effective(now, episode);
         let text = text.into();
         state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));

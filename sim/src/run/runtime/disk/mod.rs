@@ -16,6 +16,7 @@ use steadfast::runtime::FileName;
 
 use self::file_content::{Crashed, FileContent, Survivors};
 use self::file_tree::FileTree;
+use crate::check::framework::FileVersions;
 use crate::plan::{Key, SimulationModel};
 use crate::trace::annotation::{OnExt4, Remainder};
 
@@ -77,6 +78,8 @@ pub(crate) struct Disk {
     pub(super) tree: FileTree,
     /// The time until which a limited throughput is reserved, in nanoseconds.
     pub(super) busy_until: u64,
+    /// The number of wipes and corruptions so far.
+    damages: u64,
 }
 
 impl Disk {
@@ -86,6 +89,7 @@ impl Disk {
             lists: SortedMap::new(),
             tree: FileTree::new(),
             busy_until: 0,
+            damages: 0,
         }
     }
 
@@ -118,6 +122,14 @@ impl Disk {
 
     fn content(&mut self, file: &FileName) -> &mut FileContent {
         &mut self.file(file).content
+    }
+
+    /// Returns the versions of all files, in ascending order of their names.
+    fn versions(&self) -> Vec<FileVersions<'_>> {
+        let files = self.files.iter();
+        files
+            .map(|(name, file)| file.content.versions(name))
+            .collect()
     }
 
     /// Returns the names that start with `prefix`, in ascending order.
@@ -177,6 +189,7 @@ impl Disk {
 
     /// Deletes all files, synced or not. Returns whether there were any.
     pub(crate) fn wipe(&mut self) -> bool {
+        self.damages += 1;
         let mut any = self.tree.wipe();
         for file in self.files.values_mut() {
             any |= file.content.wipe();
@@ -309,6 +322,24 @@ mod tests {
             "new", "newx", "newxy", "newxyz", "old", "olda", "oldab", "oldabc",
         ];
         assert_eq!(seen.iter().map(String::as_str).collect::<Vec<_>>(), allowed);
+    }
+
+    #[test]
+    fn damage_lasts_until_a_replacement_is_synced() {
+        let mut disk = Disk::new();
+        let file = name("a");
+        let damaged = |disk: &Disk| {
+            let versions = disk.versions()[0];
+            (versions.synced.is_damaged, versions.latest.is_damaged)
+        };
+        disk.content(&file).damage(|bytes| *bytes = Some(vec![0]));
+        disk.content(&file).append(b"1");
+        sync(&mut disk, &file);
+        assert_eq!(damaged(&disk), (true, true));
+        disk.content(&file).replace(b"new");
+        assert_eq!(damaged(&disk), (true, false));
+        sync(&mut disk, &file);
+        assert_eq!(damaged(&disk), (false, false));
     }
 
     #[test]

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Disk;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
+use crate::check::framework::DiskChange;
 use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::faults::is_disk_stalled;
@@ -143,6 +144,20 @@ impl Storage for SimulatedStorage<'_> {
             .wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
         result
+    }
+}
+
+/// Passes a node's disk to the checkers after `file` was removed or replaced.
+fn inspect_disk(state: &mut State, now: u64, node: NodeId, file: &FileName) {
+    let disk = &state.nodes[node.0 as usize - 1].disk;
+    let change = DiskChange {
+        node,
+        file,
+        damages: disk.damages,
+        files: &|| disk.versions(),
+    };
+    if state.journal.inspect_disk(now, &change) {
+        state.wake_director();
     }
 }
 
@@ -450,7 +465,11 @@ impl SimRuntime {
             call: None,
         };
         let result = work(&mut operation);
-        operation.record_result(result)
+        let result = operation.record_result(result);
+        if let (StorageOperation::Replace | StorageOperation::Remove, Some(name)) = (kind, name) {
+            inspect_disk(&mut state, now, instance.node, name);
+        }
+        result
     }
 
     fn dead_error(&self, operation: StorageOperation, file: &str) -> StorageError {

@@ -11,7 +11,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use steadfast::runtime::FileName;
+
 use super::mirror::Mirror;
+use crate::check::framework::{FileVersion, FileVersions};
 use crate::plan::Key;
 
 /// The unit in which the page cache writes data back, in bytes.
@@ -49,6 +52,11 @@ impl Change {
         at: 0,
         data: Vec::new(),
     };
+
+    /// Returns whether the result is independent of the earlier contents.
+    const fn supersedes(&self) -> bool {
+        matches!(self, Self::Replace(_) | Self::Remove)
+    }
 
     const fn as_write(&mut self) -> Option<(&mut usize, &mut Vec<u8>)> {
         if let Self::Write { at, data } = self {
@@ -104,6 +112,8 @@ pub(super) struct FileContent {
     content: Option<Vec<u8>>,
     /// The contents that survive a crash.
     durable: Option<Vec<u8>>,
+    /// Whether `durable` is the result of corruption; see [`FileVersion::is_damaged`].
+    is_damaged: bool,
     /// The changes since `durable`, in order.
     changes: Vec<Pending>,
     /// The number of changes that are no longer pending.
@@ -144,6 +154,21 @@ impl FileContent {
         self.durable.as_deref()
     }
 
+    pub(super) fn versions<'a>(&'a self, name: &'a FileName) -> FileVersions<'a> {
+        let supersedes = |pending: &Pending| pending.change.supersedes();
+        FileVersions {
+            name,
+            synced: FileVersion {
+                bytes: self.durable(),
+                is_damaged: self.is_damaged,
+            },
+            latest: FileVersion {
+                bytes: self.read(),
+                is_damaged: self.is_damaged && !self.changes.iter().any(supersedes),
+            },
+        }
+    }
+
     /// Returns the number of bytes written since the last sync.
     pub(super) fn unsynced_len(&self) -> u64 {
         let written = self
@@ -168,6 +193,7 @@ impl FileContent {
     pub(super) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
         self.collect_mapped(0..usize::MAX);
         let result = damage(&mut self.durable);
+        self.is_damaged = true;
         self.journaled = ext4::Progress::default();
         self.content.clone_from(&self.durable);
         for Pending { change, .. } in &self.changes {
@@ -291,6 +317,9 @@ impl FileContent {
                 (Durability::Unsynced, Change::Remove | Change::Resize(_))
                 | (Durability::Lost, _) => 0,
             };
+            if durability == Durability::Unsynced && change.supersedes() {
+                self.is_damaged = false;
+            }
             make_durable(&mut self.durable, change, durability);
         }
         if let Some(synced) = synced {
@@ -380,6 +409,7 @@ impl FileContent {
     /// everything was durable.
     pub(super) fn crash(&mut self, survivors: Survivors) -> Option<Crashed> {
         self.mirror = None;
+        self.is_damaged &= self.durable.is_some();
         if self.is_durable() {
             return None;
         }
@@ -405,6 +435,7 @@ impl FileContent {
         self.changes.clear();
         let content = self.content.take();
         let durable = self.durable.take();
+        self.is_damaged = false;
         content.is_some() || durable.is_some()
     }
 
