@@ -7,7 +7,7 @@ use crate::process::{ExitReason, Signal};
 use crate::runtime::Timestamp;
 
 /// The number of inputs after which an actor yields.
-const BURST_MAX: u8 = 128;
+pub(super) const BURST_MAX: u8 = 128;
 /// The number of messages to itself that an actor still handles when it stops.
 const LAST_OWN_MESSAGES_MAX: u16 = 2_048;
 
@@ -85,10 +85,10 @@ impl Intake {
     }
 
     /// Begins the search for the next input. Returns `false` if the actor must yield first.
-    pub(super) const fn begin_turn(&mut self) -> bool {
+    pub(super) const fn begin_turn(&mut self, burst_max: u8) -> bool {
         self.is_in_repeat = false;
         self.burst += 1;
-        self.burst <= BURST_MAX
+        self.burst <= burst_max
     }
 
     pub(super) const fn yielded(&mut self) {

@@ -10,7 +10,7 @@ use super::context::ActorContext;
 use super::definition::Actor;
 use super::evidence;
 use super::inheritance::Inheritance;
-use super::intake::{Intake, Reaction, Read};
+use super::intake::{BURST_MAX, Intake, Reaction, Read};
 use super::overload::Overload;
 use super::request::{Request, Responder};
 use super::watch::Watched;
@@ -70,7 +70,9 @@ impl<A: Actor> Runner<A> {
         &mut self,
         task: &mut task::Context<'_>,
     ) -> Poll<Result<Option<Request<A>>, ExitReason>> {
-        let may_continue = self.intake.begin_turn();
+        // Timers and the mailbox alternate within a burst, so it needs two turns.
+        let burst_max = self.context.runtime().tuned("actor.burst", BURST_MAX, 2);
+        let may_continue = self.intake.begin_turn(burst_max);
         if self.context.may_have_signal() {
             self.read_signals(task)?;
         }

@@ -147,6 +147,7 @@ impl Saver {
             let mut puts = Vec::new();
             let mut rows = Vec::new();
             let mut bytes = 0;
+            let bytes_max = runtime.tuned("actor.saves.bytes", BATCH_BYTES, 64);
             for (save, instance) in std::iter::once(request).chain(queued).take(len_max) {
                 match save {
                     // The instance has been killed.
@@ -160,7 +161,7 @@ impl Saver {
                         rows.push((row, instance));
                     }
                 }
-                if bytes >= BATCH_BYTES {
+                if bytes >= bytes_max {
                     break;
                 }
             }
@@ -169,7 +170,8 @@ impl Saver {
                     return None;
                 }
                 let mut write: BoxFuture<'_, ()> = Box::pin(self.write_to_database(runtime, rows));
-                let is_slow = timeout(runtime, SLOW, &mut write).await.is_err();
+                let limit = runtime.tuned("actor.saves.slow", SLOW, SLOW / 1_000);
+                let is_slow = timeout(runtime, limit, &mut write).await.is_err();
                 is_slow.then_some(write)
             };
             let writes = join(write_to_store(puts), to_database);

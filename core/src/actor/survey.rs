@@ -205,7 +205,9 @@ impl Surveyor {
         after: &str,
     ) -> Result<Vec<Item>, ChildError> {
         let actor_type = &self.saver.actor_type;
-        page(&self.directory, actor_type, database, after, PAGE_LEN).await
+        let runtime = self.directory.runtime();
+        let len = runtime.threshold("actor.survey.page", PAGE_LEN);
+        page(&self.directory, actor_type, database, after, len).await
     }
 
     fn readers(&self) -> Readers {

@@ -280,6 +280,7 @@ impl Watch {
         let mut status = ActorsStatus::default();
         let mut warnings = Vec::new();
         let mut next = self.entries.lock().keys().next().copied();
+        let turn = node.runtime().threshold("actor.samples", ACTORS_PER_TURN);
         while let Some(first) = next {
             {
                 let mut entries = self.entries.lock();

@@ -132,7 +132,7 @@ impl Driver {
 
     async fn run(&mut self) -> Result<ExitReason, ExitReason> {
         loop {
-            for _ in 0..BATCH {
+            for _ in 0..self.context.runtime().threshold("membership.turn", BATCH) {
                 if let Some(end) = self.handle_next().await? {
                     return Ok(end);
                 }

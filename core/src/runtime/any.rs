@@ -260,7 +260,17 @@ impl Observer for AnyRuntime {
 impl AnyRuntime {
     /// Returns a threshold, or 1 if the fault point `name` fires.
     pub(crate) fn threshold(&self, name: &'static str, usual: usize) -> usize {
-        if self.0.fault_point(name) { 1 } else { usual }
+        self.tuned(name, usual, 1)
+    }
+
+    /// Returns the `usual` value of a size or time that is only a matter of tuning, or `rare` if the
+    /// fault point `name` fires. Each call decides anew, and either value must be correct.
+    pub(crate) fn tuned<T>(&self, name: &'static str, usual: T, rare: T) -> T {
+        if self.0.fault_point(name) {
+            rare
+        } else {
+            usual
+        }
     }
 }
 

@@ -95,7 +95,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         self.context.runtime().attest_failure(supervises);
         self.feed(Input::Begin);
         loop {
-            for _ in 0..TURNS {
+            for _ in 0..self.context.runtime().threshold("supervisor.turns", TURNS) {
                 if let Some(reason) = self.exit_reason.take() {
                     self.requests.record_exit(&reason);
                     return reason;

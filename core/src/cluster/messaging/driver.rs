@@ -378,6 +378,15 @@ impl Driver {
                 ended.push((*node, CloseReason::TimedOut));
                 continue;
             }
+            if peer.link.queued() > 0 {
+                let runtime = self.hub.runtime();
+                // This splits frames of any size without multiplying the packets of large ones.
+                let half = peer.link.queued().div_ceil(2);
+                peer.link.limit_segments(
+                    runtime.tuned("cluster.link.window", link::SEGMENTS_MAX, 4),
+                    runtime.tuned("cluster.link.segment", link::SEGMENT_LEN_MAX, half),
+                );
+            }
             peer.link
                 .transmit(now, |packet| packets.push((*node, packet)));
             peer.wake_if_room(&mut self.effects);

@@ -13,7 +13,7 @@ use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
 use super::letter::Body;
 use super::link::{Epoch, Link};
 use super::outbox::{Outbox, QueueId};
-use super::peer::{Outcome, PENDING_MAX, Peer};
+use super::peer::{Outcome, PENDING_MAX, Peer, QUEUED_MAX};
 use super::task::Task;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError};
@@ -134,7 +134,8 @@ impl State {
         self.peers.entry(node).or_insert_with(|| {
             self.last_number += 1;
             let epoch = Epoch(runtime.incarnation(), self.last_number);
-            Peer::new(node, Link::new(epoch, runtime.now()))
+            let queued_max = runtime.tuned("cluster.link.queue", QUEUED_MAX, 1 << 10);
+            Peer::new(node, Link::new(epoch, runtime.now()), queued_max)
         })
     }
 }

@@ -257,7 +257,9 @@ impl Incoming {
             }
             self.resume(hub, lane);
         }
-        while queued + self.output.len() < RESPONSES_LEN_MAX
+        let runtime = hub.runtime();
+        let len_max = runtime.tuned("cluster.messaging.responses", RESPONSES_LEN_MAX, 512);
+        while queued + self.output.len() < len_max
             && let Some((id, response)) = self.responses.next(task)
         {
             self.write_response(id, response);

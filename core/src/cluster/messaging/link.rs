@@ -29,8 +29,8 @@ const RETRY_MAX: Duration = Duration::from_millis(800);
 /// the delay of its heartbeats: 52 ms at 10 Mbit/s.
 const WINDOW: usize = 64 << 10;
 /// The maximum number of unacknowledged segments that carry data.
-const SEGMENTS_MAX: usize = 64;
-const SEGMENT_LEN_MAX: usize = 16 << 10;
+pub(crate) const SEGMENTS_MAX: usize = 64;
+pub(crate) const SEGMENT_LEN_MAX: usize = 16 << 10;
 /// The first byte of every packet.
 const VERSION: u8 = 1;
 /// The first byte after the header of a handshake, from a node that reads named messages. Earlier
@@ -86,6 +86,8 @@ pub(crate) struct Link {
     /// The unacknowledged segments, the first of which has the number `acked`.
     in_flight: VecDeque<Segment>,
     in_flight_len: usize,
+    segments_max: usize,
+    segment_len_max: usize,
     acked: u64,
     heartbeat_at: Timestamp,
     retry_at: Timestamp,
@@ -114,6 +116,8 @@ impl Link {
             taken: 0,
             in_flight: VecDeque::new(),
             in_flight_len: 0,
+            segments_max: SEGMENTS_MAX,
+            segment_len_max: SEGMENT_LEN_MAX,
             acked: 0,
             heartbeat_at: now,
             retry_at: now,
@@ -246,6 +250,13 @@ impl Link {
         next.min(self.ack_at).min(self.expiry())
     }
 
+    /// Limits the number of unacknowledged segments, and the length of new ones. The peer accepts
+    /// at most [`SEGMENTS_MAX`] and [`SEGMENT_LEN_MAX`].
+    pub(crate) fn limit_segments(&mut self, count: usize, len: usize) {
+        self.segments_max = count.min(SEGMENTS_MAX);
+        self.segment_len_max = len.min(SEGMENT_LEN_MAX);
+    }
+
     /// Passes the packets that are due to `send`.
     pub(crate) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
         let mut has_sent = false;
@@ -298,8 +309,8 @@ impl Link {
     /// Takes the next segment from the queue, or returns an empty one as a heartbeat.
     fn next_segment(&mut self, now: Timestamp) -> Option<Vec<u8>> {
         let unsent = &self.queue[self.taken..];
-        let len = unsent.len().min(SEGMENT_LEN_MAX);
-        let fits = self.in_flight_len + len <= WINDOW && self.in_flight.len() < SEGMENTS_MAX;
+        let len = unsent.len().min(self.segment_len_max);
+        let fits = self.in_flight_len + len <= WINDOW && self.in_flight.len() < self.segments_max;
         if !self.is_established {
             None
         } else if len > 0 && fits {

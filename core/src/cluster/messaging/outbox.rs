@@ -470,7 +470,8 @@ impl State {
         let due_at = if !queue.unsent.is_empty() {
             Some(now + queue.backoff)
         } else if queue.is_empty() && (queue.instance.is_some() || queue.locating.is_some()) {
-            Some(now + LINGER)
+            let runtime = hub.runtime();
+            Some(now + runtime.tuned("cluster.outbox.linger", LINGER, LINGER / 100))
         } else {
             None
         };
@@ -615,7 +616,9 @@ impl Outbox {
     ) -> Timestamp {
         let mut state = self.0.lock();
         state.settle(hub, now, &mut effects.settled);
-        for remaining in (0..QUEUES_PER_TURN).rev() {
+        let runtime = hub.runtime();
+        let queues = runtime.threshold("cluster.outbox.turn", QUEUES_PER_TURN);
+        for remaining in (0..queues).rev() {
             if let Some(id) = state.woken.next(task) {
                 state.change(hub, now, QueueId(id), Queue::advance);
             } else if state.next_timer() <= now

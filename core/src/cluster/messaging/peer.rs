@@ -14,7 +14,7 @@ use crate::runtime::audit::Concern;
 use crate::types::Key;
 
 /// The number of queued bytes at which new requests wait.
-const QUEUED_MAX: usize = 256 << 10;
+pub(crate) const QUEUED_MAX: usize = 256 << 10;
 /// The number of requests awaiting a response at which new requests wait.
 pub(crate) const PENDING_MAX: usize = 65_536;
 
@@ -111,6 +111,8 @@ impl Effects {
 pub(crate) struct Peer {
     node: NodeId,
     pub(crate) link: Link,
+    /// See [`QUEUED_MAX`].
+    queued_max: usize,
     lanes: SortedMap<Lane, Unsettled>,
     pub(crate) pending: SortedMap<u64, ReplySender<Outcome>>,
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
@@ -118,10 +120,11 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) const fn new(node: NodeId, link: Link) -> Self {
+    pub(crate) const fn new(node: NodeId, link: Link, queued_max: usize) -> Self {
         Self {
             node,
             link,
+            queued_max,
             lanes: SortedMap::new(),
             pending: SortedMap::new(),
             waiters: SortedMap::new(),
@@ -130,7 +133,7 @@ impl Peer {
 
     fn has_room(&self) -> bool {
         self.link.established().is_some()
-            && self.link.queued() < QUEUED_MAX
+            && self.link.queued() < self.queued_max
             && self.pending.len() < PENDING_MAX
     }
 

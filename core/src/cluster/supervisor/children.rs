@@ -111,7 +111,8 @@ impl<'a> Children<'a> {
             self.suggest_moves();
         }
         let wave_len = runtime.threshold("cluster.host.wave", WAVE_LEN);
-        let is_backlogged = self.writes.is_congested() || self.stopping >= STOPPING_MAX;
+        let stopping_max = runtime.tuned("cluster.host.stopping", STOPPING_MAX, 4);
+        let is_backlogged = self.writes.is_congested() || self.stopping >= stopping_max;
         for (key, is_optional) in self.moves.take(now, wave_len, is_backlogged) {
             self.step(mode, now, &key, Input::Turn { is_optional });
         }
@@ -124,7 +125,7 @@ impl<'a> Children<'a> {
             }
         }
         // A step that is due again at once waits for the next turn, if this one is full.
-        for _ in 0..self.timers.len().min(2 * CHILDREN_PER_TURN) {
+        for _ in 0..self.timers.len().min(2 * turn) {
             let Some((_, key)) = self.timers.first().filter(|(at, _)| *at <= now) else {
                 break;
             };

@@ -59,14 +59,16 @@ pub(crate) struct Directory {
 
 impl Directory {
     pub(crate) fn new(coordinator: Coordinator, type_names: SortedSet<Label>) -> Arc<Self> {
+        let runtime = coordinator.node().runtime();
+        let loads_max = runtime.threshold("cluster.directory.loads", LOADS_MAX);
         Arc::new(Self {
             coordinator,
             type_names,
             view: Mutex::default(),
             changed: Notify::default(),
             requested: Notify::default(),
-            loads: Semaphore::new(LOADS_MAX),
-            confirmations: Semaphore::new(LOADS_MAX),
+            loads: Semaphore::new(loads_max),
+            confirmations: Semaphore::new(loads_max),
         })
     }
 
@@ -147,8 +149,10 @@ impl Directory {
 
     /// Requests the creation of an actor's record; see `activation.rs`.
     fn activate(&self, key: &Key, task: &Waker) {
+        let runtime = self.runtime();
+        let requests_max = runtime.tuned("cluster.directory.requests", REQUESTS_MAX, 2);
         let mut view = self.view.lock();
-        if view.activations.len() < REQUESTS_MAX {
+        if view.activations.len() < requests_max {
             view.activations.insert(key.clone(), task.clone());
         }
         drop(view);

@@ -41,7 +41,8 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         // Later changes do not count, because a busy watch is always a little behind.
         let expected = directory.view.lock().records.expected;
         let has_caught_up = |view: &View| !view.is_cut_off && view.watched_at() >= expected;
-        runtime.sleep(LAG_MAX).await;
+        let lag_max = runtime.tuned("cluster.directory.lag", LAG_MAX, LAG_MAX / 200);
+        runtime.sleep(lag_max).await;
         if has_caught_up(&directory.view.lock()) {
             continue;
         }
@@ -60,7 +61,8 @@ async fn keep_fetching<T>(directory: &Directory) -> T {
         // Taking all of them keeps busy names from starving the others.
         let keys = Vec::from_iter(std::mem::take(&mut directory.view.lock().asked));
         runtime.sometimes("steadfast.cluster.record_is_fetched", !keys.is_empty());
-        let mut batches = keys.chunks(batch_len_max(directory.store()));
+        let len_max = batch_len_max(directory.store());
+        let mut batches = keys.chunks(runtime.threshold("cluster.directory.fetches", len_max));
         let mut fetched = fetch(directory, batches.next().unwrap_or_default()).await;
         while let (Ok(()), Some(batch)) = (&fetched, batches.next()) {
             fetched = fetch(directory, batch).await;

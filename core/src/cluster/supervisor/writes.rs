@@ -51,6 +51,7 @@ pub(super) struct Writes<'a> {
     /// The size of the batch's states.
     batch_len: usize,
     in_flight: Jobs<(Vec<(Key, Write)>, Outcome)>,
+    in_flight_max: usize,
     /// The number of batches sent, which serves as the key of the next one in `in_flight`.
     sent: u64,
     /// Whether the last transaction returned an error.
@@ -76,13 +77,16 @@ impl<'a> Writes<'a> {
             batch: Vec::new(),
             batch_len: 0,
             in_flight: Jobs::new(),
+            in_flight_max: directory
+                .runtime()
+                .threshold("cluster.host.writes", IN_FLIGHT_MAX),
             sent: 0,
             is_failing: false,
         }
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.in_flight.len() < IN_FLIGHT_MAX
+        self.in_flight.len() < self.in_flight_max
     }
 
     /// Returns `true` if further writes would wait or fail.
@@ -108,7 +112,9 @@ impl<'a> Writes<'a> {
         self.batch_len += write.record.as_ref().map_or(0, |record| record.state.len());
         self.batch.push((key, write));
         let is_full = self.batch.len() >= batch_len_max(self.directory.store());
-        if is_alone || is_full || self.batch_len >= BATCH_LEN {
+        let runtime = self.directory.runtime();
+        let len_max = runtime.tuned("cluster.host.batch", BATCH_LEN, 0);
+        if is_alone || is_full || self.batch_len >= len_max {
             self.flush();
         }
     }

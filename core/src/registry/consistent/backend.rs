@@ -363,7 +363,9 @@ impl Consistent {
         entries: Vec<TransferEntry>,
     ) -> Result<Vec<NameConflict>, RegistryError> {
         let mut left = entries.into_iter().map(registration);
-        let mut batch: Vec<_> = left.by_ref().take(CLAIM_BATCH).collect();
+        let runtime = &self.shared.runtime;
+        let batch_len = runtime.threshold("registry.claims", CLAIM_BATCH);
+        let mut batch: Vec<_> = left.by_ref().take(batch_len).collect();
         let mut taken = Vec::new();
         while !batch.is_empty() {
             match self.register_all(batch.clone()).await {
@@ -380,7 +382,7 @@ impl Consistent {
                 Err((row, RegistryError::NoProcess { .. })) => drop(batch.remove(row)),
                 Err((_, error)) => return Err(error),
             }
-            let room = CLAIM_BATCH - batch.len();
+            let room = batch_len - batch.len();
             batch.extend(left.by_ref().take(room));
         }
         Ok(taken)

@@ -22,6 +22,7 @@ pub(super) struct Shared {
     pub(super) host: SharedHost,
     pub(super) config: Arc<ConsistentConfig>,
     pub(super) readers: Readers,
+    pub(super) runtime: AnyRuntime,
     view: Mutex<View>,
 }
 
@@ -95,6 +96,7 @@ impl Consistent {
             host,
             config,
             readers,
+            runtime: runtime.clone(),
             view: Mutex::new(view),
         });
         Self { shared }

@@ -18,7 +18,8 @@ use crate::process::{Context, ExitReason, Signal};
 use crate::registry::data::{Key, Metadata};
 use crate::runtime::audit::Concern;
 use crate::runtime::{
-    Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, SendError, Timestamp,
+    Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, Observer as _, SendError,
+    Timestamp,
 };
 use crate::sync::yield_now;
 
@@ -111,7 +112,7 @@ pub(super) async fn run(
 impl Driver {
     async fn run(&mut self) -> Result<ExitReason, ExitReason> {
         loop {
-            for _ in 0..BATCH {
+            for _ in 0..self.context.runtime().threshold("registry.turn", BATCH) {
                 if let Some(end) = self.handle_next().await? {
                     return Ok(end);
                 }
@@ -234,6 +235,9 @@ impl Driver {
             self.flush_changes()?;
         }
         if self.tick <= now {
+            if self.context.runtime().fault_point("registry.eviction") {
+                self.shared.lock().replica.snapshot_cache.evict_before(now);
+            }
             let rng = &mut self.rng;
             self.shared
                 .step(|replica| replica.tick(now, &mut |below| rng.below(below)));
@@ -278,14 +282,16 @@ impl Driver {
     async fn advance(&mut self, f: impl FnOnce(&mut Replica)) {
         let now = self.now();
         let most = self.shared.config.apply_batch_max;
+        let most = self.context.runtime().threshold("registry.apply", most);
         self.behind = self.shared.step(|replica| {
             f(replica);
             replica.advance(most, now)
         });
         if self.behind {
             yield_now().await;
-            if self.shared.is_contended() {
-                self.context.runtime().sleep(LOCK_PAUSE).await;
+            let runtime = self.context.runtime();
+            if self.shared.is_contended() || runtime.fault_point("registry.contended") {
+                runtime.sleep(LOCK_PAUSE).await;
             }
         }
     }

@@ -170,6 +170,8 @@ impl Replicated {
         let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
         let len_max = runtime.payload_len_max().min(Self::MESSAGE_LEN);
         let payload_max = len_max.saturating_sub(wire::PACKET_LEN);
+        // It stays constant, so that a snapshot that is split again has the same parts.
+        let payload_max = runtime.tuned("registry.message", payload_max, 100);
         let replica = Replica::new(me, registry, config.clone(), payload_max);
         let state = Mutex::new(State {
             replica,

@@ -113,9 +113,10 @@ impl LocalEngine {
     /// Expires the leases that are due.
     pub(super) fn expire(&self) {
         let now = self.clock.now();
+        let count_max = self.clock.threshold("store.expiries", EXPIRED_AT_ONCE_MAX);
         let (leases, grants) = {
             let state = self.state.lock();
-            let due = state.clock.due(now, EXPIRED_AT_ONCE_MAX);
+            let due = state.clock.due(now, count_max);
             (due, state.machine.grants())
         };
         // Due leases cannot be renewed.

@@ -95,6 +95,7 @@ impl Tasks {
     /// Returns a future that runs all tasks. Dropping it drops them.
     pub(crate) fn run(&self) -> Runner {
         Runner {
+            budget: POLL_BUDGET,
             tasks: self.clone(),
             running: SortedMap::new(),
         }
@@ -110,6 +111,8 @@ struct Task {
 /// Runs tasks. Never completes.
 pub(crate) struct Runner {
     tasks: Tasks,
+    /// See [`POLL_BUDGET`].
+    pub(crate) budget: usize,
     running: SortedMap<u64, Task>,
 }
 
@@ -144,7 +147,7 @@ impl Future for Runner {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        for _ in 0..POLL_BUDGET {
+        for _ in 0..self.budget {
             let Some(number) = self.next(context.waker()) else {
                 return Poll::Pending;
             };

@@ -63,7 +63,8 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
                 .about([Concern::Node(node)])
                 .report(Severity::Warning);
         }
-        let since = runtime.now() - election * ABANDONED_AFTER;
+        let elections = runtime.tuned("store.transfer.abandoned", ABANDONED_AFTER, 10);
+        let since = runtime.now() - election * elections;
         replica.transport.buffers().expire(since);
         replica.incoming.expire(since);
         let halted = replica.shared.lock().halted;

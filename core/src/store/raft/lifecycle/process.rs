@@ -113,7 +113,9 @@ pub(crate) async fn run(context: Context, guard: CloseOnDrop) -> ExitReason {
         entropy: Mutex::new(context.runtime().stream("store: consensus")),
         this: this.clone(),
     });
-    let work = WithRuntime::new(host.clone(), tasks.run());
+    let mut runner = tasks.run();
+    runner.budget = context.runtime().threshold("store.turn", runner.budget);
+    let work = WithRuntime::new(host.clone(), runner);
     let consensus = context.spawn_child(ProcessSpec::new("consensus"), |_context| work);
     if let Err(reason) = context.track_failure(consensus) {
         return reason.escalate();

@@ -96,7 +96,8 @@ async fn compact(replica: &Replica, policy: Policy, writer: &SharedLog) -> Optio
         }
         if let Some(index) = purge {
             let now = replica.runtime().now();
-            let since = now - replica.timeouts.election * HOLD_ELECTIONS;
+            let elections = replica.runtime().tuned("store.log.hold", HOLD_ELECTIONS, 5);
+            let since = now - replica.timeouts.election * elections;
             // A former leader's record of its followers no longer advances.
             let is_needed = replica.leader() == Some(replica.id())
                 && index > replica.peers.followers.purge_limit(since);

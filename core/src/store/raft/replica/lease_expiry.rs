@@ -53,7 +53,9 @@ impl Checkpoints {
         if leases.is_empty() {
             self.next = None;
         }
-        let queued = leases.chunks(CHECKPOINT_LEN_MAX).filter_map(|leases| {
+        let runtime = replica.runtime();
+        let len_max = runtime.threshold("store.checkpoint", CHECKPOINT_LEN_MAX);
+        let queued = leases.chunks(len_max).filter_map(|leases| {
             let checkpoint = Control::Checkpoint {
                 term,
                 grants,
@@ -194,12 +196,11 @@ async fn wait(replica: &Replica, role: Role) -> Wake {
 /// later.
 async fn expire(replica: &Replica, delay: Duration) {
     let runtime = replica.runtime();
+    let count_max = runtime.threshold("store.expiries", EXPIRED_AT_ONCE_MAX);
     let (leases, grants) = {
         let state = replica.shared.lock();
         let clock = state.clock.as_ref();
-        let due = clock.map_or_else(Vec::new, |clock| {
-            clock.due(runtime.now(), EXPIRED_AT_ONCE_MAX)
-        });
+        let due = clock.map_or_else(Vec::new, |clock| clock.due(runtime.now(), count_max));
         (due, state.machine.grants())
     };
     if leases.is_empty() {

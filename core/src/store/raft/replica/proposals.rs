@@ -16,7 +16,7 @@ use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
-use crate::runtime::BoxFuture;
+use crate::runtime::{AnyRuntime, BoxFuture};
 use crate::store::machine::{self, Control, Refusal, SessionId};
 use crate::store::raft::adapter::{Batch, Step, WithRuntime};
 use crate::store::raft::codec::encoded_len;
@@ -138,7 +138,15 @@ impl Proposals {
     }
 
     /// Waits for proposals, and takes those for the next entry.
-    fn poll_batch(&self, shared: &SharedState, len_max: usize, waker: &Waker) -> Poll<NextEntry> {
+    fn poll_batch(
+        &self,
+        shared: &SharedState,
+        runtime: &AnyRuntime,
+        waker: &Waker,
+    ) -> Poll<NextEntry> {
+        let len_max = runtime.threshold("store.batch", BATCH_LEN_MAX);
+        let bytes_max = runtime.tuned("store.batch.bytes", BATCH_BYTES_MAX, 256);
+        let deduplicated_from = runtime.threshold("store.deduplication", DEDUPLICATED_FROM);
         // In this order, because lease checkpoints are queued under the lock of the state.
         let state = shared.lock();
         let mut queue = self.0.lock();
@@ -150,14 +158,14 @@ impl Proposals {
             if !next.sender.is_awaited() {
                 continue;
             }
-            let full = entry.steps.len() == len_max || bytes + next.bytes > BATCH_BYTES_MAX;
+            let full = entry.steps.len() == len_max || bytes + next.bytes > bytes_max;
             if full && !entry.steps.is_empty() {
                 queue.waiting.push_front(next);
                 break;
             }
             let mut id = None;
             if let Step::Stamped(stamp, _) = next.step
-                && next.bytes >= DEDUPLICATED_FROM
+                && next.bytes >= deduplicated_from
             {
                 let key = (stamp.session, stamp.serial);
                 if let Some(retries) = queue.in_flight.get_mut(&key) {
@@ -260,12 +268,11 @@ fn poll_write(
         if stopped {
             return Poll::Ready(ExitReason::Normal);
         }
-        if entries.len() == ENTRIES_MAX {
+        if entries.len() >= replica.runtime().threshold("store.entries", ENTRIES_MAX) {
             return Poll::Pending;
         }
-        let len_max = replica.runtime().threshold("store.batch", BATCH_LEN_MAX);
         let proposals = &replica.proposals;
-        let batch = proposals.poll_batch(&replica.shared, len_max, task.waker());
+        let batch = proposals.poll_batch(&replica.shared, replica.runtime(), task.waker());
         entries.push(Box::pin(write(replica.clone(), std::task::ready!(batch))));
     }
 }

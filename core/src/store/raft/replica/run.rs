@@ -236,7 +236,7 @@ impl Replica {
         let metrics = metrics.borrow();
         let last = metrics.last_log.map_or(0, |last| last.index);
         let applied = metrics.last_applied.map_or(0, |applied| applied.index);
-        last.saturating_sub(applied) >= BACKLOG_MAX
+        last.saturating_sub(applied) >= self.runtime().tuned("store.backlog", BACKLOG_MAX, 4)
     }
 
     /// On the leader of a cluster upgraded from a release without cluster IDs, finalizes

@@ -72,7 +72,9 @@ impl SnapshotTransfer<'_> {
             return self.send_whole(meta, machine).await;
         }
         let total_len = machine.snapshot_len() as u64;
-        let mut pieces = Pieces::new(machine, self.peers.piece_len);
+        let runtime = self.peers.node.runtime();
+        let first_len = runtime.threshold("store.transfer.piece", self.peers.piece_len);
+        let mut pieces = Pieces::new(machine, first_len);
         let transfer = current().random();
         let mut number = 0;
         let sent = loop {
@@ -91,7 +93,9 @@ impl SnapshotTransfer<'_> {
                 Ok(None) if !is_last => number += 1,
                 sent => break sent,
             }
-            pieces.set_piece_len(self.piece_len(&meta));
+            let len = self.piece_len(&meta);
+            let short = len.min(total_len as usize / 3);
+            pieces.set_piece_len(runtime.tuned("store.transfer.piece", len, short));
         };
         discard(pieces, Weight(total_len));
         sent

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use super::record::LogContent;
+use crate::runtime::AnyRuntime;
 use crate::store::raft::adapter::{Entry, LogId, RaftStorageError, Types, Vote};
 use crate::sync::Mutex;
 
@@ -16,11 +17,11 @@ const READ_BYTES_MAX: usize = 1 << 18;
 
 /// Reads the log of a node from memory.
 #[derive(Clone)]
-pub(crate) struct LogReader(Arc<Mutex<LogContent>>);
+pub(crate) struct LogReader(Arc<Mutex<LogContent>>, AnyRuntime);
 
 impl LogReader {
-    pub(crate) const fn new(content: Arc<Mutex<LogContent>>) -> Self {
-        Self(content)
+    pub(crate) const fn new(content: Arc<Mutex<LogContent>>, runtime: AnyRuntime) -> Self {
+        Self(content, runtime)
     }
 
     /// Returns the latest vote that this node saved.
@@ -164,6 +165,8 @@ impl RaftLogReader<Types> for LogReader {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, RaftStorageError> {
-        Ok(self.entries(start..end, READ_BYTES_MAX))
+        let Self(_, runtime) = &*self;
+        let bytes_max = runtime.tuned("store.log.read", READ_BYTES_MAX, 1 << 11);
+        Ok(self.entries(start..end, bytes_max))
     }
 }

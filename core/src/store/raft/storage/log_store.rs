@@ -99,7 +99,8 @@ impl LogStore {
         // Always rewrite: data that an earlier run failed to sync may be readable but not
         // durable.
         let end = index(content.last()).unwrap_or(0);
-        if content.writes == 0 || bytes.is_empty() || content.weight_since(0) <= SMALL_LOG {
+        let small = log.context.runtime.tuned("store.large_log", SMALL_LOG, 0);
+        if content.writes == 0 || bytes.is_empty() || content.weight_since(0) <= small {
             drop(bytes);
             let bytes = content.begin_segment(SegmentKind::Complete);
             log.segments.replace_all(&bytes, end).await?;
@@ -133,7 +134,7 @@ impl LogStore {
     }
 
     pub(crate) fn reader(&self) -> LogReader {
-        LogReader::new(self.content.clone())
+        LogReader::new(self.content.clone(), self.context.runtime.clone())
     }
 
     /// Returns the files of this log with their lengths, which are unknown after a failed write.
@@ -272,7 +273,9 @@ impl LogStore {
             }
             self.purge_file().await?;
         }
-        if !self.is_blank && self.segments.last_len() >= self.context.segment_len {
+        let runtime = &self.context.runtime;
+        let segment_len = runtime.tuned("store.log.segment", self.context.segment_len, 1 << 11);
+        if !self.is_blank && self.segments.last_len() >= segment_len {
             self.begin_segment(SegmentKind::Continuation).await?;
         }
         // The end of a suspicion becomes durable with the next entries.
@@ -327,8 +330,10 @@ impl LogStore {
                 && (content.entries.is_empty() || !runtime.fault_point("store.large_log"));
             is_small.then(|| lens.sum::<usize>())
         };
+        let runtime = &self.context.runtime;
+        let slack = runtime.threshold("store.log.slack", SLACK_BYTES);
         // An installed snapshot empties the log, and does not end at a segment.
-        if len.is_some_and(|len| len == 0 || self.segments.total_len() > 2 * len + SLACK_BYTES) {
+        if len.is_some_and(|len| len == 0 || self.segments.total_len() > 2 * len + slack) {
             return self.begin_segment(SegmentKind::Complete).await.map(drop);
         }
         self.record(Record::Purged(purged)).await?;

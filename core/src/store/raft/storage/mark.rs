@@ -253,9 +253,10 @@ impl MarkWriter {
     pub(crate) async fn written(&self, writes: u64, time: Duration) -> Result<(), StorageError> {
         self.advance(writes);
         let must_flush = self.choose_mode();
+        let weight = self.runtime.tuned("store.mark.busy", 1, BUSY_WRITES / 10);
         {
             let load = &mut self.state.lock().load;
-            load.writes += 1;
+            load.writes += weight;
             load.time += time;
         }
         if must_flush {
@@ -335,7 +336,8 @@ impl MarkWriter {
         };
         let mut bytes = Vec::new();
         record::encode(&mark, &mut bytes);
-        let file_len = file_len.filter(|len| *len < FILE_LEN_MAX);
+        let len_max = self.runtime.tuned("store.mark.file", FILE_LEN_MAX, 1 << 11);
+        let file_len = file_len.filter(|len| *len < len_max);
         let began = self.runtime.now();
         if file_len.is_some() {
             self.runtime.append_synced(&self.file, &bytes).await?;

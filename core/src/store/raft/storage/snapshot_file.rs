@@ -172,7 +172,10 @@ impl SnapshotFiles {
 
     /// Saves a state, one piece at a time.
     pub(crate) async fn save(&self, meta: Meta, machine: Machine) -> Result<(), StorageError> {
-        let mut pieces = Pieces::new(machine, self.piece_len);
+        let runtime = &self.files.storage;
+        let short = self.piece_len.min(machine.snapshot_len() / 2);
+        let piece_len = runtime.tuned("store.snapshot.piece", self.piece_len, short);
+        let mut pieces = Pieces::new(machine, piece_len);
         let mut writer = self.writer();
         loop {
             let (piece, is_last) = pieces.next_piece();

@@ -273,6 +273,12 @@ impl Transport {
         }
     }
 
+    /// Returns the size of the largest message that is sent without a window.
+    pub(crate) fn small_len_max(&self) -> usize {
+        let usual = self.links.bounds.small();
+        self.node.runtime().tuned("store.small_message", usual, 256)
+    }
+
     /// Sends a request of any size. `limit` is the time that the peer has to respond. Large
     /// messages take longer, for as long as their transfer makes progress.
     pub(crate) async fn call(
@@ -283,7 +289,7 @@ impl Transport {
         limit: Duration,
     ) -> Result<Envelope, RequestError> {
         let mut message = encode(request);
-        let is_small = message.len() <= self.links.bounds.small();
+        let is_small = message.len() <= self.small_len_max();
         let is_append = matches!(request, Request::Append(_));
         if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
             return self.send_as_chunk(peer, &message, metadata, limit).await;
