@@ -6,7 +6,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::ChildLocation;
 use steadfast::registry::RegistryKey;
-use steadfast::store::LeaseError;
+use steadfast::store::{LeaseError, Store};
 use steadfast_sim::{TestError, World};
 
 use super::actors::Wallet;
@@ -18,6 +18,7 @@ use super::notes::Note;
 use super::operations;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::scripts::Script;
+use super::settings::{Engine, Settings};
 use crate::common::Mutex;
 
 /// The time within which the running calls and restarts must end.
@@ -73,7 +74,12 @@ pub(super) async fn await_calls(world: &World) {
 async fn outlive_leases(world: &World) -> Result<(), TestError> {
     let system = system(world, members(world)[0]).ok_or("a node is down")?;
     let store = system.store()?;
-    let grant = world.within(AMPLE, store.grant(system.config().session_ttl));
+    let mut ttl = system.config().session_ttl;
+    if Settings::generate(world.plan()).engine == Engine::Etcd {
+        // A write to etcd is not repeated, so one that a fault has lost is pending until its timeout.
+        ttl = ttl.max(Store::LIMIT);
+    }
+    let grant = world.within(AMPLE, store.grant(ttl));
     let lease = grant.await.ok_or("timed out")??.lease;
     loop {
         world.sleep(POLL_INTERVAL * 3).await;
