@@ -333,6 +333,17 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     }
 }
 
+/// A killed supervisor may have read exits that it has yet to handle. No other process reports them.
+impl<M: Machine<Factory>> Drop for Driver<M> {
+    fn drop(&mut self) {
+        for failure in self.machine.deferred_failures() {
+            let concern = failure.concern(self.context.path());
+            let Err(failure) = self.context.track_failure::<Infallible, _>(Err(failure));
+            failure.about([concern]).report(Severity::Error);
+        }
+    }
+}
+
 /// An observer of a static supervisor's events, called in order inside the supervisor's
 /// process.
 ///

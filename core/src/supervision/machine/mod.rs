@@ -188,6 +188,11 @@ pub(super) trait Machine<F> {
     /// machine that stops its children concurrently needs to.
     fn extend_timeouts(&mut self, _by: Duration) {}
 
+    /// Returns the failures of the children whose exits wait for the current operation.
+    fn deferred_failures(&self) -> Vec<ChildFailed> {
+        Vec::new()
+    }
+
     /// Returns the start info of the nested supervisor that runs as `process`.
     fn info(&self, process: ProcessId) -> Option<&StartInfo>;
 }

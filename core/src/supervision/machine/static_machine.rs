@@ -653,6 +653,24 @@ impl<F: Clone> Machine<F> for StaticMachine<F> {
         self.run(env, fx);
     }
 
+    fn deferred_failures(&self) -> Vec<ChildFailed> {
+        let mut failures = Vec::new();
+        for (_, child) in self.lifecycle.children.iter() {
+            if let State::Exited {
+                process, reason, ..
+            } = child.state()
+                && reason.is_abnormal()
+            {
+                failures.push(ChildFailed::Ended {
+                    child: child.label.clone(),
+                    process: *process,
+                    reason: reason.clone(),
+                });
+            }
+        }
+        failures
+    }
+
     fn info(&self, process: ProcessId) -> Option<&StartInfo> {
         self.lifecycle.info(process)
     }

@@ -39,6 +39,28 @@ fn stop_succeeds_while_children_crash() {
 }
 
 #[test]
+fn killed_supervisor_reports_a_failure_that_waits_for_its_operation() {
+    for_all_seeds(|node| async move {
+        let control = ChildControl::default();
+        let spec = one_for_one().child(control.worker("a")).child(slow(
+            "b",
+            seconds(99),
+            ExitReason::Normal,
+        ));
+        let supervisor = start(&node, spec).await;
+        node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
+        sleep(&node, millis(10)).await;
+        control.exit("a", crash());
+        sleep(&node, millis(10)).await;
+        node.kill(supervisor.id());
+        supervisor.ended().await;
+        let incidents = incidents(&node);
+        let reports = incidents.iter().filter(|(_, what)| what.contains("crash"));
+        assert_eq!(reports.count(), 1, "{incidents:?}");
+    });
+}
+
+#[test]
 fn stop_interrupts_a_hung_restart() {
     for_all_seeds(|node| async move {
         let control = ChildControl::default();
