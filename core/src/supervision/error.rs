@@ -126,7 +126,7 @@ pub enum RestartChildError {
     #[error("the child declined to start")]
     Ignored,
     /// The child exited during startup, or did not acknowledge its start in time. Its spec
-    /// is kept. A retry may succeed.
+    /// is kept, unless the child is temporary. A retry may succeed.
     #[error("the child failed to start: {0}")]
     Failed(ExitReason),
     /// The call failed.

@@ -533,6 +533,10 @@ impl<F: Clone> StaticMachine<F> {
             }
             Some(Purpose::RestartChild(_)) => {
                 fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
+                let child = self.lifecycle.children.get(key);
+                if child.is_some_and(|child| child.policy.restart == Restart::Temporary) {
+                    self.lifecycle.discard(key, fx);
+                }
                 self.respond_to_start(Err(Some(reason)), fx);
             }
             Some(Purpose::RestartGroup(_)) => {
@@ -569,6 +573,15 @@ impl<F: Clone> StaticMachine<F> {
         env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
+        // An upgrade can add a temporary child to a pending restart. It starts only once.
+        if let Some(child) = self.lifecycle.children.get(key)
+            && child.policy.restart == Restart::Temporary
+        {
+            let (policy, label, last) = (child.policy.clone(), child.label.clone(), child.last());
+            fx.push(Effect::report_error(failure));
+            self.lifecycle.discard(key, fx);
+            return self.handle_final_exit(&policy, &label, last, reason, fx);
+        }
         let limits = (self.flags.limit, self.flags.backoff);
         match self
             .lifecycle

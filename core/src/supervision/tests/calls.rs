@@ -140,3 +140,25 @@ fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
         assert_eq!(running().await, 3);
     });
 }
+
+#[test]
+fn temporary_child_of_an_upgrade_is_removed_after_a_failed_start() {
+    use crate::supervision::{ChildSpec, Restart, RestartChildError};
+
+    for_all_seeds(|node| async move {
+        let supervisor = start(&node, one_for_one()).await;
+        let child = ChildSpec::worker("a", |_| async { crash() })
+            .restart(Restart::Temporary)
+            .acknowledged(seconds(1));
+        supervisor
+            .upgrade(one_for_one().child(child))
+            .await
+            .unwrap();
+        for expected in [
+            RestartChildError::Failed(crash()),
+            RestartChildError::NotFound,
+        ] {
+            assert_eq!(supervisor.restart_child("a").await.err(), Some(expected));
+        }
+    });
+}
