@@ -1,6 +1,6 @@
 //! Starts work in every way that the library offers, and abandons it at random points. The
-//! work fails, panics in destructors and panics while it is being stopped. Only the standard
-//! checkers apply; see `docs/guarantees.md`.
+//! work fails, panics in destructors and panics while it is being stopped. See
+//! `docs/guarantees.md`. In simulation, the nodes also run groups of random programs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,20 +8,24 @@ use std::time::Duration;
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Mutex, SessionOptions};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
-use steadfast::runtime::{Entropy as _, EntropyStream, Spawner as _, timeout};
+use steadfast::runtime::{Entropy as _, EntropyStream, Observer as _, Spawner as _, timeout};
 use steadfast::store::{LocalOptions, LocalStore};
 use steadfast::supervision::tasks::{
     LateTasks, OnTimeout, StreamOptions, Task, TaskSupervisor, TaskSupervisorOptions,
     TaskSupervisorRef, WaitMany, wait_many,
 };
 use steadfast::supervision::{
-    ChildSpec, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy, Supervisor, SupervisorSpec,
+    ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy,
+    Supervisor, SupervisorRef, SupervisorSpec,
 };
 use steadfast_sim::{Scenario, SimRuntime, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
 use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
-use crate::common::{await_safety_end, fault_profiles};
+use crate::common::{Checks as _, Rng, await_safety_end, fault_profiles};
+use crate::supervision::workload::programs::Group;
+use crate::supervision::workload::programs::outcomes::Outcomes;
+use crate::supervision::workload::programs::timing::poll_at_most;
 
 /// The lifetime of work that nothing stops. Far longer than the grace period of an orphan.
 const LONG: Duration = Duration::from_millis(700);
@@ -29,6 +33,9 @@ const LONG: Duration = Duration::from_millis(700);
 const SHUTDOWN: ShutdownPolicy = ShutdownPolicy::Timeout(Duration::from_millis(30));
 /// The number of actions that each incarnation starts.
 const ACTIONS: u32 = 80;
+
+/// The number of groups of programs that each incarnation starts.
+const GROUPS: u32 = 20;
 
 type Outcome = Result<(), ExitReason>;
 
@@ -48,6 +55,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     })
     .boot(|node, _plan| boot(node))
     .drive(await_safety_end)
+    .checker(Outcomes::default)
     .build()
 }
 
@@ -66,7 +74,38 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
         .child(ChildSpec::worker("owner", move |context| {
             run(context, tasks.clone(), coordinator.clone())
         }));
-    start_top(&node, top).await
+    start_top(&node, top).await?;
+    // The checks of the programs assume that each poll is atomic.
+    if node.runtime().is_audited() {
+        node.start(ProcessSpec::new("programs"), run_groups)?;
+    }
+    Ok(())
+}
+
+/// Runs groups of programs in turn, and ends each in a random way.
+async fn run_groups(context: Context<SimRuntime>) -> Result<(), TestError> {
+    let runtime = context.runtime();
+    let rng = &mut Rng::new(runtime.stream("groups").next_u64(), "groups");
+    let node = context.node().erased();
+    let parent = DynamicSupervisor::start(&node, "groups", DynamicSupervisorSpec::new()).await?;
+    for _ in 0..GROUPS {
+        let (group, spec) = Group::draw(runtime, "group", rng);
+        let info = parent.start_child(spec).await?.info;
+        let root = info.and_then(|info| info.downcast::<SupervisorRef>());
+        let root = root.ok_or("a supervisor has started without its handle")?;
+        group.run(&root, rng).await;
+        match rng.between(0, 3) {
+            0 => node.kill(root.id()),
+            1 => node.exit(root.id(), &ExitReason::SHUTDOWN),
+            2 => {
+                let stopped = root.stop(Duration::from_millis(rng.between(0, 2))).await;
+                runtime.check("stop", &stopped, |_| !node.is_alive(root.id()));
+            }
+            // It runs until the node stops.
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Runs each action in a process of its own, and kills some of them.
@@ -182,6 +221,7 @@ impl Action {
     /// Drops the future if it does not complete soon.
     async fn abandon(&mut self, future: impl Future + Send) {
         let short_delay = self.short_delay();
+        let future = poll_at_most(1 + self.rng.below(4), future);
         // Discarded: the error accounting must notice a failure in the result.
         drop(timeout(self.context.runtime(), short_delay, future).await);
     }
@@ -238,7 +278,10 @@ impl Action {
     }
 
     async fn start_supervisor(&mut self) {
-        let spec = SupervisorSpec::new(Strategy::OneForOne).child(unready(self.short_delay() * 8));
+        let mut spec = SupervisorSpec::new(Strategy::OneForOne);
+        if self.rng.chance(0.7) {
+            spec = spec.child(unready(self.short_delay() * 8));
+        }
         let node = self.context.node().clone();
         self.abandon(Supervisor::start(&node, "starting", spec))
             .await;

@@ -3,13 +3,19 @@
 //! - `worker` is a child that fails on command.
 //! - `supervisor_client` records calls to supervisors, and `invalid_specs` checks their
 //!   validation.
+//! - `programs` are processes that act on each other at random.
 //! - `checked_mailbox` and `discards` check mailboxes.
 
 mod checked_mailbox;
 pub(crate) mod discards;
 pub(crate) mod invalid_specs;
+pub(crate) mod programs;
 mod supervisor_client;
 mod worker;
+
+use steadfast_sim::Plan;
+
+use crate::common::Rng;
 
 pub(crate) use checked_mailbox::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, SendMethod,
@@ -20,12 +26,28 @@ pub(crate) use worker::{
     run_worker, send_commands,
 };
 
+/// Moves some operations of a plan to the instant of their predecessor, so that they race.
+pub(crate) fn form_bursts(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "bursts");
+    let share = rng.one_of(&[0.0, 0.4, 0.8]);
+    for index in 1..plan.operations.len() {
+        if rng.chance(share) {
+            plan.operations[index].at = plan.operations[index - 1].at;
+        }
+    }
+}
+
 #[cfg(test)]
 use crate::manual::{Names, claims};
 
 #[cfg(test)]
 pub(crate) const INVARIANT_NAMES: &[Names] = &[
     Names::new("discards", "discarded messages", &[discards::INVARIANTS]),
+    Names::new(
+        "programs",
+        "random programs",
+        &[programs::outcomes::INVARIANTS],
+    ),
     claims(&[
         checked_mailbox::INVARIANTS,
         supervisor_client::INVARIANTS,

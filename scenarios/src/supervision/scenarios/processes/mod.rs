@@ -21,7 +21,7 @@ use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{Mutex, Rng, failure_note, fault_profiles, invariants, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope,
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, form_bursts,
 };
 
 invariants! {
@@ -401,6 +401,7 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = 1;
     let count = rng.between(30, 150);
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &ACTIONS, 1_000);
+    form_bursts(plan);
     plan.episodes = fault_profiles::clocks(plan);
 }
 

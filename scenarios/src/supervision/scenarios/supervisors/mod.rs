@@ -29,7 +29,7 @@ use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{
     StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
-    invalid_specs, limit_rules, run_worker,
+    form_bursts, invalid_specs, limit_rules, run_worker,
 };
 
 const GROUP: &str = "group";
@@ -334,6 +334,7 @@ fn plan(plan: &mut Plan) {
         Action::Pool(PoolAction::Stop),
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
+    form_bursts(plan);
     plan.episodes = fault_profiles::clocks(plan);
 }
 

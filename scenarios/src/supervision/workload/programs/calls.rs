@@ -1,0 +1,146 @@
+//! A program's calls to the supervisors of its group, which may be its own ancestors.
+//!
+//! Concurrent programs can cause almost any error, so only the effects that they cannot undo are
+//! checked. The scenario `supervisors` checks the errors.
+
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::{
+    ChildInfo, DynamicSupervisorRef, RestartChildError, RestartGroupError, StartChildError,
+    StartedChild, StopError, SupervisorRef, TerminateChildError,
+};
+
+use super::outcomes::Fact;
+use super::process::Program;
+use super::specs::{self, IDS};
+use super::timing::{LONG, limit};
+use super::{Group, POOL, TREE};
+use crate::common::{EXPECTED_ERRORS, fail};
+
+impl Group {
+    pub(super) fn check_start(&self, result: Result<StartedChild, StartChildError>) {
+        match result {
+            Ok(started) => self.add(started.process),
+            Err(StartChildError::Failed(reason)) => self.runtime.fact(Fact::Returned(reason)),
+            Err(StartChildError::Invalid(error)) => fail(&self.runtime, EXPECTED_ERRORS, error),
+            Err(_) => {}
+        }
+    }
+
+    fn root(&self) -> Option<SupervisorRef> {
+        self.state.lock().root.clone()
+    }
+}
+
+impl Program {
+    fn check_stop(&self, supervisor: ProcessId, result: &Result<ExitReason, StopError>) {
+        let is_deferred = *result == Err(StopError::WouldDeadlock);
+        self.ensure(is_deferred || self.has_exited(supervisor), result);
+    }
+
+    /// Checks that a call has ended the process that a child had before it.
+    fn check_ended(&self, call: &str, child: Option<&ChildInfo>) {
+        let process = child.and_then(|child| child.process);
+        self.ensure(process.is_none_or(|it| self.has_exited(it)), (call, child));
+    }
+
+    pub(super) async fn call_tree(&mut self) {
+        let Some(root) = self.group.root() else {
+            return;
+        };
+        let Ok(tree) = root.child_supervisor(TREE).await else {
+            return;
+        };
+        self.group.add(tree.id());
+        let id = self.rng.one_of(&IDS);
+        let before = tree.which_child(id).await.ok();
+        let tree = tree.with_limit(limit(&mut self.rng));
+        let group = self.group.clone();
+        let rng = &mut super::fork(&mut self.rng);
+        let call = Box::pin(self.change_tree(&tree, id, before.as_ref()));
+        group.attempt(rng, call).await;
+    }
+
+    async fn change_tree(&mut self, tree: &SupervisorRef, id: &str, before: Option<&ChildInfo>) {
+        let (group, rng) = (&self.group, &mut self.rng);
+        match rng.between(0, 11) {
+            0 | 1 => group.check_start(tree.start_child(specs::child(group, rng, id, 1)).await),
+            2 | 3 => match tree.restart_child(id).await {
+                Ok(_) => self.check_ended("restart_child", before),
+                Err(RestartChildError::Failed(reason)) => {
+                    group.runtime.fact(Fact::Returned(reason));
+                }
+                Err(_) => {}
+            },
+            4 | 5 => match tree.restart_group(id).await {
+                Ok(()) => self.check_ended("restart_group", before),
+                Err(RestartGroupError::Failed { reason, .. }) => {
+                    group.runtime.fact(Fact::Returned(reason));
+                }
+                Err(_) => {}
+            },
+            6 | 7 => {
+                let is_done = tree.terminate_child(id).await.is_ok();
+                self.check_ended("terminate_child", before.filter(|_| is_done));
+            }
+            8 => {
+                let is_done = tree.delete_child(id).await.is_ok();
+                self.check_ended("delete_child", before.filter(|_| is_done));
+            }
+            // Discarded: the checkers of restarts follow the events of the change.
+            9 => drop(tree.upgrade(specs::tree(group, rng, 0)).await),
+            // Discarded: as above.
+            10 => drop(tree.reconfigure(specs::tree(group, rng, 0).flags()).await),
+            _ => {
+                let limit = limit(rng);
+                let stopped = group.promptly("stop", limit < LONG, tree.stop(limit)).await;
+                self.check_stop(tree.id(), &stopped);
+            }
+        }
+    }
+
+    pub(super) async fn call_pool(&mut self) {
+        let Some(root) = self.group.root() else {
+            return;
+        };
+        let Ok(pool) = root.child_dynamic_supervisor(POOL).await else {
+            return;
+        };
+        self.group.add(pool.id());
+        let children = pool.which_children().await.unwrap_or_default();
+        let child = children.iter().find(|_| self.rng.chance(0.5));
+        let pool = pool.with_limit(limit(&mut self.rng));
+        let group = self.group.clone();
+        let rng = &mut super::fork(&mut self.rng);
+        group.pause(rng).await;
+        let call = Box::pin(self.change_pool(&pool, child));
+        group.attempt(rng, call).await;
+    }
+
+    async fn change_pool(&mut self, pool: &DynamicSupervisorRef, child: Option<&ChildInfo>) {
+        let (group, rng) = (&self.group, &mut self.rng);
+        match (rng.between(0, 9), child) {
+            (0..=5, Some(child)) => {
+                let is_removed = match child.process.filter(|_| rng.chance(0.5)) {
+                    Some(process) => pool.terminate_child(process).await.is_ok(),
+                    None => matches!(
+                        pool.terminate_child_by_id(child.id.clone()).await,
+                        Ok(()) | Err(TerminateChildError::NotFound)
+                    ),
+                };
+                if is_removed {
+                    self.check_ended("terminate_child", Some(child));
+                    let listed = pool.which_children().await.unwrap_or_default();
+                    self.ensure(listed.iter().all(|it| it.id != child.id), (child, &listed));
+                }
+            }
+            (6, Some(_)) => {
+                let limit = limit(rng);
+                let stopped = group.promptly("stop", limit < LONG, pool.stop(limit)).await;
+                self.check_stop(pool.id(), &stopped);
+            }
+            // Discarded: the checkers of restarts follow the events of the change.
+            (7, _) => drop(pool.reconfigure(specs::pool(rng).flags()).await),
+            _ => group.check_start(pool.start_child(specs::child(group, rng, "job", 1)).await),
+        }
+    }
+}

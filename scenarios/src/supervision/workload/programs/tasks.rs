@@ -1,0 +1,218 @@
+//! A program's use of tasks, whose bodies are programs too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::{Context, ProcessId};
+use steadfast::runtime::{AnyRuntime, BoxFuture};
+use steadfast::supervision::ShutdownPolicy;
+use steadfast::supervision::tasks::{
+    LateTasks, OnTimeout, StartTaskError, StreamOptions, Task, TaskError, TaskSpec, WaitMany,
+    Waited, wait_many,
+};
+
+use super::outcomes::{Act, Fact};
+use super::process::{self, Guard, Program};
+use super::timing::{LONG, limit};
+use super::{Group, fork, specs};
+
+pub(super) type Handle = Task<AnyRuntime, Guard>;
+
+fn work(context: Context, group: Arc<Group>) -> BoxFuture<'static, Guard> {
+    Box::pin(async move {
+        let creator = context.id();
+        let mut is_armed = false;
+        if let Some(mut program) = Program::new(context, group.clone()).await {
+            program.run().await;
+            is_armed = group.has_bad_values && program.rng.chance(0.5);
+        }
+        group.state.lock().returned.push(creator);
+        Guard {
+            group,
+            creator,
+            is_value: true,
+            is_armed,
+        }
+    })
+}
+
+impl Program {
+    /// Starts a task, and returns its handle if it has one.
+    fn start_task(&mut self) -> Option<Handle> {
+        let mut spec = TaskSpec::new("task");
+        if self.rng.chance(0.5) {
+            spec = spec.shutdown(specs::shutdown(&mut self.rng));
+        }
+        let (tasks, group) = (&self.group.tasks, self.group.clone());
+        let started = match self.rng.between(0, 6) {
+            0 => tasks
+                .start_child(&self.context, spec, |task| process::run(task, group))
+                .map(|_| None),
+            1..=3 => tasks
+                .spawn_async(&self.context, spec, |task| work(task, group))
+                .inspect(|task| self.note(Act::StartsLinked(task.id())))
+                .map(Some),
+            _ => tasks
+                .spawn_async_nolink(&self.context, spec, |task| work(task, group))
+                .map(Some),
+        };
+        if let Err(error @ StartTaskError::MaxChildren { limit }) = started {
+            self.ensure(tasks.task_count() == limit, error);
+        }
+        started.ok()?.inspect(|task| self.group.add(task.id()))
+    }
+
+    /// Checks the result of a task against the way in which its body has ended.
+    fn check_result(&self, task: ProcessId, result: Result<Option<Guard>, TaskError>) {
+        let reason = match result {
+            Ok(Some(mut value)) => {
+                value.is_armed = false;
+                self.ensure(value.creator == task, ("the value of another task", task));
+                return self.note(Act::Joins(task, None));
+            }
+            Err(TaskError::TimedOut { .. }) => return,
+            Ok(None) | Err(TaskError::SupervisorEnded { .. }) => None,
+            Err(TaskError::Exited { reason, .. }) => Some(reason),
+            Err(error) => return self.ensure(false, error),
+        };
+        // A supervisor that panics in the destructor of one value drops the others.
+        let is_lost =
+            !self.group.has_bad_values && self.group.state.lock().returned.contains(&task);
+        self.ensure(!is_lost, ("the value is lost", task));
+        if let Some(reason) = &reason {
+            self.group.runtime.fact(Fact::Returned(reason.clone()));
+        }
+        self.note(Act::Joins(task, reason));
+    }
+
+    pub(super) async fn use_task(&mut self) {
+        if self.handles.is_empty() || self.rng.chance(0.3) {
+            let task = self.start_task();
+            self.handles.extend(task);
+            self.group.pause(&mut self.rng).await;
+        }
+        let Some(id) = self.handles.last().map(Task::id) else {
+            return;
+        };
+        let has_exited = self.has_exited(id);
+        let limit = limit(&mut self.rng);
+        if self.rng.chance(0.3) {
+            // The handle outlives a cancellation of this step.
+            let last = self.handles.len() - 1;
+            let polled = self.handles[last].poll_for(limit);
+            if let Some(result) = self.group.promptly("poll_for", has_exited, polled).await {
+                self.check_result(id, result.map(Some));
+                let error = self.handles.remove(last).kill().await.err();
+                self.ensure(matches!(error, Some(TaskError::AnswerTaken { .. })), error);
+            }
+        } else if let Some(task) = self.handles.pop_if(|_| self.rng.chance(0.8)) {
+            self.note(Act::MayUnlink(id));
+            let result = match self.rng.between(0, 4) {
+                0 => return drop(task),
+                1 => return task.ignore(),
+                2 => {
+                    let wait = self.group.promptly("wait", has_exited, task.wait(limit));
+                    wait.await.map(Some)
+                }
+                _ => {
+                    let policy = specs::shutdown(&mut self.rng);
+                    let slow = [ShutdownPolicy::Infinite, ShutdownPolicy::Timeout(LONG)];
+                    let is_due = has_exited || !slow.contains(&policy);
+                    let shutdown = task.shutdown(policy);
+                    self.group.promptly("shutdown", is_due, shutdown).await
+                }
+            };
+            self.check_result(id, result);
+        }
+    }
+
+    pub(super) async fn wait_for_many(&mut self) {
+        for _ in 0..self.rng.between(0, 3) {
+            let task = self.start_task();
+            self.handles.extend(task);
+        }
+        self.group.pause(&mut self.rng).await;
+        let late = [LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill];
+        let options = WaitMany::new(limit(&mut self.rng))
+            .count(self.rng.one_of(&[0, 1, 2, usize::MAX, usize::MAX]))
+            .late(self.rng.one_of(&late));
+        let ids = Vec::from_iter(self.handles.iter().map(Task::id));
+        ids.iter().for_each(|id| self.note(Act::MayUnlink(*id)));
+        let wait = wait_many(std::mem::take(&mut self.handles), options);
+        let is_due = options.limit < LONG;
+        let results = self.group.promptly("wait_many", is_due, wait).await;
+        self.ensure(results.len() == ids.len(), options);
+        for (id, waited) in ids.into_iter().zip(results) {
+            match waited {
+                Waited::Done(result) => self.check_result(id, result.map(Some)),
+                Waited::Pending(task) => self.handles.push(task),
+                Waited::Ignored => self.ensure(options.late == LateTasks::Ignore, options),
+                Waited::Killed(_) => {
+                    self.ensure(options.late == LateTasks::Kill, options);
+                    self.check_result(id, Ok(None));
+                }
+            }
+        }
+    }
+
+    pub(super) async fn stream(&mut self) {
+        let rng = &mut fork(&mut self.rng);
+        let is_ordered = rng.chance(0.5);
+        let on_timeout = rng.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
+        let limit = limit(rng).max(Duration::from_nanos(1));
+        let options = StreamOptions::new(rng.one_of(&[1, 2, 4]))
+            .ordered(is_ordered)
+            .waiting_max(rng.one_of(&[1, 2, 100]))
+            .timeout(limit, on_timeout)
+            .keep_inputs();
+        let (tasks, group) = (&self.group.tasks, self.group.clone());
+        let body = move |task, input: u64| {
+            let work = work(task, group.clone());
+            async move { (input, work.await) }
+        };
+        let mut left = Vec::from_iter(0..rng.between(0, 5));
+        let stream = if rng.chance(0.5) {
+            tasks.stream(&self.context, left.clone(), options, body)
+        } else {
+            tasks.stream_nolink(&self.context, left.clone(), options, body)
+        };
+        let Ok(mut stream) = stream else {
+            return self.ensure(false, "valid options are rejected");
+        };
+        for _ in 0..rng.between(1, 8) {
+            let next = async {
+                let next = self.group.promptly("next", limit < LONG, stream.next());
+                let (input, is_last) = match next.await {
+                    None => return self.ensure(left.is_empty(), ("missing results", &left)),
+                    Some(Ok((input, value))) => {
+                        self.check_result(value.creator, Ok(Some(value)));
+                        (Some(input), false)
+                    }
+                    Some(Err(failed)) => {
+                        let is_late = matches!(failed.error, TaskError::TimedOut { .. });
+                        if let TaskError::Exited { process, .. } = failed.error {
+                            self.check_result(process, Err(failed.error));
+                        }
+                        (failed.input, is_late && on_timeout == OnTimeout::Exit)
+                    }
+                };
+                let index = left.iter().position(|other| Some(*other) == input);
+                let is_due = index.is_some_and(|index| index == 0 || !is_ordered || is_last);
+                self.ensure(is_due, ("a result out of turn", input, &left));
+                left.retain(|other| Some(*other) != input && !is_last);
+            };
+            self.group.attempt(rng, Box::pin(next)).await;
+            self.group.pause(rng).await;
+        }
+    }
+
+    pub(super) async fn stop_tasks(&self) {
+        let node = self.context.node();
+        let supervisor = self.group.tasks.id();
+        let path = supervisor.and_then(|it| node.path(it));
+        let is_descendant = path.is_some_and(|path| self.context.path().starts_with(&*path));
+        self.group.tasks.stop().await;
+        let has_exited = supervisor.is_none_or(|it| self.has_exited(it));
+        self.ensure(has_exited || is_descendant, ("stop", supervisor));
+    }
+}
