@@ -12,7 +12,7 @@ use steadfast::store::{KeyRange, Limits, Revision, Store};
 use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast_sim::{Scenario, World};
 
-use super::puppet::{MESSAGES_MAX, Model, Puppet, STEPS_MAX, Script, Stage, Step};
+use super::puppet::{MESSAGES_MAX, Model, Puppet, STEPS_MAX, Script, Stage, Step, TIMER_MS};
 use crate::common::model::{
     Checked, Fault, FaultyStore, Host, Polled, Workload, builder, expect_emitted, expect_eq,
     expect_matches, ms, promptly,
@@ -24,6 +24,7 @@ actions! {
         Call = "call",
         StoreFault = "store_fault",
         StaleSave = "stale_save",
+        CancelledSave = "cancelled_save",
         FillMailbox = "queue",
         MessageItself = "spin",
         Restart = "restart",
@@ -44,6 +45,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Call,
         Action::StoreFault,
         Action::StaleSave,
+        Action::CancelledSave,
         Action::FillMailbox,
         Action::MessageItself,
         Action::Restart,
@@ -61,6 +63,8 @@ const IDLE: Duration = ms(2_000);
 const IDLE_MAX: Duration = ms(3_100);
 /// The time within which timers fire, restarts end and their count is reset.
 const SETTLED: Duration = ms(1_400);
+/// An item that makes a state differ from the stored one.
+const NEVER_STORED: u8 = 9;
 const QUOTA: usize = 1 << 16;
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -110,7 +114,14 @@ fn script(rng: &mut Rng, len_max: u64, others: &[Step]) -> Script {
     let len = rng.between(0, len_max);
     let step = |_| {
         if rng.chance(0.5) {
-            Step::Push(rng.between(1, 99) as u8)
+            // With so few changes, states often return to earlier values.
+            rng.one_of(&[
+                Step::Push(1),
+                Step::Push(1),
+                Step::Push(2),
+                Step::Pop,
+                Step::Pop,
+            ])
         } else {
             rng.one_of(others)
         }
@@ -158,10 +169,11 @@ impl Client {
             Checkpoint,
             Delete,
             SendSelf,
-            SendAfter(400),
+            SendAfter(TIMER_MS),
+            Step::CheckpointNow,
             Cancel,
         ];
-        let mut script = script(rng, 4, &others);
+        let mut script = script(rng, 5, &others);
         if rng.chance(0.5) {
             script.push(rng.one_of(&[Stop, Stop, Fail, Panic, FailChild]));
         }
@@ -195,7 +207,7 @@ impl Client {
         let reply = self
             .running
             .address
-            .call(vec![Step::Push(1), Step::Checkpoint])
+            .call(vec![Step::Push(NEVER_STORED), Step::Checkpoint])
             .await;
         expect_matches!(
             "a checkpoint that times out",
@@ -208,6 +220,32 @@ impl Client {
         expect_eq!("the state of the next instance", reply.ok(), expected)?;
         self.store.deliver_late().await;
         Ok(())
+    }
+
+    /// Cancels a checkpoint. Whether or not it takes effect, the next save decides the stored state.
+    async fn cancelled_save(&mut self, rng: &mut Rng) -> Checked {
+        self.call(vec![rng.one_of(&[Step::Checkpoint, Step::Delete])])
+            .await?;
+        if rng.chance(0.7) {
+            let faults = [Fault::Slow(ms(20)), Fault::LostAnswer, Fault::LateRequest];
+            self.store.fail_next(rng.one_of(&faults));
+        }
+        let mut script = vec![
+            Step::Push(1),
+            Step::CancelCheckpoint(rng.one_of(&[0, 5, 5])),
+        ];
+        script.extend(rng.chance(0.6).then_some(Step::Pop));
+        script.push(rng.one_of(&[
+            Step::Checkpoint,
+            Step::CheckpointNow,
+            Step::Delete,
+            Step::Stop,
+        ]));
+        self.call(script).await?;
+        self.world.sleep(ms(200)).await;
+        self.store.deliver_late().await;
+        self.store.heal()?;
+        self.call(vec![Step::Fail]).await
     }
 
     /// Fills the mailbox while the handler is busy, and may then fail the handler.
@@ -346,6 +384,7 @@ impl Client {
                 expect_matches!("a rejected checkpoint", reply, Err(ActorError::Failed(_)))?;
             }
             1 => {
+                self.model.is_in_doubt = true;
                 self.world.sleep(IDLE_MAX).await;
                 expect_emitted(&self.world, 1, "reported the actor ");
             }
@@ -378,6 +417,7 @@ impl Client {
             _ if self.model.is_local => Ok(()),
             Action::StoreFault => self.store_fault(rng).await,
             Action::StaleSave => self.stale_save().await,
+            Action::CancelledSave => self.cancelled_save(rng).await,
             Action::Passivate => self.passivate(rng).await,
             Action::SlowStart => self.slow_start().await,
             Action::ExceedRestartLimit => self.exceed_restart_limit().await,

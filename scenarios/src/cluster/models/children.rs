@@ -25,6 +25,8 @@ actions! {
     enum Action {
         Start = "start",
         Stop = "stop",
+        Recreate = "recreate",
+        Set = "set",
         Return = "return",
         Restart = "restart",
         Move = "move",
@@ -44,6 +46,8 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Start,
         Action::Start,
         Action::Stop,
+        Action::Recreate,
+        Action::Set,
         Action::Return,
         Action::Restart,
         Action::Move,
@@ -83,6 +87,7 @@ enum Command {
     Read(Reply<u64>),
     Fail(Reply<u64>),
     Return(Reply<u64>),
+    Set(u64),
 }
 
 impl Message for Command {
@@ -120,6 +125,7 @@ async fn cell(
     while let Some(command) = child.mailbox.receive().await {
         match command {
             Command::Mix(number, _) => child.state = mix(child.state, number),
+            Command::Set(state) => child.state = state,
             Command::Read(reply) => reply.answer(child.state),
             Command::Fail(reply) => {
                 reply.answer(child.state);
@@ -463,11 +469,27 @@ impl Client {
         let name = rng.one_of(&[NAMES.as_slice(), &[SINGLETON]].concat());
         let existing = rng.one_of(&Vec::from_iter(self.model.cells.keys().copied()));
         let node = rng.one_of(&NODES);
+        // With so few states, a child often returns to its stored or its default one.
+        let state = rng.between(0, 2);
         self.world.note(format!("with {name}, {existing}, {node}"));
         match action {
-            Action::Start => self.start(&cluster, name, rng.between(1, 99)).await,
+            Action::Start => self.start(&cluster, name, state).await,
             Action::Stop => self.stop(&cluster, name).await,
-            Action::Return if existing == SINGLETON => Ok(()),
+            Action::Return | Action::Recreate if existing == SINGLETON => Ok(()),
+            Action::Recreate => {
+                // The old instance may still be stopping, and must not affect the new record.
+                self.stop(&cluster, existing).await?;
+                self.start(&self.any_cluster(rng)?, existing, state).await
+            }
+            Action::Set => {
+                self.model
+                    .cells
+                    .get_mut(existing)
+                    .ok_or("no such child")?
+                    .state = state;
+                let address = cluster.address(child_type(existing), existing);
+                Ok(address.send(LIMIT, Command::Set(state)).await?)
+            }
             Action::Return => {
                 self.model.cells.remove(existing);
                 let address = cluster.address(CELLS, existing);

@@ -6,13 +6,18 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, MailboxLimit, Resumed};
 use steadfast::process::ProcessSpec;
+use steadfast::runtime::timeout;
 
 use crate::common::Mutex;
 use crate::common::model::ms;
+use crate::supervision::workload::programs::timing::poll_at_most;
 
 pub(super) const MESSAGES_MAX: usize = 3;
 /// The limit on the steps in a mailbox.
 pub(super) const STEPS_MAX: usize = 5;
+
+/// The usual delay of a timer, so that the deadlines of one handler are equal.
+pub(super) const TIMER_MS: u64 = 400;
 
 /// A script that each timer and each message to itself runs.
 const FOLLOW_UP: [Step; 1] = [Step::Push(0)];
@@ -20,7 +25,12 @@ const FOLLOW_UP: [Step; 1] = [Step::Push(0)];
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Step {
     Push(u8),
+    Pop,
     Checkpoint,
+    CheckpointNow,
+    /// Begins a checkpoint of a changed state, and cancels it after this many milliseconds or when
+    /// its result arrives. The stored state is then unknown until the next save.
+    CancelCheckpoint(u64),
     Delete,
     Sleep(u64),
     SendSelf,
@@ -75,12 +85,21 @@ impl Puppet {
             match step {
                 Step::Push(byte) => self.state.push(byte),
                 Step::Checkpoint => context.checkpoint(),
+                Step::Pop => drop(self.state.pop()),
+                Step::CheckpointNow => context.checkpoint_now(self).await?,
+                Step::CancelCheckpoint(millis) => {
+                    let clock = context.runtime().clone();
+                    let save = poll_at_most(1, context.checkpoint_now(self));
+                    if let Ok(Some(saved)) = timeout(&clock, ms(millis), save).await {
+                        saved?;
+                    }
+                }
                 Step::Delete => context.delete(),
                 Step::Sleep(millis) => context.sleep(ms(millis)).await,
                 Step::SendSelf => context.send_self(FOLLOW_UP.into())?,
                 Step::SendAfter(millis) => drop(context.send_after(ms(millis), FOLLOW_UP.into())?),
                 Step::Cancel => {
-                    let timer = context.send_after(ms(1), FOLLOW_UP.into())?;
+                    let timer = context.send_after(ms(TIMER_MS), FOLLOW_UP.into())?;
                     context.cancel(timer).ok_or("a timer is not pending")?;
                 }
                 Step::Spin(0) => {}
@@ -149,6 +168,8 @@ pub(super) struct Model {
     pub(super) is_active: bool,
     /// Whether the stored state has been written or deleted.
     pub(super) has_written: bool,
+    /// Whether a save of this instance has failed, so that the next one cannot be skipped.
+    pub(super) is_in_doubt: bool,
     /// The number of instances that have exited with messages that they had accepted.
     pub(super) unhandled: usize,
     state: State,
@@ -211,6 +232,7 @@ impl Model {
 
     pub(super) fn fail(&mut self) {
         self.is_active = false;
+        self.is_in_doubt = false;
         self.was_interrupted = true;
         self.activate();
     }
@@ -231,15 +253,24 @@ impl Model {
         }
     }
 
+    fn checkpoint(&mut self) {
+        if self.is_in_doubt
+            || !(self.stays_deleted && self.stored.is_none() && self.state.is_empty())
+        {
+            self.store(Some(self.state.clone()));
+        }
+    }
+
     fn store_if_changed(&mut self) {
-        if self.stored.as_deref().unwrap_or_default() != self.state {
+        if self.is_in_doubt || self.stored.as_deref().unwrap_or_default() != self.state {
             self.store(Some(self.state.clone()));
         }
     }
 
     fn store(&mut self, state: Option<State>) {
         if !self.is_local {
-            self.has_written |= state.is_none() || state != self.stored;
+            self.has_written |=
+                std::mem::take(&mut self.is_in_doubt) || state.is_none() || state != self.stored;
             self.state = state.clone().unwrap_or_default();
             self.stored = state;
         }
@@ -251,6 +282,10 @@ impl Model {
         for step in script {
             if let Step::Push(byte) = step {
                 self.state.push(*byte);
+            } else if *step == Step::Pop {
+                self.state.pop();
+            } else if let Step::CheckpointNow | Step::CancelCheckpoint(_) = step {
+                self.checkpoint();
             } else if let Step::Checkpoint | Step::Delete = step {
                 save = save.filter(|save| *save == Step::Delete).or(Some(*step));
             } else if let Step::Fail | Step::Panic = step {
@@ -258,10 +293,11 @@ impl Model {
             }
         }
         let state = self.state.clone();
-        self.stays_deleted |= save == Some(Step::Delete);
-        let is_skipped = self.stays_deleted && self.stored.is_none() && state.is_empty();
-        if let Some(save) = save.filter(|save| *save == Step::Delete || !is_skipped) {
-            self.store((save == Step::Checkpoint).then(|| state.clone()));
+        if save == Some(Step::Delete) {
+            self.stays_deleted = true;
+            self.store(None);
+        } else if save.is_some() {
+            self.checkpoint();
         }
         Some(state)
     }
