@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Context;
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit, Resumed,
 };
 use steadfast::process::ProcessSpec;
 use steadfast::registry::RegistryKey;
-use steadfast::runtime::{Clock as _, Identity as _, Timestamp};
+use steadfast::runtime::{Clock as _, Identity as _, Observer as _, Timestamp, timeout};
 
 use super::history::{self, Balances};
 use super::ledger::{ledger, member, simulator};
@@ -19,7 +20,7 @@ use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{Stamp, check_order, run_shape};
 use super::scripts::{Clerk, Script, Step, padding};
 use super::settings::is_second_release;
-use crate::common::{Handles, invariants};
+use crate::common::{Handles, Mutex, invariants};
 
 invariants! {
     NO_TIMER_STARVES = "no_timer_starves": "a due timer is not starved by other messages";
@@ -37,6 +38,17 @@ pub(super) struct Wallet {
     /// The number of its timers, and of its chains of messages to itself.
     chains: usize,
     has_begun: bool,
+}
+
+/// The paddings that [`Order::Revert`] has used.
+#[derive(Default)]
+struct Reverted(SortedMap<Arc<str>, Mark>);
+
+enum Mark {
+    MayBeStored,
+    Overwritten,
+    /// An instance has resumed from it, so it is a part of the state.
+    Loaded,
 }
 
 /// The stored state of the first release.
@@ -132,6 +144,11 @@ pub(super) enum Order {
     Panic,
     /// An order that has a caller.
     Called(MessageId, Box<Self>),
+    /// Changes the state, gives its checkpoint this timeout, and reverts the change.
+    Revert {
+        limit: Duration,
+        has_checkpoint: bool,
+    },
 }
 
 impl Actor for Wallet {
@@ -153,6 +170,7 @@ impl Actor for Wallet {
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         history::check_start(context, self.balances);
+        self.check_reverted(context);
         if let Some(name) = &self.name {
             simulator(context).fact(Note::Serves(context.id(), Self::key(name)));
         }
@@ -302,6 +320,10 @@ impl Wallet {
                 history::acknowledge(context, context.key(), self.balances);
                 context.sleep(time).await;
             }
+            Order::Revert {
+                limit,
+                has_checkpoint,
+            } => self.revert(context, limit, has_checkpoint).await?,
             Order::Confirm => context.checkpoint(),
             Order::Serve(time, stamp) => {
                 ledger(context).lock().record_handled(stamp);
@@ -371,6 +393,45 @@ impl Wallet {
             }
         }
         Ok(())
+    }
+
+    async fn revert(
+        &mut self,
+        context: &mut ActorContext<Self>,
+        limit: Duration,
+        has_checkpoint: bool,
+    ) -> ActorResult {
+        let runtime = simulator(context).clone();
+        let reverted = runtime.shared_state::<Mutex<Reverted>>();
+        let mark: Arc<str> = format!("mark {}", reverted.lock().0.len()).into();
+        reverted.lock().0.insert(mark.clone(), Mark::MayBeStored);
+        let padding = std::mem::replace(&mut self.padding, mark.clone());
+        let saved = timeout(&runtime, limit, context.checkpoint_now(self)).await;
+        runtime.sometimes("a checkpoint is cancelled", saved.is_err());
+        saved.unwrap_or(Ok(()))?;
+        self.padding = padding;
+        if has_checkpoint {
+            context.checkpoint_now(self).await?;
+            reverted.lock().0.insert(mark, Mark::Overwritten);
+        }
+        Ok(())
+    }
+
+    /// Checks that a reverted change is loaded only if no save has followed it.
+    fn check_reverted(&self, context: &ActorContext<Self>) {
+        let reverted = simulator(context).shared_state::<Mutex<Reverted>>();
+        let mark = reverted
+            .lock()
+            .0
+            .get_mut(&self.padding)
+            .map(|it| std::mem::replace(it, Mark::Loaded));
+        if let (Some(Mark::Overwritten), _) | (Some(Mark::MayBeStored), Resumed::Handover) =
+            (mark, context.resumed())
+        {
+            let topic = Topic::Child(Self::key(context.key()));
+            let detail = format!("{} starts with a reverted change", context.id());
+            simulator(context).fact(Scope::Always.complaint(history::STATE_INTACT, &topic, detail));
+        }
     }
 
     /// Checks that a timer has only waited for earlier messages to itself, which take turns with

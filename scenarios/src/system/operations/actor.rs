@@ -43,6 +43,13 @@ fn any_key(caller: &mut Caller) -> String {
     caller.rng.between(0, WALLETS - 1).to_string()
 }
 
+fn revert(caller: &mut Caller) -> Order {
+    Order::Revert {
+        limit: Duration::from_millis(caller.rng.one_of(&[0, 1, 1, 3, 10])),
+        has_checkpoint: caller.rng.chance(0.5),
+    }
+}
+
 /// Calls a wallet, and checks that the reply includes all deposits that were acknowledged before.
 async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balances, TestError> {
     let known = caller.ledger.lock().wallets.get(key).copied();
@@ -72,7 +79,7 @@ pub(super) async fn call(caller: &mut Caller) -> Outcome {
     for _ in 0..caller.rng.one_of(&[1, 3, 20]) {
         let number = caller.rng.between(0, WALLETS - 1);
         let delay = Duration::from_millis(caller.rng.one_of(&[0, 10, 100]));
-        let order = match caller.rng.between(0, 9) {
+        let order = match caller.rng.between(0, 10) {
             0 => Order::Read,
             1 => Order::Tip,
             2 => Order::Pay(any_key(caller)),
@@ -81,6 +88,7 @@ pub(super) async fn call(caller: &mut Caller) -> Outcome {
             4 => Order::Forward(caller.rng.between(number + 1, WALLETS).to_string()),
             5 => Order::Promise(delay),
             6 => Order::Confirm,
+            7 => revert(caller),
             _ => Order::Deposit,
         };
         checked_call(caller, &number.to_string(), order).await?;
@@ -228,6 +236,9 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         let stored = address.call(order).await?;
         if let Some(known) = caller.ledger.lock().wallets.get_mut(&key) {
             known.ceiling = known.ceiling.min(stored.total * 2);
+        }
+        if caller.rng.chance(0.3) {
+            address.call(revert(caller)).await?;
         }
         if caller.id.is_multiple_of(2) {
             address.stop().await?;

@@ -20,13 +20,14 @@ use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
 use crate::common::Rng;
+use crate::supervision::workload::programs::Group;
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::{member, simulator};
 use crate::system::notes::{Note, Program};
 use crate::system::programs::{Shape, behave, run_shape};
 
 super::operations! {
-    supervision: tree, dynamic_children, tasks,
+    supervision: tree, dynamic_children, tasks, programs,
 }
 
 const SHORT: Duration = Duration::from_millis(20);
@@ -78,10 +79,20 @@ async fn adopt(caller: &Caller, child: ChildSpec) -> Outcome {
     Ok(())
 }
 
-async fn dismiss(caller: &Caller) -> Outcome {
-    let root = caller.system.supervisor()?;
-    let terminated = SupervisorRef::terminate_child(root, &caller.own_name()).await;
-    unless!(terminated, TerminateChildError::NotFound);
+/// Ends the caller's child in a random way, and waits for `ended`. Some run until the node stops.
+async fn dismiss(caller: &mut Caller, child: ProcessId, ended: impl Future) -> Outcome {
+    match caller.rng.between(0, 4) {
+        0 => return Ok(()),
+        1 => caller.system.node().kill(child),
+        _ => {
+            let root = caller.system.supervisor()?;
+            let terminated = SupervisorRef::terminate_child(root, &caller.own_name()).await;
+            tolerate!(terminated, TerminateChildError::NotFound);
+            ensure_exited(caller, child);
+        }
+    }
+    caller.within(ended).await?;
+    ensure_exited(caller, child);
     Ok(())
 }
 
@@ -196,19 +207,40 @@ pub(super) async fn tree(caller: &mut Caller) -> Outcome {
         call_static(caller, (&root, &own), &mut deleted).await?;
     }
     SupervisorRef::tree(&root).await?;
-    dismiss(caller).await?;
-    caller.within(SupervisorRef::ended(&own)).await?;
-    Ok(())
+    dismiss(caller, own.id(), SupervisorRef::ended(&own)).await
 }
 
-/// Terminates each running child of a dynamic supervisor.
-async fn terminate_all(caller: &Caller, own: &DynamicSupervisorRef) -> Outcome {
+/// Runs a group of random programs, which use all options of processes, tasks and supervisors.
+pub(super) async fn programs(caller: &mut Caller) -> Outcome {
+    let name = caller.own_name();
+    let (group, spec) = Group::draw(simulator(&caller.context), &name, &mut caller.rng);
+    adopt(caller, spec).await?;
+    let own = SupervisorRef::child_supervisor(caller.system.supervisor()?, &name).await?;
+    group.run(&own, &mut caller.rng).await;
+    dismiss(caller, own.id(), SupervisorRef::ended(&own)).await
+}
+
+/// Terminates each child of a dynamic supervisor, by its process or its ID.
+async fn terminate_all(caller: &mut Caller, own: &DynamicSupervisorRef) -> Outcome {
     use TerminateChildError as E;
     let children = unless!(DynamicSupervisorRef::which_children(own).await, Gone);
-    for process in children.into_iter().filter_map(|child| child.process) {
-        let result = DynamicSupervisorRef::terminate_child(own, process).await;
-        if tolerate!(result, E::NotFound | E::Call(Gone | Stopping)) {
-            ensure_exited(caller, process);
+    for child in children {
+        let is_removed = if let Some(process) = child.process.filter(|_| caller.rng.chance(0.5)) {
+            let result = DynamicSupervisorRef::terminate_child(own, process).await;
+            tolerate!(result, E::NotFound | E::Call(Gone | Stopping))
+        } else {
+            // Unlike the process, the ID survives a restart.
+            let result = DynamicSupervisorRef::terminate_child_by_id(own, child.id.clone()).await;
+            result == Err(E::NotFound) || tolerate!(result, E::Call(Gone | Stopping))
+        };
+        if is_removed {
+            child.process.inspect(|it| ensure_exited(caller, *it));
+            let listed = unless!(DynamicSupervisorRef::which_children(own).await, Gone);
+            caller.ensure(
+                listed.iter().all(|it| it.id != child.id),
+                CHANGE_IN_EFFECT,
+                child,
+            );
         }
     }
     Ok(())
@@ -251,10 +283,11 @@ pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
             }
         }
     }
-    let stopped = DynamicSupervisorRef::stop(&own, SHORT).await;
-    check_stop(caller, own.id(), stopped)?;
-    caller.within(DynamicSupervisorRef::ended(&own)).await?;
-    Ok(())
+    if caller.rng.chance(0.5) {
+        let stopped = DynamicSupervisorRef::stop(&own, SHORT).await;
+        check_stop(caller, own.id(), stopped)?;
+    }
+    dismiss(caller, own.id(), DynamicSupervisorRef::ended(&own)).await
 }
 
 async fn task_body(context: Context, shape: Shape) -> bool {
