@@ -247,7 +247,7 @@ impl Change {
 }
 
 /// The limits of a store.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bounds {
     pub(crate) key_len: usize,
     pub(crate) value_len: usize,

@@ -6,7 +6,7 @@
 mod call;
 mod checker;
 mod leases;
-mod state;
+pub(super) mod state;
 #[cfg(test)]
 mod tests;
 

@@ -10,14 +10,14 @@ use super::call::{
 };
 
 /// The full state at one revision.
-pub(super) type Rows = SortedMap<String, Row>;
+pub(crate) type Rows = SortedMap<String, Row>;
 
 fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
 }
 
 /// Returns the result of a read.
-pub(super) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bounds) -> Found {
+pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bounds) -> Found {
     let count = in_range(rows, &search.keys).count();
     let until = search.created_until.unwrap_or(u64::MAX);
     let mut found: Vec<Row> = in_range(rows, &search.keys)
@@ -46,7 +46,7 @@ pub(super) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bo
 
 /// Returns whether a condition holds for every key in its range, or for a missing key if
 /// the range is empty.
-pub(super) fn holds(rows: &Rows, test: &Condition) -> bool {
+pub(crate) fn holds(rows: &Rows, test: &Condition) -> bool {
     let mut found = in_range(rows, &test.keys).peekable();
     if found.peek().is_none() {
         return holds_for(None, test);
@@ -72,13 +72,13 @@ fn holds_for(row: Option<&Row>, test: &Condition) -> bool {
 }
 
 /// The results and changes of the steps of one transaction.
-pub(super) struct Changed {
-    pub(super) done: Vec<Done>,
-    pub(super) changes: Vec<Change>,
+pub(crate) struct Changed {
+    pub(crate) done: Vec<Done>,
+    pub(crate) changes: Vec<Change>,
 }
 
 /// Applies the steps of a transaction. `revision` is the store's revision afterwards.
-pub(super) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
+pub(crate) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
     let mut rows = before.clone();
     let mut done = Vec::new();
     let mut changes = Vec::new();
@@ -200,7 +200,7 @@ fn is_valid_step(step: &Step, bounds: &Bounds) -> bool {
 }
 
 /// Returns whether no key is put twice, or both put and deleted.
-fn writes_are_disjoint(steps: &[Step]) -> bool {
+pub(crate) fn writes_are_disjoint(steps: &[Step]) -> bool {
     let mut puts = SortedSet::new();
     let once = steps.iter().all(|step| match step {
         Step::Put { key, .. } => puts.insert(key.clone()),

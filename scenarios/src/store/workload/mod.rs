@@ -3,6 +3,7 @@
 //! - `registers` records a history for the linearizability checker, and `follower` watches
 //!   the registers.
 //! - `api_client` generates calls for the reference model, and `execute` performs them.
+//! - `sampled_requests` applies that model to a few keys of a store that has other users.
 //! - `replicas` and `writers` form a cluster whose driver starts faults step by step.
 //! - `cluster_admin` changes the voters.
 //! - `availability` bounds the gaps between writes, and `quorum_progress` requires commits
@@ -16,6 +17,7 @@ mod follower;
 mod quorum_progress;
 mod registers;
 mod replicas;
+mod sampled_requests;
 mod writers;
 
 pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
@@ -28,6 +30,7 @@ pub(crate) use replicas::{
     CRASH, CUT, Cue, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
     shuffled_voters, with_short_history,
 };
+pub(crate) use sampled_requests::Sampler;
 pub(crate) use writers::{Acknowledged, Load};
 
 #[cfg(test)]
@@ -45,6 +48,7 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[
     claims(&[
         api_client::INVARIANTS,
         availability::claims::INVARIANTS,
+        sampled_requests::INVARIANTS,
         writers::INVARIANTS,
     ]),
 ];

@@ -14,11 +14,13 @@ use steadfast::store::{
 
 use super::{Outcome, unless};
 use crate::common::{Checks as _, invariants};
+use crate::store::workload::Sampler;
 use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
+use crate::system::ledger::simulator;
 
 super::operations! {
     store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact,
-        transfer_leadership, back_up, probe,
+        transfer_leadership, back_up, probe, requests,
 }
 
 invariants! {
@@ -92,6 +94,12 @@ pub(super) async fn transact(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
+/// Draws every option of transactions, reads and watches, on keys and leases that all calls share.
+pub(super) async fn requests(caller: &mut Caller) -> Outcome {
+    let store = caller.store()?;
+    Sampler::run(simulator(&caller.context), &store, &mut caller.rng).await
+}
+
 pub(super) async fn lease(caller: &mut Caller) -> Outcome {
     let store = caller.store()?;
     let key = caller.own_name();
@@ -103,7 +111,9 @@ pub(super) async fn lease(caller: &mut Caller) -> Outcome {
     let put = Operation::put_leased(&*key, "", granted.lease);
     store.transact(Transaction::of([put])).await?;
     Store::keep_alive(&store, granted.lease).await?;
-    Store::lease(&store, granted.lease).await?;
+    let info = Store::lease(&store, granted.lease).await?;
+    let is_exact = info.keys == [key.as_str().into()] && info.ttl == granted.ttl;
+    caller.ensure(is_exact, WRITE_VISIBLE, info);
     if !Store::leases(&store).await?.contains(&granted.lease) {
         return Err("the lease has expired".into());
     }

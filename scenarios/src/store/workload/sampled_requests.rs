@@ -1,0 +1,352 @@
+//! Random transactions, reads and watches on a few keys of a store that has other users.
+//!
+//! Each transaction first reads all those keys, so the reference model predicts its result without
+//! a history of the store. Values can therefore repeat, and any step can be cancelled.
+
+use std::time::Duration;
+
+use steadfast::runtime::timeout;
+use steadfast::store::{Revision, Store, Watch, WatchError};
+use steadfast_sim::SimRuntime;
+
+use super::execute::{self, perform};
+use crate::common::model::Checked;
+use crate::common::{Rng, ensure, invariants};
+use crate::store::reference::state::{self, Rows};
+use crate::store::reference::{
+    Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
+    Response, SortBy, Step,
+};
+
+invariants! {
+    MATCHES_MODEL = "a response follows from the keys at its revision";
+    WATCH_MATCHES = "a watch delivers the changes of each confirmed transaction";
+}
+
+const PREFIX: &str = "sample/";
+
+/// Keys that are prefixes of each other, and lie at the bounds of each other's ranges.
+const KEYS: [&str; 5] = ["a", "a\0", "a/1", "a\u{ff}", "b"];
+const VALUES: [&str; 3] = ["", "x", "xx"];
+
+/// The IDs of the leases, which are granted again after their end.
+const LEASES: [u64; 2] = [1 << 41, (1 << 41) + 1];
+
+pub(crate) struct Sampler<'a> {
+    runtime: &'a SimRuntime,
+    store: &'a Store,
+    rng: &'a mut Rng,
+    bounds: Bounds,
+    /// The revisions that comparisons and reads refer to.
+    revisions: Vec<u64>,
+    /// The latest of them.
+    newest: u64,
+    lease: Option<u64>,
+}
+
+fn all_keys(at: Option<u64>) -> ReadRequest {
+    ReadRequest {
+        keys: Keys::Prefix(PREFIX.to_owned()),
+        at,
+        created_until: None,
+        limit: None,
+        by: SortBy::Key,
+        descending: false,
+        local: false,
+    }
+}
+
+fn rows(found: &Found) -> Rows {
+    found
+        .rows
+        .iter()
+        .map(|row| (row.key.clone(), row.clone()))
+        .collect()
+}
+
+fn failed<T>(response: &Response) -> Checked<T> {
+    Err(format!("the store has responded with {response:?}").into())
+}
+
+/// Returns whether a watch has delivered a change, whose previous row may be compacted.
+fn is_same(delivered: &Change, expected: &Change) -> bool {
+    let mut compacted = expected.clone();
+    let (Change::Put { before, .. } | Change::Deleted { before, .. }) = &mut compacted;
+    *before = None;
+    [expected, &compacted].contains(&delivered)
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "all other responses are errors"
+)]
+impl<'a> Sampler<'a> {
+    /// Makes a few requests. Only a fault can make it return an error.
+    pub(crate) async fn run(
+        runtime: &'a SimRuntime,
+        store: &'a Store,
+        rng: &'a mut Rng,
+    ) -> Checked {
+        let bounds = Bounds {
+            rows: store.limits().read_len_max,
+            ..Bounds::default()
+        };
+        let mut this = Self {
+            runtime,
+            store,
+            rng,
+            bounds,
+            revisions: Vec::new(),
+            newest: 0,
+            lease: None,
+        };
+        let keys = this.keys();
+        let mut watch = None;
+        if this.rng.chance(0.5) {
+            watch = Some(store.watch(execute::range(&keys)).await?);
+        }
+        let mut expected = Vec::new();
+        for _ in 0..this.rng.between(2, 4) {
+            if this.rng.chance(0.3) {
+                this.change_lease().await?;
+            }
+            let mut changes = this.transact().await?;
+            changes.retain(|change| keys.contains(change.key()));
+            expected.extend((!changes.is_empty()).then_some((this.newest, changes)));
+        }
+        this.read().await?;
+        match this.follow(&keys, watch, &expected).await {
+            Err(error) if matches!(error.downcast_ref(), Some(WatchError::Compacted { .. })) => {
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    fn key(&mut self) -> String {
+        format!("{PREFIX}{}", self.rng.one_of(&KEYS))
+    }
+
+    fn keys(&mut self) -> Keys {
+        match self.rng.between(0, 4) {
+            0 | 1 => Keys::One(self.key()),
+            2 => Keys::Prefix(self.key()),
+            3 => Keys::Between(self.key(), self.key()),
+            _ => Keys::Prefix(PREFIX.to_owned()),
+        }
+    }
+
+    fn revision(&mut self) -> Option<u64> {
+        (!self.revisions.is_empty()).then(|| self.rng.one_of(&self.revisions))
+    }
+
+    fn read_request(&mut self) -> ReadRequest {
+        ReadRequest {
+            keys: self.keys(),
+            created_until: self.revision().filter(|_| self.rng.chance(0.3)),
+            limit: self.rng.one_of(&[None, None, Some(0), Some(1), Some(2)]),
+            by: self
+                .rng
+                .one_of(&[SortBy::Key, SortBy::Created, SortBy::Changed]),
+            descending: self.rng.chance(0.5),
+            ..all_keys(None)
+        }
+    }
+
+    fn condition(&mut self) -> Condition {
+        let revision = self
+            .revision()
+            .filter(|_| self.rng.chance(0.8))
+            .unwrap_or(0);
+        let property = match self.rng.between(0, 4) {
+            0 => Property::Value(self.rng.one_of(&VALUES).to_owned()),
+            1 => Property::Version(self.rng.between(0, 2)),
+            2 => Property::Created(revision),
+            3 => Property::Changed(revision),
+            _ => Property::Lease(self.lease),
+        };
+        let is = self.rng.one_of(&[
+            Operator::Same,
+            Operator::Other,
+            Operator::Less,
+            Operator::More,
+        ]);
+        Condition {
+            keys: self.keys(),
+            is,
+            property,
+        }
+    }
+
+    fn steps(&mut self) -> Vec<Step> {
+        let mut steps = vec![Step::Read(all_keys(None))];
+        for _ in 0..self.rng.between(0, 4) {
+            steps.push(match self.rng.between(0, 5) {
+                0 => Step::Delete(self.keys()),
+                1 | 2 => Step::Read(self.read_request()),
+                _ => Step::Put {
+                    key: self.key(),
+                    value: self.rng.one_of(&VALUES).to_owned(),
+                    lease: self.lease.filter(|_| self.rng.chance(0.7)),
+                },
+            });
+            if !state::writes_are_disjoint(&steps) {
+                steps.pop();
+            }
+        }
+        steps.push(Step::Read(all_keys(None)));
+        steps
+    }
+
+    /// Runs a transaction, and returns its changes.
+    async fn transact(&mut self) -> Checked<Vec<Change>> {
+        let tests = Vec::from_iter((0..self.rng.between(0, 2)).map(|_| self.condition()));
+        let [then, otherwise] = [self.steps(), self.steps()];
+        let call = Call::Change {
+            tests: tests.clone(),
+            then: then.clone(),
+            otherwise: otherwise.clone(),
+        };
+        let (succeeded, revision, done) = match perform(self.store, &call).await {
+            Response::Changed {
+                succeeded,
+                revision,
+                done,
+            } => (succeeded, revision, done),
+            Response::Rejected(Rejection::NoLease(_)) if self.lease.take().is_some() => {
+                return Ok(Vec::new());
+            }
+            other => return failed(&other),
+        };
+        let before = match done.first() {
+            Some(Done::Read(found)) => rows(found),
+            _ => Rows::new(),
+        };
+        let holds = tests.iter().all(|test| state::holds(&before, test));
+        let expected = state::apply(
+            &before,
+            if holds { &then } else { &otherwise },
+            revision,
+            &self.bounds,
+        );
+        let is_recent = revision >= self.newest + u64::from(!expected.changes.is_empty());
+        let matches = succeeded == holds && done == expected.done && is_recent;
+        ensure(
+            self.runtime,
+            matches,
+            MATCHES_MODEL,
+            (call, succeeded, done, expected.done),
+        );
+        self.newest = revision;
+        self.revisions.push(revision);
+        self.revisions
+            .extend(before.values().flat_map(|row| [row.created, row.changed]));
+        Ok(expected.changes)
+    }
+
+    /// Returns the rows at a revision, unless that is compacted.
+    async fn rows_at(&self, revision: u64) -> Checked<Option<Rows>> {
+        match perform(self.store, &Call::Read(all_keys(Some(revision)))).await {
+            Response::Found(found) => Ok(Some(rows(&found))),
+            Response::Rejected(Rejection::Compacted { .. }) => Ok(None),
+            other => failed(&other),
+        }
+    }
+
+    async fn read(&mut self) -> Checked {
+        let request = ReadRequest {
+            at: self.revision().filter(|_| self.rng.chance(0.5)),
+            local: self.rng.chance(0.4),
+            ..self.read_request()
+        };
+        let found = match perform(self.store, &Call::Read(request.clone())).await {
+            Response::Found(found) => found,
+            Response::Rejected(Rejection::Compacted { .. }) if request.at.is_some() => {
+                return Ok(());
+            }
+            Response::Rejected(Rejection::Future { .. }) if request.local => return Ok(()),
+            other => return failed(&other),
+        };
+        if let Some(rows) = self.rows_at(request.at.unwrap_or(found.revision)).await? {
+            let matches = found == state::find(&rows, &request, found.revision, &self.bounds)
+                && (request.local || found.revision >= self.newest);
+            ensure(self.runtime, matches, MATCHES_MODEL, (request, found, rows));
+        }
+        Ok(())
+    }
+
+    /// Grants a shared lease, or revokes it. Otherwise it expires.
+    async fn change_lease(&mut self) -> Checked {
+        let Some(lease) = self.lease.take() else {
+            self.lease = Some(self.rng.one_of(&LEASES));
+            let call = Call::Grant {
+                lease: self.lease,
+                ttl_ms: self.rng.one_of(&[1, 1_000]),
+            };
+            return match perform(self.store, &call).await {
+                Response::Granted { .. } | Response::Rejected(Rejection::LeaseExists(_)) => Ok(()),
+                other => failed(&other),
+            };
+        };
+        let rows = match perform(self.store, &Call::Revoke(lease)).await {
+            Response::Revoked(revision) => self.rows_at(revision).await?.unwrap_or_default(),
+            Response::Rejected(Rejection::NoLease(_)) => return Ok(()),
+            other => return failed(&other),
+        };
+        let attached = rows.values().find(|row| row.lease == Some(lease));
+        ensure(self.runtime, attached.is_none(), MATCHES_MODEL, attached);
+        Ok(())
+    }
+
+    /// Follows a watch through cancellations and resumptions, up to the last expected revision.
+    async fn follow(
+        &mut self,
+        keys: &Keys,
+        watch: Option<Watch>,
+        expected: &[(u64, Vec<Change>)],
+    ) -> Checked {
+        let Some((first, _)) = expected.first() else {
+            return Ok(());
+        };
+        let store = self.store;
+        let open = |from| store.watch_from(execute::range(keys), from);
+        let mut watch = match watch {
+            Some(watch) => watch,
+            None => open(Revision(*first)).await?,
+        };
+        let mut last = 0;
+        for (revision, changes) in expected {
+            while last < *revision {
+                if self.rng.chance(0.2) {
+                    watch = open(watch.position()).await?;
+                }
+                let is_cancelled = self.rng.chance(0.3);
+                let limit = if is_cancelled {
+                    Duration::ZERO
+                } else {
+                    store.limit()
+                };
+                let next = match timeout(self.runtime, limit, watch.next()).await {
+                    Err(_) if is_cancelled => continue,
+                    next => next??,
+                };
+                let delivered = execute::changes(&next);
+                let matches = if next.revision.0 == *revision {
+                    delivered.len() == changes.len()
+                        && delivered.iter().zip(changes).all(|(a, b)| is_same(a, b))
+                } else {
+                    (last + 1..*revision).contains(&next.revision.0)
+                        && delivered.iter().all(|change| keys.contains(change.key()))
+                };
+                ensure(
+                    self.runtime,
+                    matches,
+                    WATCH_MATCHES,
+                    (keys, last, &next, revision, changes),
+                );
+                last = next.revision.0;
+            }
+        }
+        Ok(())
+    }
+}
