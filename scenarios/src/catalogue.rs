@@ -98,6 +98,7 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         coordination::models::sessions::scenario(),
         coordination::models::locks::scenario(),
         coordination::models::barriers::scenario(),
+        coordination::races::scenario(),
         coordination::models::crdts::scenario(),
         coordination::models::status::scenario(),
         cluster::models::actors::scenario(),

@@ -89,10 +89,6 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         ],
         "needs a stopped store; see `tests/raft/clusters.rs`",
     ),
-    (
-        &["coordination::Election::resume"],
-        "needs a session that outlives its holder; see `elections`",
-    ),
 ];
 
 /// The functions that are called by path, as `Type::method` or `function`.
@@ -159,6 +155,7 @@ fn every_public_operation_is_generated_or_excluded() {
     let mut calls = Calls::default();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     calls.visit_folder(&root.join("../scenarios/src/system"));
+    calls.visit_folder(&root.join("../scenarios/src/coordination/calls"));
     let items = include_str!("public_items.txt").lines();
     let operations = items.filter_map(|item| item.strip_prefix("async fn steadfast::"));
     let operations = Vec::from_iter(operations.filter_map(|item| item.split(['(', '<']).next()));

@@ -38,7 +38,6 @@ pub(super) struct Call {
     pub(super) seed: u64,
     /// The members of the cluster.
     pub(super) nodes: Vec<NodeId>,
-    pub(super) is_in_last_round: bool,
     /// Whether it may be cancelled, use short timeouts and run misbehaving scripts.
     pub(super) is_wild: bool,
     /// Whether it may call the service of a particular node, which a planned stop takes down.
@@ -52,7 +51,6 @@ impl Call {
             action: action.into(),
             seed,
             nodes: nodes.to_vec(),
-            is_in_last_round: true,
             is_wild: false,
             uses_services: true,
         }
@@ -71,7 +69,6 @@ pub(super) struct Caller {
     /// The timeout of each request.
     pub(super) limit: Duration,
     pub(super) settings: Settings,
-    pub(super) is_in_last_round: bool,
     pub(super) is_wild: bool,
     pub(super) uses_services: bool,
     pub(super) topic: Topic,
@@ -150,7 +147,6 @@ impl Caller {
             nodes: call.nodes.clone(),
             limit,
             settings,
-            is_in_last_round: call.is_in_last_round,
             is_wild: call.is_wild,
             uses_services: call.uses_services,
             topic,

@@ -180,7 +180,6 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
             action: operation.action.clone(),
             seed: operation.value,
             nodes: members(world),
-            is_in_last_round: false,
             is_wild: kind == Kind::Hostile || !in_calm_phase,
             uses_services: !in_calm_phase,
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Context;
-use steadfast::coordination::{FencingToken, Session};
+use steadfast::coordination::FencingToken;
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -23,8 +23,6 @@ use crate::common::Mutex;
 pub(super) struct Ledger {
     /// The latest revision that a call has returned.
     pub(super) revision: Option<Revision>,
-    /// The increments of the shared counter that were begun, and those that were confirmed.
-    pub(super) increments: (i64, i64),
     /// The number of calls that have started, and that are running.
     pub(super) calls: (u64, u64),
     pub(super) messages: Messages,
@@ -42,8 +40,6 @@ pub(super) struct Ledger {
     pub(super) removed: Option<NodeId>,
     /// The keys whose only write has failed with an error that rules out any effect.
     pub(super) denied: Vec<String>,
-    /// Sessions that outlive their calls.
-    pub(super) sessions: Vec<Session>,
     /// The scripts of actors, by key.
     pub(super) scripts: SortedMap<String, Script>,
     /// The cluster children that may fail or hang.

@@ -31,6 +31,7 @@ use crate::manual::{Names, claims};
 
 #[cfg(test)]
 pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
+    super::calls::INVARIANTS,
     consensus::INVARIANTS,
     crdt_replicas::INVARIANTS,
     election_client::INVARIANTS,

@@ -1,0 +1,244 @@
+//! Holders and waiters of barriers, and participants of double barriers.
+
+use futures_util::future::try_join_all;
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::coordination::{
+    Barrier, BarrierError, BarrierGuard, DoubleBarrier, DoubleBarrierGuard, FencingToken,
+};
+use steadfast::store::{Entry, LeaseId, Revision};
+
+use super::client::{Client, NAMES, expect};
+use super::sessions::{Reuse, SessionUse, is_own};
+use super::{GRANT_FITS, PASS_IS_STORED};
+use crate::common::model::Checked;
+use crate::common::{CONFIRMED_HOLDS, Mutex};
+
+const SINGLE: &str = "barrier";
+const DOUBLE: &str = "double-barrier";
+
+#[derive(Default)]
+struct Attendance {
+    /// The number of participants that have entered each generation.
+    passes: SortedMap<Revision, u64>,
+    /// The sessions that have completed a generation, and those whose only call has timed out.
+    counted: SortedSet<LeaseId>,
+    withdrawn: SortedSet<LeaseId>,
+    /// The barriers whose reset has begun.
+    reset: SortedSet<String>,
+}
+
+/// Returns the record of a generation, unless that has ended.
+fn record(entries: &[Entry], generation: Revision) -> Option<&Entry> {
+    entries.iter().find(|it| it.create_revision == generation)
+}
+
+fn participants(entries: &[Entry], generation: Revision) -> impl Iterator<Item = &Entry> {
+    let name = format!("{:016x}", generation.0);
+    let is_member =
+        move |it: &&Entry| it.key.rsplit(|byte| *byte == b'/').nth(1) == Some(name.as_bytes());
+    entries.iter().filter(is_member)
+}
+
+impl Client {
+    pub(super) async fn barrier(&mut self, used: &SessionUse) -> Checked {
+        let barrier = Barrier::new(&used.session, &*self.name);
+        for _ in 0..self.rng.between(1, 3) {
+            if self.rng.chance(0.4) {
+                self.pass(&barrier).await?;
+                continue;
+            }
+            match self.or_cancel(Barrier::hold(&barrier)).await {
+                None => {}
+                Some(Err(BarrierError::AlreadyHeld { .. })) => self.pass(&barrier).await?,
+                Some(guard) => self.hold_barrier(&guard?).await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn hold_barrier(&mut self, guard: &BarrierGuard) -> Checked {
+        let name = self.name.clone();
+        let token = FencingToken(guard.generation());
+        self.linger().await;
+        let holders = self.entries(SINGLE, &name).await?;
+        self.ensure(holders.len() <= 1, GRANT_FITS, &holders);
+        let is_stored = holders.iter().any(|it| is_own(it, guard.session(), token));
+        expect(
+            is_stored && guard.is_held(),
+            "a barrier stays held",
+            (guard, holders),
+        )?;
+        let release = || BarrierGuard::release(guard);
+        self.release(guard.session(), token, (SINGLE, &name), release)
+            .await
+    }
+
+    async fn pass(&mut self, barrier: &Barrier) -> Checked {
+        let before = self.entries(SINGLE, &self.name).await?;
+        let (within, is_short) = self.wait_limit();
+        match self.or_cancel(Barrier::wait(barrier, within)).await {
+            None => return Ok(()),
+            Some(Err(BarrierError::TimedOut { .. })) if is_short => return Ok(()),
+            Some(passed) => passed?,
+        }
+        if !before.is_empty() {
+            let after = self.entries(SINGLE, &self.name).await?;
+            self.ensure(after != before, PASS_IS_STORED, after);
+        }
+        Ok(())
+    }
+
+    fn attendance<T>(&self, access: impl FnOnce(&mut Attendance) -> T) -> T {
+        access(&mut self.runtime.shared_state::<Mutex<Attendance>>().lock())
+    }
+
+    /// Meets the calls that happen to use the same double barrier.
+    pub(super) async fn double_barrier(&mut self, used: &SessionUse) -> Checked {
+        let varies = self.may_vary_participants;
+        let mut count = if self.name.ends_with(NAMES[1]) { 3 } else { 2 };
+        if varies && self.rng.chance(0.15) {
+            count = self.rng.between(1, 3);
+        }
+        let barrier = DoubleBarrier::new(&used.session, &*self.name, count);
+        if varies && self.rng.chance(0.1) {
+            return self.reset(&barrier).await;
+        }
+        let within = self.moment() * self.rng.one_of(&[1, 3, 30]);
+        let result = match self.or_cancel(DoubleBarrier::enter(&barrier, within)).await {
+            None | Some(Err(BarrierError::TooMany { .. })) => Ok(()),
+            Some(Err(BarrierError::Mismatch { found, .. })) if varies && found != count => Ok(()),
+            Some(Err(BarrierError::Incomplete { .. })) => {
+                let own = used.is_private.then(|| used.session.id());
+                self.attendance(|all| all.withdrawn.extend(own));
+                return self.check_withdrawals(own);
+            }
+            Some(Err(error)) => Err(error),
+            Some(Ok(guard)) => {
+                self.check_entry(&guard, count).await?;
+                self.linger().await;
+                expect(guard.is_inside(), "a participant stays inside", &guard)?;
+                if self.rng.chance(0.2) {
+                    return Ok(());
+                }
+                let generation = guard.generation();
+                let (within, is_short) = self.wait_limit();
+                match self
+                    .or_cancel(DoubleBarrierGuard::leave(guard, within))
+                    .await
+                {
+                    None => Ok(()),
+                    Some(Err(BarrierError::TimedOut { .. })) if is_short => Ok(()),
+                    Some(Err(error)) => Err(error),
+                    Some(Ok(())) => return self.check_exit(generation).await,
+                }
+            }
+        };
+        match result {
+            Err(BarrierError::Reset { .. }) if self.was_reset() => Ok(()),
+            result => Ok(result?),
+        }
+    }
+
+    fn was_reset(&self) -> bool {
+        self.attendance(|all| all.reset.contains(&self.name))
+    }
+
+    async fn reset(&self, barrier: &DoubleBarrier) -> Checked {
+        self.attendance(|all| all.reset.insert(self.name.clone()));
+        let before = self.entries(DOUBLE, &self.name).await?;
+        let ended = DoubleBarrier::reset(barrier).await?;
+        let after = self.entries(DOUBLE, &self.name).await?;
+        let current = before.iter().find(|it| it.lease.is_none());
+        for generation in current
+            .map(|it| it.create_revision)
+            .into_iter()
+            .chain(ended)
+        {
+            self.ensure(
+                record(&after, generation).is_none(),
+                CONFIRMED_HOLDS,
+                (generation, &after),
+            );
+        }
+        Ok(())
+    }
+
+    /// Takes all participants of an unshared double barrier through successive generations.
+    pub(super) async fn rendezvous(&mut self) -> Checked {
+        let count = self.rng.between(1, 3);
+        let generations = self.rng.between(1, 2);
+        let mut barriers = Vec::new();
+        for _ in 0..count {
+            let used = self.session(Reuse::Never).await?;
+            barriers.push(DoubleBarrier::new(&used.session, &*self.name, count));
+        }
+        let is_reset = self.rng.chance(0.2);
+        let this = &*self;
+        let participants = barriers.iter().map(|barrier| async move {
+            for _ in 0..generations {
+                // A participant that has missed the last arrival would still pass at its timeout.
+                let guard = this.within(barrier.enter(this.limit * 2)).await??;
+                let generation = guard.generation();
+                this.check_entry(&guard, count).await?;
+                guard.leave(this.limit).await?;
+                this.check_exit(generation).await?;
+            }
+            Checked::Ok(())
+        });
+        try_join_all(Vec::from_iter(participants)).await?;
+        if is_reset {
+            let entering = Vec::from_iter(barriers.iter().map(|it| it.enter(this.limit)));
+            let _inside = try_join_all(entering).await?;
+            this.reset(&barriers[0]).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that all participants had an entry when the generation's record was last written.
+    async fn check_entry(&self, guard: &DoubleBarrierGuard, count: u64) -> Checked {
+        let generation = guard.generation();
+        let passes = self.attendance(|all| {
+            let passes = all.passes.entry(generation).or_default();
+            *passes += 1;
+            *passes
+        });
+        self.ensure(passes <= count, PASS_IS_STORED, (generation, passes, count));
+        let entries = self.entries(DOUBLE, &self.name).await?;
+        let Some(record) = record(&entries, generation) else {
+            return expect(
+                self.was_reset(),
+                "a generation lasts while it is in use",
+                guard,
+            );
+        };
+        let Some(entries) = self.entries_at(DOUBLE, record.mod_revision).await? else {
+            return Ok(());
+        };
+        let sessions = Vec::from_iter(participants(&entries, generation).filter_map(|it| it.lease));
+        let is_complete =
+            sessions.len() as u64 == count && sessions.contains(&guard.session().id());
+        self.ensure(is_complete, PASS_IS_STORED, (generation, count, &entries));
+        self.attendance(|all| all.counted.extend(sessions.iter().copied()));
+        self.check_withdrawals(sessions)
+    }
+
+    fn check_withdrawals(&self, sessions: impl IntoIterator<Item = LeaseId>) -> Checked {
+        let both = self.attendance(|all| {
+            sessions
+                .into_iter()
+                .find(|it| all.counted.contains(it) && all.withdrawn.contains(it))
+        });
+        expect(
+            both.is_none(),
+            "a participant that has timed out does not count",
+            both,
+        )
+    }
+
+    async fn check_exit(&self, generation: Revision) -> Checked {
+        let entries = self.entries(DOUBLE, &self.name).await?;
+        let inside = participants(&entries, generation).find(|it| it.value.is_empty());
+        self.ensure(inside.is_none(), PASS_IS_STORED, inside);
+        Ok(())
+    }
+}

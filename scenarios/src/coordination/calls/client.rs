@@ -1,0 +1,133 @@
+//! The arguments of a call, its view of the store, and the cancellation of its steps.
+
+use std::fmt::Debug;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::coordination::Coordinator;
+use steadfast::runtime::{Clock as _, timeout};
+use steadfast::store::{Entry, KeyRange, Order, Read, ReadError, Revision, Store};
+use steadfast_sim::SimRuntime;
+
+use crate::common::model::{Checked, ms};
+use crate::common::{Rng, ensure};
+
+/// Names that are prefixes of each other, with and without the separator of keys.
+pub(crate) const NAMES: [&str; 3] = ["a", "a/b", "ab"];
+
+pub(crate) struct Client {
+    pub(crate) runtime: SimRuntime,
+    pub(crate) coordinator: Coordinator,
+    /// The store through which results are checked.
+    pub(crate) store: Store,
+    pub(crate) rng: Rng,
+    /// The name of the primitive.
+    pub(crate) name: String,
+    /// The timeout of each request.
+    pub(crate) limit: Duration,
+    /// No lease lasts longer than that of a session with this TTL and the default delay.
+    pub(crate) ttl: Duration,
+    /// Whether the other users of the name can wait until an orphaned lease has expired.
+    pub(crate) may_orphan: bool,
+    /// Whether the run lacks the standard checker of double barriers, which assumes that each
+    /// participant has its own session, that a name has one count, and that resets are announced
+    /// before their effects.
+    pub(crate) may_vary_participants: bool,
+}
+
+/// Returns an error unless a promise holds that a fault can break.
+pub(super) fn expect(holds: bool, promise: &str, detail: impl Debug) -> Checked {
+    if holds {
+        return Ok(());
+    }
+    Err(format!("{promise}: {detail:?}").into())
+}
+
+impl Client {
+    /// Checks a promise that holds under all faults.
+    pub(super) fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
+        ensure(&self.runtime, holds, invariant, (&self.name, detail));
+    }
+
+    /// Returns one of a few short durations, so that deadlines coincide with each other and with
+    /// the first retries.
+    pub(super) fn moment(&mut self) -> Duration {
+        ms(self.rng.one_of(&[0, 1, 2, 5, 10, 10, 30]))
+    }
+
+    /// Returns the timeout of a wait, and whether contention can exhaust it.
+    pub(super) fn wait_limit(&mut self) -> (Duration, bool) {
+        if self.rng.chance(0.2) {
+            (self.moment(), true)
+        } else {
+            (self.limit, false)
+        }
+    }
+
+    /// Lets other calls overlap with this one. Without a pause, the next step overtakes the
+    /// background work of the previous one.
+    pub(super) async fn linger(&mut self) {
+        if self.rng.chance(0.6) {
+            let pause = self.moment();
+            self.runtime.sleep(pause).await;
+        }
+    }
+
+    /// Awaits something that has no timeout of its own.
+    pub(super) async fn within<T>(&self, future: impl Future<Output = T>) -> Checked<T> {
+        Ok(timeout(&self.runtime, self.limit, future).await?)
+    }
+
+    /// Sometimes drops a step and returns `None`: after a poll, or instead of the next one, when
+    /// the response that it waits for has arrived.
+    pub(super) fn or_cancel<F: Future>(
+        &mut self,
+        step: F,
+    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+        let mut points = u64::MAX;
+        if self.rng.chance(0.2) {
+            let points_max = self.rng.one_of(&[2, 4, 12]);
+            points = self.rng.between(1, points_max);
+        }
+        let mut step = Box::pin(step);
+        poll_fn(move |task| {
+            if points == 0 {
+                return Poll::Ready(None);
+            }
+            let polled = step.as_mut().poll(task).map(Some);
+            if polled.is_pending() && points == 1 {
+                return Poll::Ready(None);
+            }
+            points = points.saturating_sub(2);
+            polled
+        })
+    }
+
+    /// Returns the keys of a primitive, oldest first.
+    pub(super) async fn entries(&self, recipe: &str, name: &str) -> Checked<Vec<Entry>> {
+        Ok(self.store.read(keys_of(recipe, name)).await?.entries)
+    }
+
+    /// Returns those of the call's primitive at a revision, unless that is compacted.
+    pub(super) async fn entries_at(
+        &self,
+        recipe: &str,
+        revision: Revision,
+    ) -> Checked<Option<Vec<Entry>>> {
+        match self
+            .store
+            .read(keys_of(recipe, &self.name).at(revision))
+            .await
+        {
+            Err(ReadError::Compacted { .. }) => Ok(None),
+            reading => Ok(Some(reading?.entries)),
+        }
+    }
+}
+
+/// Returns a read of a primitive's keys, whose layout is a stored format.
+pub(super) fn keys_of(recipe: &str, name: &str) -> Read {
+    let prefix = format!("steadfast/{recipe}/{}:{name}/", name.len());
+    Read::new(KeyRange::prefix(prefix)).order(Order::CreateRevision)
+}

@@ -1,0 +1,247 @@
+//! Candidates, leaders and observers of elections.
+
+use futures_util::future::try_join;
+use steadfast::coordination::{
+    Election, ElectionError, FencingToken, Leader, LeaderChange, LeaderObserver, Leadership,
+    SessionEnd,
+};
+use steadfast::runtime::timeout;
+use steadfast::store::{Done, Entry, Operation, Revision};
+
+use super::client::{Client, expect, keys_of};
+use super::sessions::{Reuse, SessionUse, is_own};
+use super::{ENDED_IS_FINAL, LEADER_IS_STORED, WRITE_IS_FENCED};
+use crate::common::CONFIRMED_HOLDS;
+use crate::common::model::Checked;
+
+const RECIPE: &str = "election";
+
+/// So few that successive leaders have the same value, and a leader returns to an earlier one.
+const VALUES: [&str; 3] = ["", "x", "y"];
+
+/// The length of the version, the permits and the length of the value in a candidate's entry.
+const HEADER_LEN: usize = 4;
+
+fn leader_of(queue: &[Entry]) -> Option<Leader> {
+    queue.first().map(|entry| Leader {
+        term: FencingToken(entry.create_revision),
+        session: entry.lease,
+        value: entry.value[HEADER_LEN..].into(),
+        said: entry.mod_revision,
+    })
+}
+
+impl Client {
+    /// Campaigns, and again after a timeout, a cancellation and sometimes a resignation.
+    pub(super) async fn campaign(&mut self, used: &SessionUse) -> Checked {
+        let election = Election::new(&used.session, &*self.name);
+        // A guard that has ended must neither affect nor stand in for a later leadership.
+        let mut former: Option<Leadership> = None;
+        for _ in 0..3 {
+            let value = self.rng.one_of(&VALUES);
+            let (within, is_short) = self.wait_limit();
+            let leadership = match self
+                .or_cancel(Election::campaign(&election, value, within))
+                .await
+            {
+                None => continue,
+                Some(Err(ElectionError::TimedOut { .. })) if is_short => continue,
+                Some(leadership) => leadership?,
+            };
+            if let Some(former) = former.take() {
+                let result = former.proclaim("late").await;
+                let has_ended = matches!(result, Err(ElectionError::NotLeader { .. }));
+                self.ensure(
+                    has_ended && former.term() < leadership.term(),
+                    ENDED_IS_FINAL,
+                    result,
+                );
+            }
+            Box::pin(self.lead(&election, &leadership, value)).await?;
+            if self.rng.chance(0.3) {
+                return Box::pin(self.resume(used, leadership)).await;
+            }
+            self.resign(&leadership).await?;
+            former = Some(leadership).filter(|it| !it.is_leading());
+            if self.rng.chance(0.8) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn resign(&mut self, leadership: &Leadership) -> Checked {
+        let name = self.name.clone();
+        let resign = || Leadership::resign(leadership);
+        self.release(
+            leadership.session(),
+            leadership.term(),
+            (RECIPE, &name),
+            resign,
+        )
+        .await
+    }
+
+    async fn lead(&mut self, election: &Election, leadership: &Leadership, value: &str) -> Checked {
+        // The last confirmed value, and those of the cancelled calls since then.
+        let mut possible = vec![value];
+        for _ in 0..self.rng.one_of(&[0, 1, 2, 4]) {
+            let [value, other] = [(); 2].map(|()| self.rng.one_of(&VALUES));
+            let proclaim = Leadership::proclaim(leadership, value);
+            match self.rng.between(0, 4) {
+                0 => self.write_fenced(leadership).await?,
+                1 if leadership.is_leading() => {
+                    let ((), again) =
+                        try_join(proclaim, election.campaign(other, self.limit)).await?;
+                    expect(
+                        again.term() == leadership.term(),
+                        "a leader keeps its term",
+                        again,
+                    )?;
+                    possible = vec![value, other];
+                }
+                _ => match self.or_cancel(proclaim).await.transpose()? {
+                    Some(()) => possible = vec![value],
+                    None => possible.push(value),
+                },
+            }
+        }
+        if self.rng.chance(0.5) {
+            let pause = self.moment();
+            let lost = timeout(&self.runtime, pause, leadership.lost()).await;
+            expect(lost.is_err(), "a leader stays elected", lost)?;
+        }
+        let leader = Election::leader(election).await?;
+        self.ensure(
+            leader.term >= leadership.term(),
+            LEADER_IS_STORED,
+            (&leader, leadership),
+        );
+        let own = election
+            .leadership()
+            .map(|it| (it.term(), Some(it.session().id())));
+        expect(
+            own == Some((leader.term, leader.session)),
+            "a leader stays elected",
+            &leader,
+        )?;
+        let is_possible = possible
+            .iter()
+            .any(|it| it.as_bytes() == leader.value.as_bytes());
+        self.ensure(is_possible, CONFIRMED_HOLDS, (leader, possible));
+        Ok(())
+    }
+
+    /// Writes the term, in a transaction that also reads the candidates.
+    async fn write_fenced(&mut self, leadership: &Leadership) -> Checked {
+        let term = leadership.term();
+        let value = term.0.0.to_be_bytes();
+        let put = Operation::put(format!("fenced/{}", self.name), &value[..]);
+        let read = Operation::Read(keys_of(RECIPE, &self.name));
+        let Some(done) = self
+            .or_cancel(Leadership::transact(leadership, [put, read]))
+            .await
+        else {
+            return Ok(());
+        };
+        let done = done?;
+        let is_fenced = matches!(&done.done[..], [Done::Put { previous }, Done::Read(queue)]
+            if previous.as_ref().is_none_or(|it| it.value.as_bytes() <= &value[..])
+                && queue.entries.first().is_some_and(|it| is_own(it, leadership.session(), term)));
+        self.ensure(is_fenced, WRITE_IS_FENCED, (term, done));
+        Ok(())
+    }
+
+    /// Resumes a leadership whose session is orphaned, or whose entry is being removed. A live leader
+    /// is never replaced, because the checkers of mutual exclusion would then stop.
+    async fn resume(&mut self, used: &SessionUse, leadership: Leadership) -> Checked {
+        let record = leadership.record().ok_or("a leader has no record")?;
+        let next = self.session(Reuse::Idle).await?;
+        let mut session = &next.session;
+        let mut must_exist = false;
+        if self.may_orphan && used.is_private && self.rng.chance(0.7) {
+            used.session.orphan();
+            must_exist = used.session.ended().await == SessionEnd::Orphaned;
+        } else if self.rng.chance(0.3) {
+            session = &used.session;
+        }
+        // A guard that has ended is dropped only after the takeover.
+        let former = Some(leadership).filter(|it| !it.is_leading());
+        let election = Election::new(session, &*self.name);
+        let (resumed, value) = loop {
+            let value = self.rng.one_of(&VALUES);
+            match self
+                .or_cancel(Election::resume(&election, &record, value))
+                .await
+            {
+                None => must_exist = false,
+                Some(Err(ElectionError::NotLeader { .. })) if !must_exist => return Ok(()),
+                Some(resumed) => break (resumed?, value),
+            }
+        };
+        drop(former);
+        self.ensure(
+            resumed.term() == record.term(),
+            CONFIRMED_HOLDS,
+            (&resumed, record),
+        );
+        Box::pin(self.lead(&election, &resumed, value)).await?;
+        self.resign(&resumed).await
+    }
+
+    /// Follows an election with one observer, whose calls are often cancelled.
+    pub(super) async fn observe(&mut self, used: &SessionUse) -> Checked {
+        let mut observer = Election::new(&used.session, &*self.name).observe();
+        let start = self.store.read(keys_of(RECIPE, &self.name)).await?.revision;
+        let mut last: Option<LeaderChange> = None;
+        for _ in 0..self.rng.between(2, 12) {
+            let current = leader_of(&self.entries(RECIPE, &self.name).await?);
+            // After a compaction, the observer may find that there is again no leader.
+            let is_due = last
+                .as_ref()
+                .is_none_or(|it| it.leader.is_some() && it.leader != current);
+            let wait = if is_due {
+                self.limit
+            } else {
+                self.moment() * 3
+            };
+            let next = self.or_cancel(LeaderObserver::next(&mut observer));
+            match timeout(&self.runtime, wait, next).await {
+                Ok(Some(change)) => {
+                    let change = change?;
+                    self.ensure(change.revision >= start, LEADER_IS_STORED, (&change, start));
+                    self.check_change(last.as_ref(), &change).await?;
+                    last = Some(change);
+                }
+                Ok(None) => {}
+                Err(_) => expect(!is_due, "an observer reports each change", (&last, current))?,
+            }
+            self.linger().await;
+        }
+        Ok(())
+    }
+
+    async fn check_change(&self, last: Option<&LeaderChange>, change: &LeaderChange) -> Checked {
+        if let Some(queue) = self.entries_at(RECIPE, change.revision).await? {
+            self.ensure(
+                leader_of(&queue) == change.leader,
+                LEADER_IS_STORED,
+                (change, queue),
+            );
+        }
+        let Some(last) = last else { return Ok(()) };
+        let is_new = change.revision > last.revision && change.leader != last.leader;
+        self.ensure(is_new, LEADER_IS_STORED, (last, change));
+        let before = self
+            .entries_at(RECIPE, Revision(change.revision.0 - 1))
+            .await?;
+        // Only a compaction lets an observer skip a change.
+        let is_complete = before.is_none_or(|queue| leader_of(&queue) == last.leader)
+            || self.entries_at(RECIPE, last.revision).await?.is_none();
+        expect(
+            is_complete,
+            "an observer reports each change",
+            (last, change),
+        )
+    }
+}

@@ -1,0 +1,231 @@
+//! The session of a call: a new one that ends at a random time, or one that outlives its calls, so
+//! that its end cannot clean up after them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use steadfast::__private::collections::SortedMap;
+use steadfast::Label;
+use steadfast::coordination::{
+    Coordinator, FencingToken, ReleaseError, Session, SessionEnd, SessionOptions,
+};
+use steadfast::runtime::{BoxFuture, Clock as _, Identity as _, Incarnation, NodeId};
+use steadfast::store::{Entry, Key, LeaseError};
+
+use super::client::{Client, expect};
+use super::{Call, ENDED_IS_FINAL, NOTHING_REMAINS};
+use crate::common::model::{Checked, ms};
+use crate::common::{CONFIRMED_HOLDS, Mutex};
+
+/// The number of long-lived sessions of a coordinator.
+const POOL_LEN: usize = 2;
+
+/// The long-lived sessions of each coordinator. Each call that uses one holds a reference.
+type Pools = Mutex<SortedMap<(NodeId, Incarnation, Label), Vec<Arc<Session>>>>;
+
+/// A session while a call uses it.
+pub(super) struct SessionUse {
+    pub(super) session: Arc<Session>,
+    /// Whether no other call ever uses it.
+    pub(super) is_private: bool,
+}
+
+impl SessionUse {
+    /// Returns whether another call uses the session now.
+    pub(super) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.session) > 2
+    }
+}
+
+/// Returns whether a key under a session's lease must end with a request. The session's own key and
+/// its revocation requests may last as long as the lease.
+pub(crate) fn is_request(key: &Key) -> bool {
+    let recipe = key.split(|byte| *byte == b'/').nth(1).unwrap_or_default();
+    recipe != b"session" && !recipe.ends_with(b"-wanted")
+}
+
+/// Returns whether an entry is that of a grant to this session.
+pub(super) fn is_own(entry: &Entry, session: &Session, token: FencingToken) -> bool {
+    entry.create_revision == token.0 && entry.lease == Some(session.id())
+}
+
+impl Client {
+    /// Makes a call.
+    pub(crate) fn call(&mut self, call: Call) -> BoxFuture<'_, Checked> {
+        match call {
+            Call::Mutex | Call::MultiLock | Call::ReadWriteLock | Call::Semaphore => {
+                self.in_session(Reuse::Any, move |it, used| Box::pin(it.lock(call, used)))
+            }
+            // The candidates of one session would share their leadership.
+            Call::Campaign => self.in_session(Reuse::Idle, |it, used| Box::pin(it.campaign(used))),
+            Call::Observe => self.in_session(Reuse::Any, |it, used| Box::pin(it.observe(used))),
+            Call::Barrier => self.in_session(Reuse::Any, |it, used| Box::pin(it.barrier(used))),
+            Call::DoubleBarrier => {
+                let reuse = if self.may_vary_participants {
+                    Reuse::Any
+                } else {
+                    Reuse::Never
+                };
+                self.in_session(reuse, |it, used| Box::pin(it.double_barrier(used)))
+            }
+            Call::Rendezvous => Box::pin(self.rendezvous()),
+            Call::Counter => Box::pin(self.counter()),
+            Call::Consensus => Box::pin(self.consensus()),
+        }
+    }
+
+    /// Runs `body` under a session. A private one ends during or after it.
+    fn in_session(
+        &mut self,
+        reuse: Reuse,
+        body: impl for<'a> FnOnce(&'a mut Self, &'a SessionUse) -> BoxFuture<'a, Checked>
+        + Send
+        + 'static,
+    ) -> BoxFuture<'_, Checked> {
+        Box::pin(async move {
+            let used = self.session(reuse).await?;
+            if !used.is_private || self.rng.chance(0.4) {
+                return body(self, &used).await;
+            }
+            let session = &used.session;
+            let is_orphaned = self.may_orphan && self.rng.chance(0.2);
+            let end = async {
+                if is_orphaned {
+                    session.orphan();
+                }
+                Session::close(session).await
+            };
+            if self.rng.chance(0.4) {
+                body(self, &used).await?;
+                end.await?;
+            } else {
+                let pause = self.moment() + self.moment();
+                let pause = self.runtime.sleep(pause);
+                let using = async {
+                    let result = body(self, &used).await;
+                    if session.is_alive() { result } else { Ok(()) }
+                };
+                let ending = async {
+                    pause.await;
+                    end.await
+                };
+                let (result, closed) = join(using, ending).await;
+                result?;
+                closed?;
+            }
+            self.check_closed(session).await
+        })
+    }
+
+    async fn check_closed(&self, session: &Session) -> Checked {
+        self.ensure(session.until().is_none(), CONFIRMED_HOLDS, session);
+        if session.end() != Some(SessionEnd::Closed) {
+            return Ok(());
+        }
+        match self.store.lease(session.id()).await {
+            Err(LeaseError::NotFound { .. }) => Ok(()),
+            found => expect(false, "a closed session has no lease", found?),
+        }
+    }
+
+    /// Passes the live sessions in the coordinator's pool to `access`.
+    pub(crate) fn pool<T>(&self, access: impl FnOnce(&mut Vec<Arc<Session>>) -> T) -> T {
+        let runtime = &self.runtime;
+        let owner = (
+            runtime.node(),
+            runtime.incarnation(),
+            self.coordinator.name().clone(),
+        );
+        let pools = runtime.shared_state::<Pools>();
+        let mut pools = pools.lock();
+        let pool = pools.entry(owner).or_default();
+        pool.retain(|session| session.is_alive());
+        access(pool)
+    }
+
+    pub(super) async fn session(&mut self, reuse: Reuse) -> Checked<SessionUse> {
+        let is_pooled = reuse != Reuse::Never && self.rng.chance(0.6);
+        let index = self.rng.between(0, POOL_LEN as u64 - 1) as usize;
+        let fits = |it: &&Arc<Session>| is_pooled && (reuse == Reuse::Any || is_idle(it));
+        if let Some(session) = self.pool(|pool| pool.get(index).filter(fits).cloned()) {
+            return Ok(SessionUse {
+                session,
+                is_private: false,
+            });
+        }
+        let shift = self.rng.one_of(&[Duration::ZERO, self.ttl / 10]);
+        let options = SessionOptions::ttl(self.ttl - shift).delay(self.ttl / 10 + shift);
+        let coordinator = self.coordinator.clone();
+        let session = loop {
+            let opening = Coordinator::session(&coordinator, options);
+            if let Some(session) = self.or_cancel(opening).await {
+                break Arc::new(session?);
+            }
+        };
+        let is_private = self.pool(|pool| {
+            let is_added = is_pooled && pool.len() < POOL_LEN;
+            pool.extend(is_added.then(|| session.clone()));
+            !is_added
+        });
+        Ok(SessionUse {
+            session,
+            is_private,
+        })
+    }
+
+    /// Closes an idle long-lived session, once the entries of its past requests are gone.
+    pub(crate) async fn retire_session(&self) -> Checked {
+        let idle = self.pool(|pool| Some(pool.remove(pool.iter().position(is_idle)?)));
+        let Some(session) = idle else { return Ok(()) };
+        let deadline = self.runtime.now() + self.limit;
+        loop {
+            let keys = self.store.lease(session.id()).await?.keys;
+            if !keys.iter().any(is_request) {
+                session.close().await?;
+                return self.check_closed(&session).await;
+            }
+            expect(self.runtime.now() < deadline, NOTHING_REMAINS, keys)?;
+            self.runtime.sleep(ms(100)).await;
+        }
+    }
+
+    /// Releases a grant, unless it is left to the destructor of its guard.
+    pub(super) async fn release<F: Future<Output = Result<(), ReleaseError>>>(
+        &mut self,
+        session: &Session,
+        token: FencingToken,
+        (recipe, name): (&str, &str),
+        release: impl Fn() -> F,
+    ) -> Checked {
+        if self.rng.chance(0.3) {
+            return Ok(());
+        }
+        let released = self.or_cancel(release()).await;
+        let again = Box::pin(release()).await;
+        let has_ended = matches!(
+            again,
+            Err(ReleaseError::NotHeld | ReleaseError::Lost { .. })
+        );
+        self.ensure(has_ended, ENDED_IS_FINAL, (token, again));
+        if released.transpose()?.is_some() {
+            let entries = self.entries(recipe, name).await?;
+            let own = entries.iter().find(|it| is_own(it, session, token));
+            self.ensure(own.is_none(), NOTHING_REMAINS, own);
+        }
+        Ok(())
+    }
+}
+
+/// The long-lived sessions that a call can use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reuse {
+    Any,
+    /// Those that no other call uses.
+    Idle,
+    Never,
+}
+
+fn is_idle(pooled: &Arc<Session>) -> bool {
+    Arc::strong_count(pooled) == 1
+}

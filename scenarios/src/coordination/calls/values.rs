@@ -1,0 +1,139 @@
+//! Counters and consensus, which need no session.
+
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::coordination::{Consensus, ConsensusError, Counter, CounterError, Decision};
+use steadfast::store::Value;
+
+use super::client::Client;
+use super::{DECISION_FINAL, INCREMENT_ONCE};
+use crate::common::model::Checked;
+use crate::common::{CONFIRMED_HOLDS, Mutex};
+
+/// The history of a counter that grows in steps of one, so that competing updates write the same
+/// value.
+#[derive(Debug, Default)]
+struct Increments {
+    /// The number that have begun, and have not failed with an error that rules out an effect.
+    possible: i64,
+    /// The values that the confirmed ones have returned.
+    confirmed: SortedSet<i64>,
+    /// The highest value that any call has returned.
+    highest: i64,
+}
+
+#[derive(Debug, Default)]
+struct Proposals {
+    /// The number of proposals of each value that can be chosen.
+    possible: SortedMap<Value, u64>,
+    decision: Option<Decision>,
+}
+
+impl Client {
+    /// Passes the history of the call's primitive to `access`.
+    fn history<H: Default + Send + 'static, T>(&self, access: impl FnOnce(&mut H) -> T) -> T {
+        let histories = self.runtime.shared_state::<Mutex<SortedMap<String, H>>>();
+        access(histories.lock().entry(self.name.clone()).or_default())
+    }
+
+    pub(super) async fn counter(&mut self) -> Checked {
+        let counter = Counter::new(&self.coordinator, &*self.name);
+        let limit = self.limit;
+        let by = self.rng.one_of(&[0, 1, 1, 1]);
+        let known = self.history(|it: &mut Increments| {
+            it.possible += by;
+            it.highest
+        });
+        let compares = self.rng.chance(0.3);
+        let update = async {
+            if !compares {
+                return Counter::add(&counter, by, limit).await;
+            }
+            Counter::compare_and_set(&counter, known, known + by, limit).await?;
+            Ok(known + by)
+        };
+        // Each cancellation widens the bounds of all later values, so it is rare.
+        let result = if self.rng.chance(0.2) {
+            self.or_cancel(update).await
+        } else {
+            Some(update.await)
+        };
+        match result {
+            None => {}
+            Some(Ok(value)) => {
+                let is_new =
+                    by == 0 || self.history(|it: &mut Increments| it.confirmed.insert(value));
+                self.ensure(is_new, INCREMENT_ONCE, value);
+                self.check_count(value, known + by);
+            }
+            Some(Err(error @ CounterError::Unknown { .. })) => return Err(error.into()),
+            Some(Err(error)) => {
+                self.history(|it: &mut Increments| it.possible -= by);
+                let CounterError::Unexpected { found, .. } = error else {
+                    return Err(error.into());
+                };
+                self.check_count(found, known + 1);
+            }
+        }
+        let known = self.history(|it: &mut Increments| it.highest);
+        let value = Counter::load(&counter, limit).await?;
+        self.check_count(value, known);
+        Ok(())
+    }
+
+    fn check_count(&self, value: i64, least: i64) {
+        let possible = self.history(|it: &mut Increments| {
+            it.highest = it.highest.max(value);
+            least..=it.possible
+        });
+        self.ensure(possible.contains(&value), INCREMENT_ONCE, (value, possible));
+    }
+
+    /// Overwrites an unshared counter with few values, so that a late duplicate finds the value that
+    /// it has expected.
+    pub(crate) async fn overwrite_counter(&mut self) -> Checked {
+        let counter = Counter::new(&self.coordinator, &*self.name);
+        let mut expected = None;
+        for _ in 0..3 {
+            let value = self.rng.one_of(&[0, 1, i64::MIN]);
+            let previous = Counter::store(&counter, value, self.limit).await?;
+            self.ensure(previous == expected, CONFIRMED_HOLDS, (previous, expected));
+            expected = Some(value);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn consensus(&mut self) -> Checked {
+        let consensus = Consensus::new(&self.coordinator, &*self.name);
+        if self.rng.chance(0.8) {
+            let value = Value::from(self.rng.one_of(&["", "x", "y", "z"]));
+            self.history(|it: &mut Proposals| *it.possible.entry(value.clone()).or_default() += 1);
+            let result = self
+                .or_cancel(Consensus::propose(&consensus, &value, self.limit))
+                .await;
+            if let Some(Err(
+                ConsensusError::Aborted { .. } | ConsensusError::TimedOut { pending: false, .. },
+            )) = result
+            {
+                self.history(|it: &mut Proposals| *it.possible.entry(value).or_default() -= 1);
+            }
+            self.check_decision(result.transpose()?);
+        }
+        let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
+        let learned = Consensus::learn(&consensus, self.limit).await?;
+        self.ensure(learned.is_some() || !was_decided, DECISION_FINAL, &learned);
+        self.check_decision(learned);
+        Ok(())
+    }
+
+    fn check_decision(&self, decision: Option<Decision>) {
+        let Some(decision) = decision else { return };
+        self.history(|it: &mut Proposals| {
+            let is_proposed = it
+                .possible
+                .get(&decision.value)
+                .is_some_and(|count| *count > 0);
+            let is_same = *it.decision.get_or_insert_with(|| decision.clone()) == decision;
+            self.ensure(is_proposed && is_same, DECISION_FINAL, (decision, it));
+        });
+    }
+}
