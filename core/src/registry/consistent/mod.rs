@@ -6,6 +6,7 @@
 //! | `config.rs` | the configuration |
 //! | `encoding.rs` | the keys and values in the store |
 //! | `view.rs` | this node's view and its own registrations (no I/O) |
+//! | `handles.rs` | the handles of registrations that are in flight |
 //! | `job.rs`, `plan.rs` | queued changes and their transactions (no I/O) |
 //! | `shared_view.rs`, `backend.rs` | the view behind its lock, and the `Backend` implementation |
 //! | `driver.rs` | the process that maintains the session and calls the store |
@@ -14,6 +15,7 @@ mod backend;
 mod config;
 mod driver;
 mod encoding;
+mod handles;
 mod job;
 mod plan;
 mod shared_view;

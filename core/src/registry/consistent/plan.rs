@@ -25,9 +25,8 @@ impl View {
         match job {
             Job::Register { rows, reply } => match self.plan_register(&rows, admits) {
                 Ok((transaction, store_keys)) => {
-                    for (RowKey { key: store_key, .. }, row) in store_keys.iter().zip(&rows) {
-                        let handle = (row.process, row.handle.clone());
-                        self.handles.insert(store_key.clone(), handle);
+                    for (store_key, row) in last_rows(&rows, &store_keys) {
+                        self.handles.add(store_key, row);
                     }
                     let pending = Pending::Register {
                         rows,
@@ -351,7 +350,7 @@ impl View {
             Err(error) => {
                 let certain = !matches!(error, TransactError::Unknown(_));
                 if certain {
-                    self.forget_handles(store_keys);
+                    self.forget_handles(rows, store_keys);
                 }
                 return Err((0, to_registry_error(error, "register")));
             }
@@ -376,7 +375,7 @@ impl View {
             });
             return registered.collect();
         }
-        self.forget_handles(store_keys);
+        self.forget_handles(rows, store_keys);
         let holders: BTreeMap<_, _> = found(&done)
             .filter_map(|entry| Some((&entry.key, decoded::<Row>(&entry.value)?.process)))
             .collect();
@@ -425,11 +424,19 @@ impl View {
         }
     }
 
-    fn forget_handles(&mut self, store_keys: &[RowKey]) {
-        for RowKey { key: store_key, .. } in store_keys {
-            self.handles.remove(store_key);
+    fn forget_handles(&mut self, rows: &[Registration], store_keys: &[RowKey]) {
+        for (store_key, row) in last_rows(rows, store_keys) {
+            self.handles.cancel(store_key, row.process);
         }
     }
+}
+
+/// Returns the row of a batch that is written to each key.
+fn last_rows<'a>(
+    rows: &'a [Registration],
+    store_keys: &'a [RowKey],
+) -> BTreeMap<&'a store::Key, &'a Registration> {
+    store_keys.iter().map(|row| &row.key).zip(rows).collect()
 }
 
 /// Passes a successful plan through, or sends the error to the caller.

@@ -6,6 +6,7 @@ use std::task::Waker;
 
 use super::config::{ConsistentConfig, OnLoss};
 use super::encoding::{DecodedKey, KeyLayout, Row, decoded};
+use super::handles::PendingHandles;
 use super::job::Job;
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -96,7 +97,7 @@ pub(super) struct View {
     /// Keys whose removal a caller has requested.
     pub(super) removing: BTreeSet<store::Key>,
     /// Handles of registrations that the watch has not yet delivered.
-    pub(super) handles: BTreeMap<store::Key, (ProcessId, Option<Handle>)>,
+    pub(super) handles: PendingHandles,
     pub(super) fields: BTreeMap<Label, Value>,
     /// Registry-wide values of the previous backend that are not yet in the store.
     pub(super) inherited: BTreeMap<Label, Value>,
@@ -144,7 +145,7 @@ impl View {
             held: BTreeMap::new(),
             deletions: BTreeMap::new(),
             removing: BTreeSet::new(),
-            handles: BTreeMap::new(),
+            handles: PendingHandles::default(),
             fields: BTreeMap::new(),
             inherited: BTreeMap::new(),
             revision: 0,
@@ -245,6 +246,7 @@ impl View {
 
     /// Removes all registrations of a local process.
     pub(super) fn process_exited(&mut self, process: ProcessId) -> Effects {
+        self.handles.process_exited(process);
         let mut out = Effects::default();
         for store_key in self.held.get(&process).cloned().unwrap_or_default() {
             self.hide(&store_key, Cause::Exited, &mut out);
@@ -446,10 +448,7 @@ impl View {
         }
         // The key is new, was recreated while the watch was down, or has another holder.
         self.deleted(store_key, out);
-        let handle = match self.handles.remove(store_key) {
-            Some((owner, handle)) if owner == process => handle,
-            Some(_) | None => None,
-        };
+        let handle = self.handles.take(store_key, &row, true).flatten();
         let stored = StoredRow {
             key,
             keys,
@@ -494,9 +493,9 @@ impl View {
         let metadata_changed = stored.row.metadata != row.metadata;
         let old = stored.entry();
         stored.row = row;
-        let handle = self.handles.remove(&entry.key);
+        let handle = self.handles.take(&entry.key, &stored.row, false);
         let has_new_handle = handle.is_some();
-        if let Some((_, handle)) = handle {
+        if let Some(handle) = handle {
             stored.handle = handle;
         }
         let Some(old) = old else {
