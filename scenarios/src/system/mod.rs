@@ -66,6 +66,7 @@ use self::oracle::{Oracle, Shares};
 use self::sources::Sources;
 use self::views::Views;
 use crate::common::{Mutex, panics};
+use crate::store::workload::Recoverable;
 
 #[cfg(test)]
 use crate::manual::Names;
@@ -102,7 +103,7 @@ pub(crate) fn counting(shares: Arc<Mutex<Shares>>) -> Arc<dyn Scenario> {
         "complete systems run random operations and misbehaving programs; faults must explain errors",
     )
     .plan(plan::generate)
-    .boot(node::boot)
+    .boot(node::boot).checker(Recoverable::default)
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)

@@ -16,7 +16,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics};
 use crate::store::workload::{
-    Change, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
+    Change, ClientBehavior, ClusterAdmin, HISTORY, Recoverable, register_client, with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
@@ -150,6 +150,7 @@ pub(crate) fn build(
         .nodes_min(3)
         .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
+        .checker(Recoverable::default)
         .boot(move |node, _plan| boot(node, mode))
         .drive(drive)
         .settle(settle)

@@ -16,7 +16,9 @@ use crate::common::{
     Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, panics, retry_start,
 };
 use crate::store::reference::{RESTARTS, StoreResponses};
-use crate::store::workload::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
+use crate::store::workload::{
+    Recoverable, SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys,
+};
 
 /// Number of replicas. Single-node runs use the in-memory store.
 const NODES: u32 = 3;
@@ -38,6 +40,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
          model",
     )
     .plan(plan)
+    .checker(Recoverable::default)
     .boot(|node, plan| async move { retry_start(&node, RETRY_DELAY, || start(&node, &plan)).await })
     .drive(drive)
     .settle(|world| async move {

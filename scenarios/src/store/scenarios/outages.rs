@@ -12,7 +12,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::{await_safety_end, fault_profiles, generate_latency, panics, retry_start};
 use crate::coordination::workload::{Fixture, LockClient};
-use crate::store::workload::{ClientBehavior, HISTORY, register_client};
+use crate::store::workload::{ClientBehavior, HISTORY, Recoverable, register_client};
 
 /// Delay before a failed node start is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -29,6 +29,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         plan.episodes = fault_profiles::outages(plan);
     })
     .takes_any_nodes()
+    .checker(Recoverable::default)
     .boot(|node, plan| async move {
         retry_start(&node, RETRY_DELAY, || start(node.clone(), &plan)).await
     })

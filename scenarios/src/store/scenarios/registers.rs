@@ -18,7 +18,7 @@ use crate::common::{
     Handles, await_safety_end, fault_profiles, generate_latency, panics, retry_start,
 };
 use crate::store::workload::{
-    ClientBehavior, Followers, HISTORY, follow, register_client, with_short_history,
+    ClientBehavior, Followers, HISTORY, Recoverable, follow, register_client, with_short_history,
 };
 
 /// Number of voters, unless the plan has more nodes.
@@ -159,6 +159,7 @@ pub(crate) fn build(
             plan.episodes = fault_profiles::replicas_and_disks(plan);
         })
         .takes_any_nodes()
+        .checker(Recoverable::default)
         .boot(move |node, plan| async move {
             let nodes = plan.topology.nodes.max(NODES);
             retry_start(&node, RETRY_DELAY, || start(&node, nodes, behavior, access)).await

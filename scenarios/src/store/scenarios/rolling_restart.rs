@@ -19,7 +19,8 @@ use crate::coordination::workload::{
     ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
 };
 use crate::store::workload::{
-    Availability, ClientBehavior, HISTORY, hold_session, register_client, transfer_lead,
+    Availability, ClientBehavior, HISTORY, Recoverable, hold_session, register_client,
+    transfer_lead,
 };
 
 /// Duration of the workload.
@@ -148,6 +149,7 @@ pub(crate) fn build(
             restarts(plan, operator);
         })
         .simulated_only("its driver transfers leadership away from a node before restarting it")
+        .checker(Recoverable::default)
         .boot(|node, plan| async move { boot(node, &plan).await })
         .drive(drive)
         .settle(|world| async move { Fixture::settle(&world, can_lock).await })

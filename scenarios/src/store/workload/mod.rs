@@ -8,13 +8,16 @@
 //! - `cluster_admin` changes the voters.
 //! - `availability` bounds the gaps between writes, and `quorum_progress` requires commits
 //!   whenever a quorum is connected.
+//! - `recoverable` runs recovery on each `disk_image` that a power failure could leave.
 
 mod api_client;
 mod availability;
 mod cluster_admin;
+mod disk_image;
 mod execute;
 mod follower;
 mod quorum_progress;
+mod recoverable;
 mod registers;
 mod replicas;
 mod sampled_requests;
@@ -25,6 +28,7 @@ pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
 pub(crate) use cluster_admin::{Change, ClusterAdmin, transfer_lead};
 pub(crate) use follower::{EVERY_CHANGE, Followers, follow};
 pub(crate) use quorum_progress::{AdminCall, QuorumProgress};
+pub(crate) use recoverable::Recoverable;
 pub(crate) use registers::{ClientBehavior, HISTORY, register_client};
 pub(crate) use replicas::{
     CRASH, CUT, Cue, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
@@ -45,6 +49,7 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[
         "Raft progress",
         &[quorum_progress::INVARIANTS],
     ),
+    Names::new("raft_recovery", "Raft recovery", &[recoverable::INVARIANTS]),
     claims(&[
         api_client::INVARIANTS,
         availability::claims::INVARIANTS,

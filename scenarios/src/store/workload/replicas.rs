@@ -12,6 +12,7 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::cluster_admin::ClusterAdmin;
+use super::recoverable::Recoverable;
 use super::writers::{Acknowledged, Load, PREFIX, renew_forever, write_forever};
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, Rng, panics, retry_start};
@@ -33,6 +34,7 @@ type Replica = RaftStore<SimRuntime>;
 /// Returns a builder for a scenario that ends with its driver.
 pub(crate) fn scripted(name: &'static str, description: &'static str) -> ScenarioBuilder {
     panics::builder(name, description)
+        .checker(Recoverable::default)
         .nodes_min(3)
         .simulated_only("its driver calls every node directly and starts the faults")
         .ends_with_drive(true)
