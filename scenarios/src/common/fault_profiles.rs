@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use steadfast_sim::Plan;
-use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trigger};
+use steadfast_sim::fault::{
+    Episode, ExtendedFault, Fault, FaultKind, Start, Swarm, Target, Trigger,
+};
 
 use super::rng::Rng;
 use super::uniform::is_uniform;
@@ -83,12 +85,20 @@ fn generate_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
     swarm.draw(plan.seed, &plan.topology)
 }
 
+/// Enables the fault points throughout the safety phase of one plan in three.
+pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
+    if Rng::new(plan.seed, "fault points").chance(1.0 / 3.0) {
+        let points = ExtendedFault::FaultPoints.into();
+        let time = Duration::ZERO..plan.limits.safety;
+        episodes.push(Episode::during(points, Target::All, time));
+    }
+    episodes
+}
+
 /// Clock drift and slow nodes, for scenarios that need every node to stay responsive.
 pub(crate) fn clocks(plan: &Plan) -> Vec<Episode> {
-    generate(
-        &Swarm::of(&[FaultKind::ClockDrift, FaultKind::Slow]).intensity(3.0),
-        plan,
-    )
+    let swarm = Swarm::of(&[FaultKind::ClockDrift, FaultKind::Slow]).intensity(3.0);
+    with_points(generate(&swarm, plan), plan)
 }
 
 /// Node faults and clock drift.
@@ -97,7 +107,8 @@ pub(crate) fn nodes(plan: &Plan) -> Vec<Episode> {
         .and(&[FaultKind::ClockDrift])
         .intensity(4.0)
         .triggers([Trigger::Restart, Trigger::AbnormalExit]);
-    generate(&swarm.on_events(1.0, CHILD_EVENTS).sequences(0.3), plan)
+    let swarm = swarm.on_events(1.0, CHILD_EVENTS).sequences(0.3);
+    with_points(generate(&swarm, plan), plan)
 }
 
 /// Disk errors and loss of unsynced data. Excludes disk wipes, after which no durability
@@ -139,7 +150,7 @@ fn replicas_with(more: &[FaultKind], plan: &Plan) -> Vec<Episode> {
         .weight(FaultKind::Crash, 3)
         .on_events(2.0, REPLICA_EVENTS)
         .sequences(0.3);
-    add_leader_faults(generate(&swarm, plan), plan, true)
+    with_points(add_leader_faults(generate(&swarm, plan), plan, true), plan)
 }
 
 /// Typical production outages: crashed or paused nodes, cut or slow links, and failing or
@@ -154,7 +165,8 @@ pub(crate) fn outages(plan: &Plan) -> Vec<Episode> {
         FaultKind::DiskFull,
     ];
     let swarm = Swarm::of(&kinds).weight(FaultKind::Crash, 2);
-    add_leader_faults(generate(&swarm.intensity(4.0), plan), plan, true)
+    let episodes = add_leader_faults(generate(&swarm.intensity(4.0), plan), plan, true);
+    with_points(episodes, plan)
 }
 
 /// Adds faults that hit the store's leader at a random step of a write.
@@ -213,7 +225,7 @@ pub(crate) fn replicas_without_pauses(plan: &Plan) -> Vec<Episode> {
         .sequences(0.3);
     let mut episodes = add_leader_faults(generate(&swarm, plan), plan, false);
     limit_drift(&mut episodes);
-    episodes
+    with_points(episodes, plan)
 }
 
 /// Replica faults, except those that expire the sessions of live nodes.
@@ -237,7 +249,7 @@ pub(crate) fn replicas_until_healed(plan: &Plan) -> Vec<Episode> {
         (Start::At(at), Some(duration)) => *at + duration < plan.limits.safety,
         _ => false,
     });
-    episodes
+    with_points(episodes, plan)
 }
 
 /// Faults for deliberate restarts. None of them prevents a running node from getting a
@@ -265,7 +277,7 @@ pub(crate) fn nodes_and_messages(plan: &Plan) -> Vec<Episode> {
         .and(&[FaultKind::CrashWiped])
         .on_events(1.5, MEMBER_EVENTS)
         .sequences(0.3);
-    generate(&swarm, plan)
+    with_points(generate(&swarm, plan), plan)
 }
 
 /// Limits the clock drift of the episodes to what sessions and leases tolerate.

@@ -32,6 +32,7 @@ pub(crate) const SPLIT: RegistryScenario = RegistryScenario {
 
 fn plan_split(plan: &mut Plan) {
     plan_operations(plan);
+    plan.episodes = fault_profiles::with_points(Vec::new(), plan);
     let mut rng = Rng::new(plan.seed, "split");
     let mut at = Duration::from_millis(rng.between(300, 2_000));
     for _ in 0..rng.between(1, 2) {

@@ -9,6 +9,7 @@ use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
+use crate::common::fault_profiles::with_points;
 use crate::store::workload::{
     CUT, Cue, Load, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
@@ -64,7 +65,7 @@ impl Script {
             leader,
             loses_quorum,
             cues: [first, second],
-            episodes,
+            episodes: with_points(episodes, plan),
         }
     }
 }

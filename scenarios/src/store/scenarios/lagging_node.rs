@@ -10,6 +10,7 @@ use steadfast_sim::fault::ExtendedFault;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
+use crate::common::fault_profiles::with_points;
 use crate::store::workload::{
     Acknowledged, CRASH, CUT, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, scripted,
 };
@@ -41,11 +42,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         let [lag, crash] = cues(plan);
         let bytes_per_second = Rng::new(plan.seed, "disk").between(100_000, 1_000_000);
         let slow = ExtendedFault::DiskThroughput { bytes_per_second };
-        plan.episodes = vec![
+        let episodes = vec![
             lag.starts(CUT, LAGGING, LAG),
             lag.starts(slow.into(), LAGGING, SAFETY),
             crash.starts(CRASH, LAGGING, Duration::from_millis(50)),
         ];
+        plan.episodes = with_points(episodes, plan);
     })
     .boot(|node, _plan| {
         let options = RaftOptions::new(VOTERS).snapshot_after(SNAPSHOT_AFTER, KEPT);

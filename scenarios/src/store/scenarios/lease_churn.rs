@@ -8,6 +8,7 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
+use crate::common::fault_profiles::with_points;
 use crate::store::workload::{CRASH, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, scripted};
 
 /// The TTL of the abandoned lease.
@@ -46,7 +47,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         let crashes = changes.filter(|(_, crashes)| *crashes);
         let down_time = Duration::from_millis(600);
         let episodes = crashes.map(|(cue, _)| cue.starts_on(CRASH, Target::Leader, down_time));
-        plan.episodes = episodes.collect();
+        plan.episodes = with_points(episodes.collect(), plan);
     })
     .boot(|node, _plan| boot_replica(node, RaftOptions::new(VOTERS), LOAD))
     .drive(drive)

@@ -8,6 +8,7 @@ use steadfast_sim::fault::{Delay, Episode, Fault, Start, Swarm, Target, Trigger}
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
+use crate::common::fault_profiles::with_points;
 use crate::store::workload::{
     CRASH, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted, shuffled_voters,
 };
@@ -52,7 +53,7 @@ fn plan(plan: &mut Plan) {
     plan.limits.safety = SAFETY;
     let mut rng = Rng::new(plan.seed, "power");
     let throughout = |fault, target| Episode::during(fault, target, Duration::ZERO..SAFETY);
-    plan.episodes = vec![throughout(Fault::TornTail, Target::All)];
+    plan.episodes = with_points(vec![throughout(Fault::TornTail, Target::All)], plan);
     // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
     // falls behind, and appends several entries at once.
     let delays = Rng::new(plan.seed, "disks").one_of(&DISK_DELAYS);
