@@ -285,7 +285,7 @@ impl Watch {
             {
                 let mut entries = self.entries.lock();
                 let mut following = entries.range_mut(first..);
-                for (process, entry) in following.by_ref().take(ACTORS_PER_TURN) {
+                for (process, entry) in following.by_ref().take(turn) {
                     if !types.contains_key(entry.actor_type) {
                         types.insert(entry.actor_type.into(), unused(entry.actor_type.into()));
                     }
