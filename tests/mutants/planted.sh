@@ -20,7 +20,7 @@ missed=0
 # Prints the report of one run, and fails if the run does.
 run() {
     STEADFAST_PLANTED=$1 "$steadfast" run "$2" --seeds "$3" --shrink 0 --watchdog 600 --no-config \
-        --out "$out/capsules" 2>&1
+        --verbose --out "$out/capsules" 2>&1
 }
 
 while read -r bug scenario checker; do
