@@ -95,6 +95,7 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         registry::models::subscriptions::scenario(),
         registry::models::replication::scenario(),
         registry::models::consistent::scenario(),
+        registry::models::churn::scenario(),
         coordination::models::sessions::scenario(),
         coordination::models::locks::scenario(),
         coordination::models::barriers::scenario(),

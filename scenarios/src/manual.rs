@@ -32,6 +32,7 @@ const HIGHER_LAYERS: &[&[Names]] = &[
     system::INVARIANT_NAMES,
     system::operations::INVARIANT_NAMES,
     runtime::scenarios::INVARIANT_NAMES,
+    registry::models::churn::INVARIANT_NAMES,
     registry::workload::INVARIANT_NAMES,
     coordination::workload::INVARIANT_NAMES,
 ];

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::ActorType;
 use steadfast::cluster::ChildType;
+use steadfast::membership::MembershipConfig;
 use steadfast::process::FullPolicy;
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, RegistryConfig};
@@ -19,6 +20,7 @@ use super::ledger::{Ledger, member};
 use super::plan::ends_program;
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
 use crate::common::{Mutex, Rng};
+use crate::registry::workload::exerciser::{Domain, options};
 
 /// The quota of a store that the run fills at its end.
 pub(super) const SMALL_QUOTA: usize = 1 << 20;
@@ -50,11 +52,39 @@ pub(super) fn is_second_release() -> bool {
     })
 }
 
+/// Returns a registry in which the services of all nodes are visible and never exceed a limit.
+fn registry(
+    plan: &Plan,
+    system: &SystemConfig,
+    domain: &Domain,
+    is_consistent: bool,
+) -> RegistryConfig {
+    let mut rng = Rng::new(plan.seed, "registry options");
+    let config = options::common(&mut rng).deadline_ms(rng.one_of(&[3_000, 5_000]));
+    let is_alone = plan.topology.nodes == 1;
+    config.backend(if is_consistent {
+        let mut session =
+            ConsistentConfig::default().ttl(Duration::from_secs(rng.one_of(&[4, 10])));
+        session.retry = Duration::from_millis(rng.one_of(&[50, 250]));
+        session.answer_limit = Duration::from_secs(rng.one_of(&[2, 4]));
+        BackendConfig::consistent(session)
+    } else if is_alone {
+        options::local(&mut rng)
+    } else if domain.has_resolver || rng.chance(0.6) {
+        let members = MembershipConfig::lan(system.cluster.clone()).seeds(plan.topology.ids());
+        BackendConfig::replicated(members, options::replicated(domain, &mut rng))
+    } else {
+        // The system replaces it with the default `replicated` backend.
+        BackendConfig::memory()
+    })
+}
+
 /// The choices that all nodes share.
 pub(super) struct Settings {
     pub(super) kind: Kind,
     pub(super) engine: Engine,
     config: SystemConfig,
+    pub(super) registry_domain: Domain,
     mailbox_len: usize,
     /// The time after which an actor is passivated.
     pub(super) idle_limit: Duration,
@@ -83,10 +113,13 @@ impl Settings {
         config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
         config.start_limit = Duration::from_secs(3_600);
         config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
-        if nodes > 1 && rng.chance(0.4) {
-            let backend = BackendConfig::consistent(ConsistentConfig::default());
-            config.registry = Some(RegistryConfig::new().backend(backend));
-        }
+        let mut registry_domain = Domain::generate(plan.seed);
+        registry_domain.varies_joins = nodes > 1;
+        let is_consistent = nodes > 1 && rng.chance(0.4);
+        let mut options = Rng::new(plan.seed, "options");
+        config.cluster = options.one_of(&["steadfast", "shop"]).into();
+        config.snapshot_bytes = options.one_of(&[None, None, None, Some(20_000)]);
+        config.registry = Some(registry(plan, &config, &registry_domain, is_consistent));
         let mailbox_len = rng.one_of(&[1, 2, 1_024]);
         let idle_limit = Duration::from_millis(rng.one_of(&[5, 200, 120_000]));
         let has_database = rng.chance(0.3);
@@ -100,6 +133,7 @@ impl Settings {
         if rng.chance(0.03) && engine == Engine::Raft && stores_states {
             config.quota_bytes = Some(SMALL_QUOTA);
             config.snapshot_entries = None;
+            config.snapshot_bytes = None;
         }
         let has_learner = rng.chance(0.4) && engine == Engine::Raft && nodes > 3;
         let failing_start = rng.between(1, u64::from(nodes) + 2);
@@ -109,6 +143,7 @@ impl Settings {
             kind,
             engine,
             config,
+            registry_domain,
             mailbox_len,
             idle_limit,
             has_database,

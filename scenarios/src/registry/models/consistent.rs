@@ -108,7 +108,7 @@ fn backend(store: &Arc<FaultyStore>, on_loss: OnLoss) -> Checked<BackendSpec> {
     Ok(Consistent::spec(config, Store::new(store.clone()))?)
 }
 
-fn workers(tree: &Tree) -> Vec<ProcessId> {
+pub(super) fn workers(tree: &Tree) -> Vec<ProcessId> {
     if tree.children.is_empty() {
         tree.process.into_iter().collect()
     } else {

@@ -42,9 +42,9 @@ invariants! {
     NO_LOST_UPDATE = "no update is lost";
     METADATA_STORED = "metadata are what was asked for": "an update stores the requested metadata";
     READS_WRITTEN_ENTRY = "a read returns the written entry";
-    REACHES_HOLDER = "a message reaches the holder of the name";
+    pub(super) REACHES_HOLDER = "a message reaches the holder of the name";
     DISPATCH_SUCCEEDS = "a dispatch to a group succeeds";
-    DISPATCH_ONCE = "a dispatch reaches each member once";
+    pub(super) DISPATCH_ONCE = "a dispatch reaches each member once";
     NAME_LOCKABLE = "a name can be locked";
     ONE_LOCK_HOLDER = "a lock has one holder";
 }

@@ -38,7 +38,7 @@ invariants! {
     REJECTION_HAS_NO_EFFECT = "what is refused changes nothing": "a rejected request has no effect";
     NAMES_MATCH_ENTRIES = "the names are those of the list":
         "the listed names match the listed entries";
-    WAITER_FINDS_NAME = "a waiter finds the registered name";
+    pub(super) WAITER_FINDS_NAME = "a waiter finds the registered name";
     REGISTRY_OPENS = "a registry opens";
     EXACT_CAPACITY = "there is room up to the limit": "the capacity limit is enforced exactly";
     REREGISTERS_AT_CAPACITY = "what is held needs no room":

@@ -6,6 +6,7 @@
 //! - `operation` decodes the plan. A `client` executes each resulting `command`, with `actions`
 //!   and `edge_cases`.
 //! - `reader` and `watcher` record the results of each `query` for the checkers.
+//! - `exerciser` makes random calls on any registry, including that of a whole system.
 
 mod actions;
 mod backend_switch;
@@ -13,6 +14,7 @@ mod client;
 mod command;
 mod convergence;
 mod edge_cases;
+pub(crate) mod exerciser;
 mod fixture;
 mod operation;
 mod process_tree;
@@ -40,6 +42,7 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
     client::INVARIANTS,
     convergence::INVARIANTS,
     edge_cases::INVARIANTS,
+    exerciser::INVARIANTS,
     process_tree::INVARIANTS,
     reader::INVARIANTS,
     watcher::INVARIANTS,

@@ -11,10 +11,10 @@ use crate::common::{fail, invariants};
 
 invariants! {
     pub(super) EXPECTED_ERRORS = "only errors that can be": "only expected errors occur";
-    TABLES_CONSISTENT = "what is stored twice agrees":
+    pub(super) TABLES_CONSISTENT = "what is stored twice agrees":
         "the registry's internal tables are consistent";
     WHEREIS_AGREES = "whereis and lookup agree";
-    MEMBERS_AGREE = "members and lookup agree";
+    pub(super) MEMBERS_AGREE = "members and lookup agree";
 }
 
 /// A wrapper that records the reads of one registry.

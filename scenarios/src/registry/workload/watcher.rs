@@ -17,7 +17,7 @@ use crate::common::invariants;
 
 invariants! {
     SCOPE_WATCHABLE = "an open scope can be watched";
-    FILTER_REMOVED_ONCE = "a filter is removed once";
+    pub(super) FILTER_REMOVED_ONCE = "a filter is removed once";
 }
 
 /// Runs a watcher. It may sleep between reads, so that changes queue up.
@@ -148,15 +148,20 @@ impl Watcher {
             | RegistryChange::Unregistered { entry, .. } => &entry.key.scope,
         };
         let (watch, _) = self.filter(scope);
-        let change = match change {
-            RegistryChange::Registered(entry) => Heard::Registered(row(entry)),
-            RegistryChange::Updated { entry, .. } => Heard::Updated(row(entry)),
-            RegistryChange::Unregistered { entry, cause } => Heard::Unregistered {
-                name: entry.key.name.clone(),
-                process: entry.process,
-                cause: cause.clone(),
-            },
-        };
+        let change = heard(change);
         self.reader.note(Reading::Heard { watch, change });
+    }
+}
+
+/// Converts a change to the form that checkers read.
+pub(super) fn heard(change: &RegistryChange) -> Heard {
+    match change {
+        RegistryChange::Registered(entry) => Heard::Registered(row(entry)),
+        RegistryChange::Updated { entry, .. } => Heard::Updated(row(entry)),
+        RegistryChange::Unregistered { entry, cause } => Heard::Unregistered {
+            name: entry.key.name.clone(),
+            process: entry.process,
+            cause: cause.clone(),
+        },
     }
 }

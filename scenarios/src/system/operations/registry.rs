@@ -1,19 +1,27 @@
-//! Names and groups. Every name belongs to its caller, and ends with it.
+//! Names and groups. The exerciser's are contended and outlive the calls. Every other name belongs
+//! to its caller, and ends with it.
 
-use steadfast::Context;
+use std::sync::Arc;
+
 use steadfast::process::{Address, FullPolicy, Reply};
 use steadfast::registry::{
-    Keys, Metadata, Query, Registration, Registry, RegistrySubscription, Removal, Update, Via,
+    Keys, Metadata, Query, Registration, Registry, RegistrySubscription, Removal, SwitchOptions,
+    Update, Via,
 };
+use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::invariants;
+use crate::common::{Handles, invariants};
+use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, options};
 use crate::system::caller::Caller;
+use crate::system::driver::POLL_INTERVAL;
+use crate::system::ledger::{member, simulator};
+use crate::system::notes::{Note, Program};
 use crate::system::programs::{LookUp, NAMES};
 
 super::operations! {
-    registry: register, register_many, watch, lock, scope, via,
+    registry: register, register_many, watch, lock, scope, via, contend, replicate,
 }
 
 invariants! {
@@ -22,6 +30,70 @@ invariants! {
 
 fn registry(caller: &Caller) -> Result<Registry, TestError> {
     Ok(caller.system.registry()?.clone().with_limit(caller.limit))
+}
+
+/// Returns the exerciser of the caller's node.
+fn exerciser(caller: &Caller) -> Result<Arc<Exerciser>, TestError> {
+    let runtime = simulator(&caller.context);
+    if let Some(exerciser) = Handles::own(runtime) {
+        return Ok(exerciser);
+    }
+    caller.note(Note::Misbehaves(Program::Path(
+        member(runtime),
+        HOLDER.into(),
+    )));
+    let domain = caller.settings.registry_domain;
+    let exerciser = Arc::new(Exerciser::new(registry(caller)?, runtime.clone(), domain));
+    Handles::publish(runtime, exerciser.clone());
+    Ok(exerciser)
+}
+
+/// Makes random calls on the names for which all nodes contend.
+pub(super) async fn contend(caller: &mut Caller) -> Outcome {
+    let exerciser = exerciser(caller)?;
+    let kind = exerciser.registry.backend_kind();
+    // A node writes to the store sequentially.
+    let steps_max = if kind == "consistent" { 8 } else { 24 };
+    for _ in 0..caller.rng.between(1, steps_max) {
+        exerciser.step(caller.limit, &mut caller.rng).await?;
+        if caller.rng.chance(0.2) {
+            caller.linger().await;
+        }
+    }
+    // In a cluster, a switch hides the services from the other nodes.
+    if matches!(kind, "memory" | "partitioned") && caller.rng.chance(0.3) {
+        let config = exerciser.registry.config().clone();
+        let backend = config
+            .backend(options::local(&mut caller.rng))
+            .backend_spec()?;
+        exerciser
+            .switch(backend, SwitchOptions::within(caller.limit))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Like [`contend`], and then waits until this node's view has caught up with every other node.
+pub(super) async fn replicate(caller: &mut Caller) -> Outcome {
+    contend(caller).await?;
+    let observer = registry(caller)?;
+    let systems = simulator(&caller.context).shared_state::<Handles<System>>();
+    for system in caller.nodes.iter().filter_map(|node| systems.latest(*node)) {
+        let owner = system.registry()?;
+        // Concurrent calls cause new differences, so the views need never be equal.
+        let mut lasting = differences(owner, &observer);
+        let wait = async {
+            while !lasting.is_empty() {
+                caller.context.sleep(POLL_INTERVAL / 4).await;
+                let current = differences(owner, &observer);
+                lasting.retain(|entry, count| current.get(entry) == Some(count));
+            }
+        };
+        let result = caller.within(wait).await;
+        result.map_err(|error| format!("{error}: the views differ in {lasting:?}"))?;
+    }
+    exerciser(caller)?.read_all();
+    Ok(())
 }
 
 pub(super) async fn register(caller: &mut Caller) -> Outcome {
@@ -38,9 +110,10 @@ pub(super) async fn register(caller: &mut Caller) -> Outcome {
     let is_own = holder == caller.context.id();
     caller.ensure(is_own, RESOLVES_TO_HOLDER, holder);
     let metadata = Metadata::new().with("call", caller.id as i64);
-    Registry::update(&registry, Update::replace(NAMES, &*name, metadata)).await?;
+    let by = registry.config().owner_only.then(|| caller.context.id());
+    Registry::update(&registry, Update::replace(NAMES, &*name, metadata).by(by)).await?;
     if caller.rng.chance(0.5) {
-        Registry::unregister(&registry, Removal::new(NAMES, name)).await?;
+        Registry::unregister(&registry, Removal::new(NAMES, name).by(by)).await?;
     }
     Ok(())
 }

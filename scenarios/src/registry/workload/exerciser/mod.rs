@@ -1,0 +1,155 @@
+//! Random calls on any registry, with checks that hold under all faults and cancellations.
+//!
+//! Holders, subscriptions and addresses outlive the calls that create them, and are never cleaned up.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `domain.rs`, `options.rs` | the arguments of calls; the configuration |
+//! | `request.rs`, `writes.rs` | a write and its specification; the check of its result |
+//! | `reads.rs` | queries, messages and locks, and the comparison of two nodes |
+//! | `subscriber.rs` | a subscription that is read and modified at random times |
+
+mod domain;
+pub(crate) mod options;
+mod reads;
+mod request;
+mod subscriber;
+mod writes;
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::process::{
+    Address, Context, ExitReason, FullPolicy, Mailbox, ProcessId, ProcessSpec, mailbox,
+};
+use steadfast::registry::{Registry, RegistryKey, Via};
+use steadfast::runtime::{AnyRuntime, Identity as _};
+use steadfast_sim::SimRuntime;
+
+use crate::common::model::{Checked, ms};
+use crate::common::{Mutex, Rng, ensure, invariants};
+pub(crate) use domain::{Domain, SCOPES};
+pub(crate) use reads::differences;
+use request::Stored;
+use subscriber::Subscriber;
+pub(crate) use writes::is_indeterminate;
+
+invariants! {
+    WRITE_AS_SPECIFIED = "a registry write has its specified result and effect";
+    ENTRY_AS_REQUESTED = "a registration keeps its requested priority and handle";
+    NOTICES_MATCH = "the notices of a subscription add up to the registry's entries";
+    SUBSCRIBER_WOKEN = "a subscriber is woken by a notice and by the exit of its process";
+    CONFLICT_RULES = "rank and priority decide a name conflict";
+    LOCKS_IN_ORDER = "the lock on a name is granted in FIFO order";
+}
+
+/// The path of the holders, which may be killed at any time.
+pub(crate) const HOLDER: &str = "registrant";
+
+/// The number of holders, and of subscriptions, on each node.
+const SLOTS: usize = 3;
+
+/// The time that a holder which traps exits takes to shut down.
+const SHUTDOWN: Duration = ms(10);
+
+/// The registrations that any node of the run has requested.
+#[derive(Default)]
+struct Requested(Mutex<SortedMap<(RegistryKey, ProcessId), Vec<Stored>>>);
+
+/// The workload of one node. Any number of its steps may run concurrently.
+pub(crate) struct Exerciser {
+    pub(crate) registry: Registry,
+    runtime: SimRuntime,
+    domain: Domain,
+    state: Mutex<State>,
+    writes: Mutex<writes::Writes>,
+}
+
+#[derive(Default)]
+struct State {
+    holders: [Option<ProcessId>; SLOTS],
+    /// The mailboxes stay here, so that a sender can see at once which has received its message.
+    mailboxes: SortedMap<ProcessId, (Address<()>, Mailbox<()>)>,
+    vias: SortedMap<RegistryKey, Via<AnyRuntime, ()>>,
+    subscribers: [Option<Subscriber>; SLOTS],
+}
+
+fn any_slot(rng: &mut Rng) -> usize {
+    rng.between(0, SLOTS as u64 - 1) as usize
+}
+
+impl Exerciser {
+    pub(crate) fn new(registry: Registry, runtime: SimRuntime, domain: Domain) -> Self {
+        Self {
+            registry,
+            runtime,
+            domain,
+            state: Mutex::default(),
+            writes: Mutex::default(),
+        }
+    }
+
+    /// Makes one random call. Fails the run on a result that no fault can explain, and returns an
+    /// error for one that needs a fault.
+    pub(crate) async fn step(&self, limit: Duration, rng: &mut Rng) -> Checked {
+        match rng.between(0, 19) {
+            0 if self.domain.ends_holders => self.end_holder(rng)?,
+            1 => self.change_scope(limit, rng).await?,
+            2 => self.lock(rng),
+            3..=5 => self.use_subscription(rng)?,
+            6 | 7 => self.read(rng),
+            _ => self.write(limit, rng).await?,
+        }
+        Ok(())
+    }
+
+    fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
+        ensure(&self.runtime, holds, invariant, detail);
+    }
+
+    fn is_alive(&self, process: ProcessId) -> bool {
+        self.registry.node().is_alive(process)
+    }
+
+    fn is_local(&self, process: ProcessId) -> bool {
+        process.node == self.runtime.node()
+    }
+
+    fn requested(&self, key: &RegistryKey, process: ProcessId) -> Vec<Stored> {
+        let all = self.runtime.shared_state::<Requested>();
+        let found = all.0.lock().get(&(key.clone(), process)).cloned();
+        found.unwrap_or_default()
+    }
+
+    /// Returns one of the holders, which is rarely one that has exited.
+    fn holder(&self, rng: &mut Rng) -> Checked<ProcessId> {
+        let slot = any_slot(rng);
+        let mut state = self.state.lock();
+        if let Some(holder) = state.holders[slot]
+            && (self.is_alive(holder) || rng.chance(0.1))
+        {
+            return Ok(holder);
+        }
+        let spec = ProcessSpec::new(HOLDER).trap_exit(rng.chance(0.3));
+        let holder = self.registry.node().start(spec, async |context: Context| {
+            context.exit_requested().await;
+            context.sleep(SHUTDOWN).await;
+        })?;
+        state.holders[slot] = Some(holder);
+        state
+            .mailboxes
+            .insert(holder, mailbox(1, FullPolicy::Reject));
+        Ok(holder)
+    }
+
+    fn end_holder(&self, rng: &mut Rng) -> Checked {
+        let holder = self.holder(rng)?;
+        if rng.chance(0.5) {
+            self.registry.node().kill(holder);
+        } else {
+            self.registry.node().exit(holder, &ExitReason::SHUTDOWN);
+        }
+        Ok(())
+    }
+}

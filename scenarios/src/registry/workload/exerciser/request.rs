@@ -1,0 +1,321 @@
+//! A write, and its specification as a function of the node's own registrations.
+
+use std::panic::resume_unwind;
+
+use steadfast::Label;
+use steadfast::process::{Address, ProcessId};
+use steadfast::registry::{
+    Caller, Handle, Keys, Metadata, MetadataUpdate, RegisterAllError, Registered, Registration,
+    Registry, RegistryConfig, RegistryEntry, RegistryError, RegistryKey, Removal, Update,
+};
+use steadfast_sim::__private::notes::Asked;
+
+use crate::registry::workload::query::query;
+
+/// The comparable form of a handle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tag {
+    Address,
+    Value(ProcessId, u64),
+}
+
+fn tag(handle: Option<&Handle>) -> Option<Tag> {
+    let address = handle?.get::<Address<()>>().map(|_| Tag::Address);
+    address.or(handle?.get().copied())
+}
+
+/// A registration without its revision, which differs between nodes and backends.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stored {
+    pub(super) key: RegistryKey,
+    pub(super) process: ProcessId,
+    pub(super) metadata: Metadata,
+    pub(super) priority: i32,
+    pub(super) handle: Option<Tag>,
+}
+
+impl Stored {
+    pub(super) fn of(entry: &RegistryEntry) -> Self {
+        Self {
+            key: entry.key.clone(),
+            process: entry.process,
+            metadata: entry.metadata.clone(),
+            priority: entry.priority,
+            handle: tag(entry.handle.as_ref()),
+        }
+    }
+
+    pub(super) fn requested(row: &Registration) -> Self {
+        Self {
+            key: row.key.clone(),
+            process: row.process,
+            metadata: row.metadata.clone(),
+            priority: row.priority,
+            handle: tag(row.handle.as_ref()),
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Request {
+    Register(Vec<Registration>),
+    Unregister(Removal),
+    UnregisterMatching(Label, Asked, ProcessId),
+    /// An update selects its target as a removal does.
+    Update(Removal, Edit),
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Edit {
+    Replace(Metadata),
+    CompareAndSet(Metadata, Metadata),
+    /// A function that returns the second value for the first, and otherwise the first.
+    Toggle(Metadata, Metadata),
+    Panic,
+    /// A function that returns invalid metadata.
+    Invalidate,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Response {
+    /// Whether each row is new.
+    Registered(Vec<bool>),
+    Removed(Vec<Stored>),
+    Updated {
+        before: Metadata,
+        entry: Stored,
+    },
+}
+
+/// The index of the row that has failed, and its error without explanatory texts.
+pub(super) type Rejection = (usize, RegistryError);
+
+fn unsupported() -> RegistryError {
+    let (operation, why) = ("".into(), "".into());
+    RegistryError::Unsupported { operation, why }
+}
+
+fn without_texts(mut error: RegistryError) -> RegistryError {
+    if let RegistryError::Unsupported { .. } = error {
+        return unsupported();
+    }
+    if let RegistryError::LimitReached { what: text, .. }
+    | RegistryError::InvalidMetadata { why: text }
+    | RegistryError::UpdatePanicked { text, .. } = &mut error
+    {
+        *text = "".into();
+    }
+    error
+}
+
+impl Edit {
+    pub(super) fn apply(
+        &self,
+        key: &RegistryKey,
+        actual: &Metadata,
+    ) -> Result<Metadata, RegistryError> {
+        let (key, actual, text) = (key.clone(), actual.clone(), "".into());
+        match self {
+            Self::CompareAndSet(from, to) | Self::Toggle(from, to) if *from == actual => {
+                Ok(to.clone())
+            }
+            Self::Replace(to) | Self::Toggle(to, _) => Ok(to.clone()),
+            Self::CompareAndSet(..) => Err(RegistryError::Changed { key, actual }),
+            Self::Panic => Err(RegistryError::UpdatePanicked { key, text }),
+            Self::Invalidate => Err(RegistryError::InvalidMetadata { why: text }),
+        }
+    }
+
+    fn into_update(self, Removal { key, process, by }: Removal) -> Update {
+        let with = MetadataUpdate::With;
+        let revision = match self {
+            Self::Replace(to) => MetadataUpdate::Replace(to),
+            Self::CompareAndSet(from, to) => MetadataUpdate::CompareAndSet(from, to),
+            Self::Toggle(one, other) => with(Box::new(|it| if *it == one { other } else { one })),
+            Self::Panic => with(Box::new(|_| resume_unwind(Box::new("injected panic")))),
+            Self::Invalidate => with(Box::new(|it| it.clone().with("", true))),
+        };
+        Update {
+            key,
+            process,
+            by,
+            revision,
+        }
+    }
+}
+
+impl Request {
+    pub(super) fn rows(&self) -> &[Registration] {
+        if let Self::Register(rows) = self {
+            rows
+        } else {
+            &[]
+        }
+    }
+
+    /// Makes the call. Adds the entries that a registration returns to `entries`.
+    pub(super) async fn submit(
+        self,
+        registry: &Registry,
+        entries: &mut Vec<Stored>,
+    ) -> Result<Response, Rejection> {
+        let mut registered = |all: &[Registered]| {
+            entries.extend(all.iter().map(|it| Stored::of(&it.entry)));
+            Response::Registered(all.iter().map(|it| it.fresh).collect())
+        };
+        let removed =
+            |all: &[RegistryEntry]| Response::Removed(all.iter().map(Stored::of).collect());
+        let result = match self {
+            Self::Register(mut rows) if rows.len() == 1 => registry
+                .register(rows.remove(0))
+                .await
+                .map(|it| registered(&[it])),
+            Self::Register(rows) => match registry.register_all(rows).await {
+                Ok(all) => Ok(registered(&all)),
+                Err(RegisterAllError::Row { row, error, .. }) => {
+                    return Err((row, without_texts(error)));
+                }
+                Err(error) => Err(error.as_ref().clone()),
+            },
+            Self::Unregister(removal) => {
+                registry.unregister(removal).await.map(|it| removed(&[it]))
+            }
+            Self::UnregisterMatching(scope, asked, owner) => {
+                let query = query(&asked);
+                let result = registry.unregister_matching(&scope, &query, owner).await;
+                result.map(|all| removed(&all))
+            }
+            Self::Update(target, edit) => {
+                let result = registry.update(edit.into_update(target)).await;
+                result.map(|it| Response::Updated {
+                    entry: Stored::of(&it.entry),
+                    before: it.before,
+                })
+            }
+        };
+        result.map_err(|error| (0, without_texts(error)))
+    }
+}
+
+/// A registry on which no other node has registrations.
+pub(super) struct Specification<'a> {
+    pub(super) config: &'a RegistryConfig,
+    pub(super) scopes: Vec<(Label, Keys)>,
+    /// Sorted by key, process and age.
+    pub(super) entries: Vec<Stored>,
+    pub(super) exited: Vec<ProcessId>,
+}
+
+impl Specification<'_> {
+    /// Applies a request. The entries are unspecified after an error.
+    pub(super) fn apply(&mut self, request: &Request) -> Result<Response, Rejection> {
+        let result = match request {
+            Request::Register(rows) => {
+                let rows = rows.iter().enumerate();
+                let rows = rows.map(|(index, row)| self.register(row).map_err(|it| (index, it)));
+                return rows.collect::<Result<_, _>>().map(Response::Registered);
+            }
+            Request::Unregister(target) => {
+                let index = self.find(target);
+                index.map(|index| Response::Removed(vec![self.entries.remove(index)]))
+            }
+            Request::UnregisterMatching(scope, asked, owner) => self.keys(scope).map(|_| {
+                let removed = self.entries.extract_if(.., |it| {
+                    (&it.key.scope, it.process) == (scope, *owner)
+                        && asked.means(&it.key, it.process, &it.metadata)
+                });
+                Response::Removed(removed.collect())
+            }),
+            Request::Update(target, edit) => self.update(target, edit),
+        };
+        result.map_err(|error| (0, error))
+    }
+
+    fn keys(&self, scope: &Label) -> Result<Keys, RegistryError> {
+        let found = self.scopes.iter().find(|(open, _)| open == scope);
+        let scope = scope.clone();
+        found
+            .map(|(_, keys)| *keys)
+            .ok_or(RegistryError::UnknownScope { scope })
+    }
+
+    fn authorize(
+        &self,
+        key: &RegistryKey,
+        holder: ProcessId,
+        by: Option<ProcessId>,
+    ) -> Result<(), RegistryError> {
+        if self.config.owner_only && by != Some(holder) {
+            let (key, asked_by) = (key.clone(), Caller(by));
+            return Err(RegistryError::NotOwner {
+                key,
+                holder,
+                asked_by,
+            });
+        }
+        Ok(())
+    }
+
+    fn register(&mut self, row: &Registration) -> Result<bool, RegistryError> {
+        let (key, process) = (row.key.clone(), row.process);
+        let is_unique = self.keys(&key.scope)? == Keys::Unique;
+        self.authorize(&key, process, row.by)?;
+        if self.exited.contains(&process) {
+            return Err(RegistryError::NoProcess { process });
+        }
+        let entry = Stored::requested(row);
+        if let Some(held) = self
+            .entries
+            .iter_mut()
+            .find(|it| is_unique && it.key == key)
+        {
+            let (holder, priority) = (held.process, held.priority);
+            if holder != process {
+                return Err(RegistryError::AlreadyRegistered { key, holder });
+            }
+            *held = Stored { priority, ..entry };
+            return Ok(false);
+        }
+        let (what, limit) = ("".into(), self.config.entries_max);
+        if self.entries.len() >= limit {
+            return Err(RegistryError::LimitReached { what, limit });
+        }
+        let index = self
+            .entries
+            .partition_point(|it| (&it.key, it.process) <= (&key, process));
+        self.entries.insert(index, entry);
+        Ok(true)
+    }
+
+    fn find(&self, target: &Removal) -> Result<usize, RegistryError> {
+        let key = target.key.clone();
+        let mut entries = self.entries.iter();
+        let index = if self.keys(&key.scope)? == Keys::Unique {
+            let index = entries.position(|it| it.key == key);
+            index.ok_or(RegistryError::NotRegistered { key })?
+        } else {
+            let process = target.process.ok_or_else(unsupported)?;
+            let index = entries.position(|it| it.key == key && it.process == process);
+            index.ok_or(RegistryError::NotJoined { key, process })?
+        };
+        let held = self.entries[index].clone();
+        self.authorize(&held.key, held.process, target.by)?;
+        if target.process.is_some_and(|it| it != held.process) {
+            let (key, actual) = (held.key, held.metadata);
+            return Err(RegistryError::Changed { key, actual });
+        }
+        Ok(index)
+    }
+
+    fn update(&mut self, target: &Removal, edit: &Edit) -> Result<Response, RegistryError> {
+        if self.keys(&target.key.scope)? == Keys::Duplicate {
+            return Err(unsupported());
+        }
+        let index = self.find(target)?;
+        let held = &mut self.entries[index];
+        let metadata = edit.apply(&held.key, &held.metadata)?;
+        let before = std::mem::replace(&mut held.metadata, metadata);
+        let entry = held.clone();
+        Ok(Response::Updated { before, entry })
+    }
+}
