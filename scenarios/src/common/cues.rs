@@ -14,6 +14,18 @@ use super::Rng;
 
 const MARK: char = '@';
 
+/// The steps of starts, restarts and stops.
+pub(crate) const SUPERVISION: &[&str] = &[
+    "child.",
+    "child.stopping",
+    "child.restart_scheduled",
+    "supervisor.",
+    "process.",
+];
+
+/// The steps of registrations, of their replication and of their cleanup.
+pub(crate) const REGISTRY: &[&str] = &["registry.", "registry.registered", "process.", "member."];
+
 /// The steps of elections, replication, snapshots and restarts.
 pub(crate) const STORE: &[&str] = &[
     "store.led",

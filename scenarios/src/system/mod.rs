@@ -67,6 +67,7 @@ use self::sources::Sources;
 use self::views::Views;
 use crate::common::{Mutex, panics};
 use crate::store::workload::Recoverable;
+use crate::supervision::workload::programs::outcomes::Outcomes;
 
 #[cfg(test)]
 use crate::manual::Names;
@@ -109,7 +110,7 @@ pub(crate) fn counting(shares: Arc<Mutex<Shares>>) -> Arc<dyn Scenario> {
     .drive_must_end(true)
     .simulated_only("its nodes share one record of acknowledged operations")
     .checker(move || Oracle::new(shares.clone()))
-    .checker(Sources::default)
+    .checker(Sources::default).checker(Outcomes::default)
     .checker(Views::default)
     .build()
 }

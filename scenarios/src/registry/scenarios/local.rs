@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast_sim::Plan;
 
-use crate::common::{PlanAction, Rng, fault_profiles};
+use crate::common::{PlanAction, Rng, cues, fault_profiles};
 use crate::registry::workload::{
     Action, Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
 };
@@ -59,6 +59,7 @@ fn plan_race(plan: &mut Plan) {
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -91,6 +92,7 @@ fn plan_groups(plan: &mut Plan) {
         Action::KillClient,
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -123,6 +125,7 @@ fn plan_handover(plan: &mut Plan) {
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -199,6 +202,7 @@ fn plan_migration(plan: &mut Plan) {
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -241,5 +245,6 @@ fn plan_services(plan: &mut Plan) {
         Action::SwitchBackend,
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }

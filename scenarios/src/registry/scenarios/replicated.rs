@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 
-use crate::common::{PlanAction, Rng, fault_profiles};
+use crate::common::{PlanAction, Rng, cues, fault_profiles};
 use crate::registry::workload::{
     Action, Constructor, ProcessTree, RegistryScenario, VALUES, replicated,
     switching_to_consistent, switching_to_replicated,
@@ -83,6 +83,7 @@ fn plan_sharing(plan: &mut Plan) {
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::generate(&fault_profiles::mild_swarm(), plan);
 }
 
@@ -130,6 +131,7 @@ fn plan_moving(plan: &mut Plan) {
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::replicas_until_healed(plan);
 }
 
@@ -164,6 +166,7 @@ pub(crate) const CLUSTER: RegistryScenario = RegistryScenario {
 
 fn plan_cluster(plan: &mut Plan) {
     plan_operations(plan);
+    cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 

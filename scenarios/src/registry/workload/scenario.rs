@@ -9,7 +9,7 @@ use super::convergence::{converged, settled};
 use super::operation::Step;
 use super::process_tree::{ProcessTree, perform};
 use super::setup::{Constructor, NAMES};
-use crate::common::{Rng, generate_latency, panics};
+use crate::common::{Rng, cues, generate_latency, panics};
 
 /// A registry scenario, with either an independent registry per node or one that all nodes
 /// share.
@@ -62,8 +62,8 @@ impl RegistryScenario {
 
 async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
     let clients = tree.shape(world.plan().seed).clients;
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         if let Some(step) = Step::decode(operation, clients) {
             perform(&world, operation.node, step, clients).await;
         }

@@ -19,7 +19,8 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{
-    Checks as _, Mutex, PlanAction, Rng, actions, failure_note, fault_profiles, invariants, panics,
+    Checks as _, Mutex, PlanAction, Rng, actions, cues, failure_note, fault_profiles, invariants,
+    panics,
 };
 use crate::supervision::workload::{Command, StopBehavior, WorkerAction, Workers, run_worker};
 
@@ -348,6 +349,7 @@ fn plan(plan: &mut Plan) {
     let services = SERVICES.len() as u64;
     let nodes = plan.topology.nodes;
     plan.operations = rng.operations(count, Duration::from_secs(9), nodes, &actions, services);
+    cues::add_cues(plan, cues::SUPERVISION);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -493,8 +495,8 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
 async fn drive(world: World) -> Result<(), TestError> {
     let injected = world.shared_state::<Injected>();
     let workers = world.shared_state::<Workers>();
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
         let key = (operation.node, Label::from(name));
         let boot = injected.with(|state| state.boots.get(&operation.node).cloned());

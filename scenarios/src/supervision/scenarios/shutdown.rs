@@ -12,7 +12,7 @@ use steadfast::supervision::{
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{Checks as _, PlanAction, Rng, actions, fault_profiles, panics};
+use crate::common::{Checks as _, PlanAction, Rng, actions, cues, fault_profiles, panics};
 use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
 
 const GROUPS: [&str; 2] = ["front", "back"];
@@ -108,6 +108,7 @@ fn plan(plan: &mut Plan) {
         Action::Worker(WorkerAction::Fail),
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 2 * ACTORS);
+    cues::add_cues(plan, cues::SUPERVISION);
     plan.episodes = fault_profiles::clocks(plan);
 }
 
@@ -121,8 +122,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 
 async fn drive(world: World) -> Result<(), TestError> {
     let workers = world.shared_state::<Workers>();
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
         let name = actor(group, operation.value % ACTORS);
         match Action::from_name(&operation.action) {

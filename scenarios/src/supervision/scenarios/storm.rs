@@ -10,7 +10,7 @@ use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, Super
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{PlanAction, Rng, actions, fault_profiles, panics};
+use crate::common::{PlanAction, Rng, actions, cues, fault_profiles, panics};
 use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
 
 actions! {
@@ -132,6 +132,7 @@ fn plan(plan: &mut Plan) {
         &actions,
         shape.children,
     );
+    cues::add_cues(plan, cues::SUPERVISION);
     plan.episodes = fault_profiles::nodes(plan);
 }
 
@@ -152,8 +153,8 @@ async fn boot(
 
 async fn drive(world: World) -> Result<(), TestError> {
     let workers = world.shared_state::<Workers>();
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
+    for planned in cues::planned(world.plan()) {
+        let operation = planned.due(&world).await;
         let name = actor(operation.value);
         match Action::from_name(&operation.action) {
             Some(Action::Worker(action)) => {

@@ -26,7 +26,7 @@ use self::operation::{
     Action, GroupAction, GroupCall, Job, JobOutcome, PoolAction, PoolCall, Step,
 };
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Rng, fault_profiles, panics};
+use crate::common::{Rng, cues, fault_profiles, panics};
 use crate::supervision::workload::{
     StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
     form_bursts, invalid_specs, limit_rules, run_worker,
@@ -335,6 +335,7 @@ fn plan(plan: &mut Plan) {
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
     form_bursts(plan);
+    cues::add_cues(plan, cues::SUPERVISION);
     plan.episodes = fault_profiles::clocks(plan);
 }
 
@@ -400,8 +401,8 @@ async fn drive(world: World) -> Result<(), TestError> {
             let plan = world.plan().clone();
             let group = Group::generate(plan.seed);
             let pool = pool_flags(plan.seed);
-            for operation in plan.operations.iter().skip(caller).step_by(CALLERS) {
-                world.sleep_until(operation.at).await;
+            for planned in cues::planned(&plan).iter().skip(caller).step_by(CALLERS) {
+                let operation = planned.due(&world).await;
                 if let Some(step) = Step::decode(operation, &group, pool) {
                     perform(&world, operation.node, step).await;
                 }
