@@ -338,6 +338,9 @@ impl PrepareTakeover for Consistent {
     fn claim(&self, snapshot: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>> {
         {
             let mut view = self.shared.lock();
+            if let Err(error) = view.check_other_store(&snapshot) {
+                return Answer::Now(Err(error));
+            }
             view.revision = view.revision.max(snapshot.revision);
             for (scope, keys) in &snapshot.scopes {
                 self.shared.readers.open(&mut view.table, scope, *keys);

@@ -55,8 +55,9 @@ pub(super) struct Shared {
 /// **Switching to this backend.** Nodes that switch one after another see each other's
 /// names once both have switched. A name is visible to other nodes as soon as it is
 /// claimed. If the switch fails, the claim is deleted immediately, or expires with the
-/// lease if the store is unavailable. A registry cannot switch from a store to the same
-/// store, because its own names would conflict.
+/// lease if the store is unavailable. A switch from a store to the same store fails with
+/// [`SwitchError::Import`](crate::registry::SwitchError::Import) if a local process holds a
+/// name or a group membership.
 #[derive(Clone)]
 pub struct Consistent {
     pub(super) shared: Arc<Shared>,

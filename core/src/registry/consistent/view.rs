@@ -550,9 +550,36 @@ impl View {
         )
     }
 
+    /// Fails if the active backend may keep an exported registration in this store. It would
+    /// delete the claims as leftovers of an earlier session.
+    pub(super) fn check_other_store(
+        &self,
+        snapshot: &BackendSnapshot,
+    ) -> Result<(), RegistryError> {
+        if !self.is_replacing_store() {
+            return Ok(());
+        }
+        let unclaimed: BTreeSet<_> = self
+            .rows
+            .iter()
+            .filter(|(key, stored)| !stored.is_visible() && !self.deletions.contains_key(*key))
+            .map(|(_, stored)| (&stored.key, stored.row.process))
+            .collect();
+        for TransferEntry { entry, .. } in &snapshot.entries {
+            if unclaimed.contains(&(&entry.key, entry.process)) {
+                let key = &entry.key;
+                let why = format!("another session of this node holds {key} in the same store");
+                return Err(RegistryError::unavailable(why));
+            }
+        }
+        Ok(())
+    }
+
     /// Reconciles the claimed names with the previous backend's export and continues its
     /// revision numbering. Has no effect on failure.
     pub(super) fn take_over(&mut self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
+        // Before the claims, the watch may have lagged behind the active backend's writes.
+        self.check_other_store(&snapshot)?;
         let mut claimed: BTreeMap<(Key, ProcessId), Vec<store::Key>> = BTreeMap::new();
         for (process, store_keys) in &self.held {
             for store_key in store_keys {

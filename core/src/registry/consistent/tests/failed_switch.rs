@@ -183,3 +183,20 @@ fn switch_to_the_same_store_fails_and_keeps_all_names() {
         fixture.assert_audit_passes();
     });
 }
+
+#[test]
+fn switch_to_the_same_store_fails_and_keeps_group_memberships() {
+    run_in_memory(|fixture| async move {
+        fixture.register_in("groups", "g", fixture.process()).await;
+        fixture.switch(WITHIN).await.unwrap();
+        let rejected = fixture.switch(WITHIN).await;
+        assert!(
+            matches!(rejected, Err(SwitchError::Import(_))),
+            "{rejected:?}"
+        );
+        fixture.sleep(TTL * 3).await;
+        assert_eq!(fixture.registry.list("groups").unwrap().len(), 1);
+        assert_eq!(fixture.rows().await, 1);
+        fixture.assert_audit_passes();
+    });
+}
