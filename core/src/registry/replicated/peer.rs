@@ -44,6 +44,8 @@ pub(super) struct Peer {
     pub(super) pending: BTreeMap<u64, Step>,
     /// Whether steps were dropped because `pending` was full. Reset after catching up.
     pub(super) overflowed: bool,
+    /// The earliest dropped step, until its predecessors have been applied.
+    first_dropped: Option<u64>,
     pub(super) reassembly: Option<Reassembly>,
     /// The peer's open scopes while its snapshot is being applied.
     pub(super) arriving: Option<BTreeMap<Label, ScopeClaim>>,
@@ -74,6 +76,7 @@ impl Peer {
             high_water: 0,
             pending: BTreeMap::new(),
             overflowed: false,
+            first_dropped: None,
             reassembly: None,
             arriving: None,
             pull: None,
@@ -136,16 +139,25 @@ impl Peer {
             if sequence <= applied {
                 continue;
             }
-            if self.pending.len() >= most && !self.pending.contains_key(&sequence) {
-                self.overflowed = true;
-                // Prefer earlier steps to later ones, which cannot be applied without them.
-                let last = self.pending.last_entry();
-                let Some(later) = last.filter(|last| *last.key() > sequence) else {
-                    continue;
-                };
-                later.remove();
-            }
             self.pending.insert(sequence, step);
+            // Prefer earlier steps to later ones, which cannot be applied without them.
+            if self.pending.len() > most
+                && let Some((dropped, _)) = self.pending.pop_last()
+            {
+                self.overflowed = true;
+                self.first_dropped = Some(self.first_dropped.unwrap_or(dropped).min(dropped));
+            }
+        }
+    }
+
+    /// Ends the pull once the steps before a dropped one are applied, so that the next pull
+    /// does not wait for its timeout. The transfer of a snapshot continues.
+    pub(super) fn end_overflowed_pull(&mut self) {
+        let next = self.applied().unwrap_or(0) + 1;
+        let reached = self.first_dropped.take_if(|dropped| *dropped <= next);
+        let has_snapshot = self.reassembly.is_some() || self.is_arriving();
+        if reached.is_some() && next <= self.head && !has_snapshot {
+            self.pull = None;
         }
     }
 
@@ -191,6 +203,7 @@ impl Peer {
         self.pull = None;
         self.behind_since = None;
         self.overflowed = false;
+        self.first_dropped = None;
         self.relay = None;
         self.unanswered_pulls = 0;
         self.holdings.take()

@@ -335,6 +335,9 @@ impl Replica {
             let peer = self.peers.get(&node);
             if !peer.is_some_and(Peer::has_next_step) {
                 self.ready.remove(&node);
+                if let Some(peer) = self.peers.get_mut(&node) {
+                    peer.end_overflowed_pull();
+                }
                 self.catch_up(node, now);
             }
         }

@@ -239,6 +239,21 @@ fn buffer_overflow_is_reported_and_repaired() {
 }
 
 #[test]
+fn pull_that_overflows_the_buffer_is_repeated_without_a_timeout() {
+    let config = ReplicatedConfig {
+        pending_max: 3,
+        ..ReplicatedConfig::default()
+    };
+    let mut network = Network::new(2, config);
+    network.settle();
+    network.claim_many(1, 20);
+    let holder = network.claim(1, "last");
+    network.flush(1);
+    network.deliver_all();
+    network.assert_holder("last", Some(holder));
+}
+
+#[test]
 fn lag_beyond_the_limit_is_reported() {
     let mut network = Network::with_nodes(2);
     network.claim(1, "lost");
