@@ -15,7 +15,7 @@ struct Request {
 }
 
 /// The requests of each process for each key, oldest first. One with an indeterminate result can
-/// take effect at any time, so it stays until its process exits.
+/// take effect at any time, so it stays until its process exits or the session ends.
 #[derive(Default)]
 pub(super) struct PendingHandles(BTreeMap<ProcessId, BTreeMap<store::Key, Vec<Request>>>);
 

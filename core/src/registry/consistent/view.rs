@@ -279,6 +279,8 @@ impl View {
     pub(super) fn session_lost(&mut self) -> Effects {
         self.session = None;
         self.lease_handle = None;
+        // A request of this session can no longer create a visible registration.
+        self.handles = PendingHandles::default();
         let mut out = Effects::default();
         if self.role == Role::Retired {
             // Another backend has taken over. Keep the state intact for in-flight reads.
@@ -448,7 +450,7 @@ impl View {
         }
         // The key is new, was recreated while the watch was down, or has another holder.
         self.deleted(store_key, out);
-        let handle = self.handles.take(store_key, &row, true).flatten();
+        let handle = self.take_handle(entry, &row, true).flatten();
         let stored = StoredRow {
             key,
             keys,
@@ -485,15 +487,28 @@ impl View {
         }
     }
 
+    /// See [`PendingHandles::take`]. A row of an earlier session has no pending request.
+    fn take_handle(
+        &mut self,
+        entry: &store::Entry,
+        row: &Row,
+        is_new: bool,
+    ) -> Option<Option<Handle>> {
+        if entry.lease != self.session {
+            return None;
+        }
+        self.handles.take(&entry.key, row, is_new)
+    }
+
     /// Applies a put to an existing key, which changes its metadata, lease or handle.
     fn put_existing(&mut self, entry: &store::Entry, row: Row, out: &mut Effects) {
+        let handle = self.take_handle(entry, &row, false);
         let Some(stored) = self.rows.get_mut(&entry.key) else {
             return;
         };
         let metadata_changed = stored.row.metadata != row.metadata;
         let old = stored.entry();
         stored.row = row;
-        let handle = self.handles.take(&entry.key, &stored.row, false);
         let has_new_handle = handle.is_some();
         if let Some(handle) = handle {
             stored.handle = handle;

@@ -222,3 +222,31 @@ fn cancelled_queued_change_is_not_applied() {
         fixture.assert_audit_passes();
     });
 }
+
+#[test]
+fn end_of_the_session_drops_the_handles_of_indeterminate_requests() {
+    use std::sync::Arc;
+
+    use crate::registry::Registry;
+    use crate::registry::consistent::Consistent;
+    use crate::registry::data::{Handle, Registration};
+
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let mut created = None;
+        let _registry = Registry::with_backend(&fixture.node, "other", |host| {
+            let config = ConsistentConfig::default();
+            let backend = Consistent::new(host, fixture.node.runtime(), config).unwrap();
+            created.insert(backend).clone()
+        });
+        let backend = created.unwrap();
+        let value = Arc::new(());
+        let request = Registration::new("s", "k", fixture.process());
+        let mut view = backend.shared.lock();
+        let key = view.layout.name(&request.key);
+        view.handles
+            .add(&key, &request.handle(Handle::new(value.clone())));
+        assert_eq!(Arc::strong_count(&value), 2);
+        assert!(view.session_lost().changes.is_empty());
+        assert_eq!(Arc::strong_count(&value), 1);
+    });
+}
