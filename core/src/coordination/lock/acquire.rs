@@ -106,8 +106,8 @@ fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
 /// Requests revocation from all current holders of a lock. Returns the number of holders
 /// notified.
 ///
-/// The revocation keys are attached to the caller's session. They are deleted when it ends
-/// or when the holder releases the lock explicitly (not when it only drops the guard).
+/// The revocation keys are attached to the latest caller's session. They are deleted when it
+/// ends or when the holder releases the lock explicitly (not when it only drops the guard).
 pub(super) fn request_revocation<'a>(
     session: &'a SessionState,
     recipe: &'static str,
