@@ -85,11 +85,18 @@ pub struct DoubleBarriers {
     barriers: SortedMap<Label, SortedMap<Revision, Generation>>,
     /// The live sessions and their nodes.
     sessions: SortedMap<LeaseId, NodeId>,
-    /// Sessions that may have been counted without an event, and when each was last seen.
-    unconfirmed: SortedMap<LeaseId, u64>,
+    /// Sessions that may have been counted without an event.
+    unconfirmed: SortedMap<LeaseId, Unconfirmed>,
     /// The time of the latest record.
     now: u64,
     workload: Workload,
+}
+
+/// The calls of a session that may have been counted without an event.
+#[derive(Debug, Default)]
+struct Unconfirmed {
+    last_seen: u64,
+    calls_max: u64,
 }
 
 /// The assumptions that the checker may make about the workload.
@@ -116,7 +123,7 @@ impl DoubleBarriers {
     }
 
     /// Creates a checker that needs no [`Leaving`] notes, and assumes nothing about session
-    /// TTLs, partitions or dropped calls.
+    /// TTLs, partitions, dropped calls or the number of participants per session.
     pub(crate) fn for_any_workload() -> Self {
         Self {
             workload: Workload::Unknown,
@@ -271,7 +278,8 @@ impl DoubleBarriers {
                 self.sessions.insert(*session, node);
                 let known = self.generation(barrier, *generation, findings);
                 known.expected = *expected;
-                known.members.insert(*session, Participant::Waiting);
+                let earlier = known.members.insert(*session, Participant::Waiting);
+                known.further_calls += u64::from(earlier.is_some());
             }
             E::Passed {
                 barrier,
@@ -293,7 +301,7 @@ impl DoubleBarriers {
             } => {
                 self.finished_waiting(barrier, *session, findings);
                 if generation.is_none() {
-                    self.unconfirmed.insert(*session, now);
+                    self.add_unconfirmed(*session, 1, now);
                 }
                 for (participant, _) in self.of_session(barrier, *session) {
                     participant.withdraw();
@@ -303,6 +311,7 @@ impl DoubleBarriers {
                 if let Some(generation) = generation {
                     let known = self.generation(barrier, *generation, findings);
                     if known.reset.is_some() {
+                        known.further_calls += u64::from(known.members.contains_key(session));
                         known.members.entry(*session).or_insert(Participant::Absent);
                     }
                 }
@@ -344,6 +353,12 @@ impl DoubleBarriers {
         }
     }
 
+    fn add_unconfirmed(&mut self, session: LeaseId, calls: u64, now: u64) {
+        let unconfirmed = self.unconfirmed.entry(session).or_default();
+        unconfirmed.last_seen = now;
+        unconfirmed.calls_max = unconfirmed.calls_max.saturating_add(calls);
+    }
+
     /// Handles a node crash, after which no events are emitted for its sessions.
     fn node_down(&mut self, node: NodeId, now: u64) {
         let lost: Vec<_> = self
@@ -352,7 +367,8 @@ impl DoubleBarriers {
             .map(|(session, _)| session)
             .collect();
         for session in lost {
-            self.unconfirmed.insert(session, now);
+            // No event shows how many calls were in flight.
+            self.add_unconfirmed(session, u64::MAX, now);
             let generations = self.barriers.values_mut();
             for generation in generations.flat_map(SortedMap::values_mut) {
                 if let Some(participant) = generation.members.get_mut(&session) {
@@ -387,7 +403,7 @@ fn check_attendance(
     barrier: &Label,
     name: Revision,
     generation: &Generation,
-    unconfirmed: &SortedMap<LeaseId, u64>,
+    unconfirmed: &SortedMap<LeaseId, Unconfirmed>,
     workload: Workload,
     findings: &mut Findings,
 ) {
@@ -402,11 +418,17 @@ fn check_attendance(
         .iter()
         .filter(|(_, participant)| is_lenient || **participant != Participant::Cancelled)
         .count() as u64;
-    let possible = unconfirmed.iter().filter(|(session, last_seen)| {
-        (is_lenient || **last_seen >= oldest) && !generation.members.contains_key(session)
-    });
-    let possible = possible.count() as u64;
-    if counted + possible < generation.expected {
+    let possible = if is_lenient {
+        // Each call is a participant, even within one session.
+        let calls = unconfirmed.values().map(|it| it.calls_max);
+        calls.fold(generation.further_calls, u64::saturating_add)
+    } else {
+        let recent = unconfirmed.iter().filter(|(session, it)| {
+            it.last_seen >= oldest && !generation.members.contains_key(session)
+        });
+        recent.count() as u64
+    };
+    if counted.saturating_add(possible) < generation.expected {
         let expected = generation.expected;
         let detail = format!(
             "{barrier} passed in {name} with {counted} (+{possible} possible) of {expected} arrivals"

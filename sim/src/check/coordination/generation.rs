@@ -79,6 +79,8 @@ pub(super) struct Generation {
     pub(super) expected: u64,
     /// Every participant that was ever counted.
     pub(super) members: SortedMap<LeaseId, Participant>,
+    /// Number of calls that may have been counted besides the first of each session.
+    pub(super) further_calls: u64,
     /// Number of participants that have passed, and the time of the last pass.
     pub(super) passed: u64,
     pub(super) last_passed: Option<u64>,

@@ -270,3 +270,15 @@ fn waiter_without_result_after_reset_is_reported() {
         );
     }
 }
+
+#[test]
+fn each_call_of_a_session_counts_in_an_unknown_workload() {
+    let check = |trace: Trace| trace.violated(&mut DoubleBarriers::for_any_workload());
+    let two = || Trace::new().arrives(1).arrives(1).enters(1);
+    assert_eq!(check(two().arrives(1)), NONE);
+    assert_eq!(check(two().withdrawn(1, false)), NONE);
+    assert_eq!(check(two().crashed()), NONE);
+    for near_miss in [two(), two().withdrawn(1, true)] {
+        assert_eq!(check(near_miss), ["nobody_passes_before_all_are_there"]);
+    }
+}
