@@ -71,8 +71,11 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         shared.spawn(callers, spec.into(), None, None, Box::new(body))
     }
 
-    /// Starts a task that returns a value and is linked to the caller. If either fails, the
-    /// other receives an exit signal with the reason.
+    /// Starts a task that returns a value and is linked to the caller. If the task fails, the
+    /// caller receives an exit signal with the reason.
+    ///
+    /// Dropping the [`Task`] unlinks the task and shuts it down. A caller that fails while it owns
+    /// the handle drops it before exiting, so the task does not receive the caller's reason.
     ///
     /// # Errors
     ///
