@@ -319,7 +319,7 @@ impl Receipts {
         let Some(process) = self.processes.remove(&id) else {
             return;
         };
-        self.reporters.remove(&id);
+        let is_reporter = self.reporters.remove(&id);
         self.last_exited = Some(id);
         for (link, text) in &process.unread_links {
             let Some(text) = text else {
@@ -367,7 +367,11 @@ impl Receipts {
             let subjects = [child, id].map(Subject::Process);
             findings.violated_by(REACHES_PARENT, detail, subjects);
         }
-        if !process.is_interrupted
+        // A killed supervisor reports the exits that it has deferred. A reporter has no such
+        // destructor, and a panic can occur between the read of an exit and its handling.
+        let is_killed_supervisor =
+            process.is_terminated && !is_reporter && !matches!(reason, ExitReason::Panic(_));
+        if (!process.is_interrupted || is_killed_supervisor)
             && let Some(failed) = process.failed_children
         {
             for (child, text) in failed {

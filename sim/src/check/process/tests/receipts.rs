@@ -329,3 +329,28 @@ fn queued_exit_of_a_link_must_be_read_by_that_link_or_reported() {
         assert_eq!(exits(near_miss), expected, "case {case}");
     }
 }
+
+#[test]
+fn killed_supervisor_must_create_the_failure_of_an_exit_that_it_has_read() {
+    let killed = || {
+        parent_and_children()
+            .supervises()
+            .read(2, 1)
+            .terminated(1)
+            .interrupted(1)
+    };
+    let exits = |trace: Trace| violated(trace.exited(1, ExitReason::Killed));
+    let holds = |holder| {
+        let trace = killed();
+        let delivered = FailureEvent::Delivered {
+            failure: trace.failure(1),
+            process: Some(trace.process(holder)),
+            what: "error: failure 1".into(),
+        };
+        trace.core(Event::Failure(delivered))
+    };
+    assert!(exits(holds(1)).is_empty());
+    for near_miss in [killed(), holds(3)] {
+        assert_eq!(exits(near_miss), ["a_supervisor_settles_each_failed_child"]);
+    }
+}
