@@ -1,13 +1,16 @@
 //! Tests of session expiry, unresponsive stores and driver crashes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::fixture::{LIMIT, TTL, WITHIN, run};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
-use crate::registry::Notice;
 use crate::registry::consistent::encoding::KeyLayout;
-use crate::registry::consistent::{ConsistentConfig, OnLoss};
-use crate::registry::data::{Cause, Key, Registration, RegistryChange, RegistryError, Removal};
+use crate::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
+use crate::registry::data::{
+    Cause, Handle, Key, Registration, RegistryChange, RegistryError, Removal,
+};
+use crate::registry::{Notice, Registry};
 use crate::runtime::timeout;
 use crate::store::KeyRange;
 
@@ -225,12 +228,6 @@ fn cancelled_queued_change_is_not_applied() {
 
 #[test]
 fn end_of_the_session_drops_the_handles_of_indeterminate_requests() {
-    use std::sync::Arc;
-
-    use crate::registry::Registry;
-    use crate::registry::consistent::Consistent;
-    use crate::registry::data::{Handle, Registration};
-
     run(&ConsistentConfig::default(), |fixture| async move {
         let mut created = None;
         let _registry = Registry::with_backend(&fixture.node, "other", |host| {
