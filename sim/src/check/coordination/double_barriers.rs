@@ -301,7 +301,7 @@ impl DoubleBarriers {
             } => {
                 self.finished_waiting(barrier, *session, findings);
                 if generation.is_none() {
-                    self.add_unconfirmed(*session, 1, now);
+                    self.add_unconfirmed(*session, now);
                 }
                 for (participant, _) in self.of_session(barrier, *session) {
                     participant.withdraw();
@@ -353,10 +353,10 @@ impl DoubleBarriers {
         }
     }
 
-    fn add_unconfirmed(&mut self, session: LeaseId, calls: u64, now: u64) {
+    fn add_unconfirmed(&mut self, session: LeaseId, now: u64) {
         let unconfirmed = self.unconfirmed.entry(session).or_default();
         unconfirmed.last_seen = now;
-        unconfirmed.calls_max = unconfirmed.calls_max.saturating_add(calls);
+        unconfirmed.calls_max += 1;
     }
 
     /// Handles a node crash, after which no events are emitted for its sessions.
@@ -367,8 +367,8 @@ impl DoubleBarriers {
             .map(|(session, _)| session)
             .collect();
         for session in lost {
-            // No event shows how many calls were in flight.
-            self.add_unconfirmed(session, u64::MAX, now);
+            // No event shows the calls in flight. Allowing for any number would end the check.
+            self.add_unconfirmed(session, now);
             let generations = self.barriers.values_mut();
             for generation in generations.flat_map(SortedMap::values_mut) {
                 if let Some(participant) = generation.members.get_mut(&session) {
@@ -421,14 +421,14 @@ fn check_attendance(
     let possible = if is_lenient {
         // Each call is a participant, even within one session.
         let calls = unconfirmed.values().map(|it| it.calls_max);
-        calls.fold(generation.further_calls, u64::saturating_add)
+        generation.further_calls + calls.sum::<u64>()
     } else {
         let recent = unconfirmed.iter().filter(|(session, it)| {
             it.last_seen >= oldest && !generation.members.contains_key(session)
         });
         recent.count() as u64
     };
-    if counted.saturating_add(possible) < generation.expected {
+    if counted + possible < generation.expected {
         let expected = generation.expected;
         let detail = format!(
             "{barrier} passed in {name} with {counted} (+{possible} possible) of {expected} arrivals"
