@@ -6,6 +6,7 @@
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::fault::ExtendedFault;
 use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
@@ -677,7 +678,9 @@ impl Checker for StoreResponses {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
-        self.has_faults |= matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
+        if let TraceEvent::Fault(FaultEvent::Fired { fault, .. }) = record.event {
+            self.has_faults |= fault != ExtendedFault::FaultPoints.into();
+        }
         self.has_faults |= record.note() == Some(RESTARTS);
         let Some(note) = findings.fact(record) else {
             return;

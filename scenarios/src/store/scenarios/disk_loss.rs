@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::Episode;
+use steadfast_sim::fault::{Episode, ExtendedFault};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -65,7 +65,7 @@ impl Script {
             leader,
             loses_quorum,
             cues: [first, second],
-            episodes: with_points(episodes, plan),
+            episodes,
         }
     }
 }
@@ -79,7 +79,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(|plan| {
         plan.limits.safety = SAFETY;
-        plan.episodes = Script::new(plan).episodes;
+        plan.episodes = with_points(Script::new(plan).episodes, plan);
     })
     .boot(|node, _plan| boot_replica(node, frequent_snapshots(), LOAD))
     .drive(drive)
@@ -89,8 +89,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let script = Script::new(world.plan());
+    let episodes = world.plan().episodes.iter();
+    let faults = episodes.filter(|it| it.fault != ExtendedFault::FaultPoints.into());
     // With other faults, the empty voters may have no evidence that a cluster exists.
-    if script.loses_quorum && script.episodes != world.plan().episodes {
+    if script.loses_quorum && !faults.eq(&script.episodes) {
         return Ok(());
     }
     replicas.converge().await?;

@@ -15,7 +15,7 @@ use steadfast::store::LeaseId;
 use crate::check::framework::{
     Checker, ClockTolerance, Findings, HOST, checker_metadata, invariants, remove_terminated,
 };
-use crate::fault::Fault;
+use crate::fault::{ExtendedFault, Fault};
 use crate::record::Subject;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -159,6 +159,9 @@ impl ClusterChildren {
     /// Tracks the conditions under which the invariants hold.
     fn disturbance(&mut self, record: &Record) {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) = &record.event {
+            if *fault == ExtendedFault::FaultPoints.into() {
+                return;
+            }
             self.faults.insert(*episode);
             self.is_disabled |= *fault == Fault::Crash { wipe_disk: true };
             if let Fault::ClockDrift { rate_ppm } = fault {
