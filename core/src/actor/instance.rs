@@ -259,8 +259,7 @@ impl<A: ClusterActor> Instance<A> {
         self.activity.report(Report::Starts(runtime.now()));
         {
             let mut hook = pin!(self.actor.start(&mut self.runner.context));
-            let hold = runtime.tuned("actor.start.hold", HOLD_MAX, HOLD_MAX / 100);
-            if let Ok(result) = timeout(&runtime, hold, &mut hook).await {
+            if let Ok(result) = timeout(&runtime, HOLD_MAX, &mut hook).await {
                 result?;
             } else {
                 self.runner.mailbox.hold(false);

@@ -258,7 +258,9 @@ impl Incoming {
             self.resume(hub, lane);
         }
         let runtime = hub.runtime();
-        let len_max = runtime.tuned("cluster.messaging.responses", RESPONSES_LEN_MAX, 512);
+        // `finish` polls only once, with nothing queued, and must not lose further responses.
+        let rare = if queued > 0 { 512 } else { RESPONSES_LEN_MAX };
+        let len_max = runtime.tuned("cluster.messaging.responses", RESPONSES_LEN_MAX, rare);
         while queued + self.output.len() < len_max
             && let Some((id, response)) = self.responses.next(task)
         {
