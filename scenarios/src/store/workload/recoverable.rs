@@ -20,7 +20,7 @@ invariants! {
     RECOVERS = "a store would recover from a power failure after each change of its files";
 }
 
-/// The share of the checks that use all images, and not only the worst one.
+/// The share of the changes, routine or not, that are checked with all images.
 const THOROUGH: f64 = 0.125;
 
 /// The checker.
@@ -36,6 +36,8 @@ struct Replica {
     has_joined: bool,
     /// The last value of [`DiskChange::damages`].
     damages: u64,
+    /// Its value when the last snapshot was installed.
+    repaired: u64,
     /// Set from a wipe or corruption until undamaged files have all the durable data.
     is_damaged: bool,
     /// The inputs of the last check, if it covered the synced data. No other file affects it.
@@ -51,7 +53,7 @@ impl Replica {
         let found = match recovered {
             Ok(Some(found)) => found,
             // A node also abandons its data if the leader reveals that a fault has removed some.
-            Ok(None) if !self.has_joined || self.damages > 0 => return None,
+            Ok(None) if !self.has_joined || self.damages > self.repaired => return None,
             Ok(None) => return Some("the node has abandoned its data".to_owned()),
             Err(error) => return Some(error.to_string()),
         };
@@ -68,8 +70,8 @@ impl Replica {
         Some(format!("entry {} is lost", lost.index))
     }
 
-    /// Counts a change, and returns whether it needs no check. The whole log is replayed for each,
-    /// which would take quadratic time.
+    /// Counts a change, and returns whether a sample of its kind suffices. Replaying the whole log for
+    /// each would take quadratic time.
     fn is_routine(&mut self, file: &FileVersions<'_>) -> bool {
         match (file.synced.bytes, file.latest.bytes) {
             (_, None) => false,
@@ -96,13 +98,14 @@ impl Replica {
         self.checks += 1;
         let files = (change.files)();
         let changed = files.iter().find(|file| file.name == change.file)?;
+        let mut rng = Rng::new(self.checks, change.file.as_str());
+        let is_sampled = rng.chance(THOROUGH);
         // After a fault, any change can make recovery depend on a damaged file.
-        if self.damages == 0 && self.is_routine(changed) {
+        if self.damages == 0 && self.is_routine(changed) && !is_sampled {
             return None;
         }
-        let mut rng = Rng::new(self.checks, change.file.as_str());
         let [least, worst, random] = images(&files, change, &mut rng);
-        let is_thorough = self.damages > 0 || !self.has_joined || rng.chance(THOROUGH);
+        let is_thorough = self.damages > 0 || !self.has_joined || is_sampled;
         let mut images = if is_thorough {
             vec![&least, &worst, &random]
         } else {
@@ -228,7 +231,9 @@ impl Checker for Recoverable {
                 durable.entries.retain(|entry| entry.index < *since);
             }
             StoreEvent::Installed { store, last } => {
-                self.replica(node, store).durable.snapshot = Some(*last);
+                let replica = self.replica(node, store);
+                replica.durable.snapshot = Some(*last);
+                replica.repaired = replica.damages;
             }
             StoreEvent::Led { .. } | StoreEvent::Applied { .. } => {}
         }
