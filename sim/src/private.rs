@@ -118,11 +118,7 @@ pub fn next_event(
     node: Option<NodeId>,
     skipped: u32,
 ) -> impl Future<Output = NodeId> + Send + use<> {
-    world
-        .shared()
-        .lock()
-        .event_waits
-        .next_event(events, node, skipped)
+    world.shared().next_event(events, node, skipped)
 }
 
 pub fn stop_with(

@@ -76,10 +76,13 @@ pub(crate) fn planned(plan: &Plan) -> Vec<Planned<'_>> {
     let mut cue = None;
     for operation in &plan.operations {
         match operation.action.strip_prefix(MARK) {
-            Some(event) => cue = Some((event, operation.value)),
+            Some(event) => cue = Some((operation.at, (event, operation.value))),
+            // A search may have moved or removed the operation of a cue.
             None => planned.push(Planned {
                 operation,
-                cue: cue.take(),
+                cue: cue
+                    .take()
+                    .and_then(|(at, cue)| (at == operation.at).then_some(cue)),
             }),
         }
     }

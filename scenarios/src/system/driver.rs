@@ -88,7 +88,7 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
         let accidents = async {
             if removes && is_removable {
                 world.sleep_until(removal_at).await;
-                aim_step(&world, PROPAGATION).await;
+                aim_step(&world, PROPAGATION, &mut steps_rng).await;
                 remove(&world, node, Cause::Restart).await;
             }
             world.sleep_until(faults_end(plan)).await;
@@ -135,7 +135,7 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
         world.sleep(pause).await;
         leave_a_backlog(world, rng).await;
-        aim_step(world, POLL_INTERVAL).await;
+        aim_step(world, POLL_INTERVAL, rng).await;
         if let Some(node) = removed.take_if(|_| rng.chance(0.5) || stops.peek().is_none()) {
             remove(world, node, Cause::PlannedStop).await;
         } else if let Some((episode, note)) = stops.next() {
@@ -202,10 +202,9 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
 }
 
 /// In a plan with cues, waits for an event, so that the operator's next step interrupts a procedure.
-async fn aim_step(world: &World, limit: Duration) {
-    let mut rng = Rng::new(world.plan().seed, &format!("step at {:?}", world.time()));
+async fn aim_step(world: &World, limit: Duration, rng: &mut Rng) {
     if cues::planned(world.plan()).iter().any(Planned::has_cue) {
-        cues::await_event(world, rng.one_of(&EVENTS), None, limit, &mut rng).await;
+        cues::await_event(world, rng.one_of(&EVENTS), None, limit, rng).await;
     }
 }
 

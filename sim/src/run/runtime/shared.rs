@@ -62,6 +62,21 @@ impl Shared {
         state.record(now, node, event);
     }
 
+    /// See `EventWaits::next_event`. On real processes, no event completes the wait.
+    pub(crate) fn next_event(
+        &self,
+        events: &[&str],
+        node: Option<NodeId>,
+        skipped: u32,
+    ) -> impl Future<Output = NodeId> + Send + use<> {
+        let events = if self.backend.is_simulated() {
+            events
+        } else {
+            &[]
+        };
+        self.lock().event_waits.next_event(events, node, skipped)
+    }
+
     /// Returns the simulated time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
         match self.cached_time.load(Ordering::Relaxed) {
