@@ -101,10 +101,6 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
     let stop_limit = settings.stop_limit();
     let may_lack_quorum = settings.kind == Kind::Chaotic || settings.engine == Engine::Etcd;
     let mut builder = settings.builder(&runtime, &plan);
-    if settings.engine == Engine::Etcd {
-        let store = start_etcd(&node, plan.topology.nodes).await?;
-        builder = builder.store_from(move |_| store.clone());
-    }
     let main = Arc::new(Main {
         runtime: runtime.clone(),
         signal: Latch::default(),
@@ -126,6 +122,11 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
             main.terminate(limit).await
         })
     });
+    // The signal must have its handler before the first `await`.
+    if settings.engine == Engine::Etcd {
+        let store = start_etcd(&node, plan.topology.nodes).await?;
+        builder = builder.store_from(move |_| store.clone());
+    }
     Handles::publish(&runtime, main.clone());
     let task = runtime.spawn("main".into(), async move {
         let is_in_time = run(&node, &plan, builder, &main).await;
