@@ -28,6 +28,9 @@ pub(super) const MOVING: u8 = 0;
 /// The time for which the last save of an instance is retried.
 const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+/// The conflicts that a save retries at once, whatever its deadline. A cancelled save, a change of
+/// the actor's record and another member of the batch can each cause one in a healthy store.
+const ROUTINE_CONFLICTS: u32 = 3;
 const SAVE_IS_FENCED: &str = "steadfast.actor.save_is_fenced";
 
 /// The importance of a save.
@@ -263,6 +266,7 @@ impl Slot {
             };
         let mut delay = Duration::from_millis(1);
         let mut is_retry = false;
+        let mut conflicts = 0;
         loop {
             // If this future is dropped during the attempt, the key may still be created. The flag
             // is therefore set in advance, and restored once the outcome is known.
@@ -272,7 +276,7 @@ impl Slot {
             }
             let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
             self.may_be_created = may_be_created;
-            let was_retry = std::mem::replace(&mut is_retry, true);
+            is_retry = true;
             let is_conflict = matches!(outcome, Outcome::Conflict(..));
             runtime.sometimes("steadfast.actor.save_conflicts", is_conflict);
             let problem = match outcome {
@@ -291,7 +295,8 @@ impl Slot {
                         return Err(SlotError::Fenced);
                     }
                     self.revision = revision;
-                    if !was_retry {
+                    conflicts += 1;
+                    if conflicts <= ROUTINE_CONFLICTS {
                         continue;
                     }
                     "the keys of its batch keep changing".into()
