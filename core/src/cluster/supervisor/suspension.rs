@@ -10,9 +10,13 @@
 //! 4. It does so only if the key is unchanged since before its probe. A voter that has departed
 //!    since then has written it again.
 //!
+//! Other voters may restart while that voter waits. It then stops waiting, as it would not have begun
+//! to if its first probe had seen them.
+//!
 //! If no voter deletes the key, its lease expires once there is a quorum again.
 
 use std::error::Error;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +29,7 @@ use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeou
 use crate::store::{
     Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction,
 };
+use crate::sync::first;
 use crate::types::Key;
 
 /// The time for which the hosts stay suspended if no voter finds that the quorum remains.
@@ -116,9 +121,12 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
     runtime.attest_mode(format_args!(
         "the node suspends all hosts, because its stop ends the quorum"
     ));
-    let others = other_hosts(directory);
-    let mut lost = match suspend(directory, if has_others() { TTL } else { BRIEF }).await {
-        Ok(marked) => {
+    let mut others = other_hosts(directory);
+    let mut lost = match suspend(directory, voter, if has_others() { TTL } else { BRIEF }).await {
+        Ok(Waited { marked, has_quorum }) => {
+            if has_quorum {
+                others.clear();
+            }
             timeout(runtime, BRIEF, resume(directory, voter, BRIEF))
                 .await
                 .unwrap_or(());
@@ -156,12 +164,20 @@ fn other_hosts(directory: &Directory) -> Vec<LeaseId> {
     hosts.leases().filter(is_other).collect()
 }
 
-/// Waits for as long as another host has its lease. Each bounds its own handover. Returns one child
-/// of each node that has lost work meanwhile, or `None` for its queued messages.
+/// The end of a voter's wait for the other hosts.
+struct Waited {
+    /// One child of each node that has lost work meanwhile, or `None` for its queued messages.
+    marked: Vec<Option<Key>>,
+    /// Whether a majority stays after all, so that the hosts can keep their children.
+    has_quorum: bool,
+}
+
+/// Waits for as long as another host has its lease and needs this voter. Each bounds its own handover.
 async fn suspend(
     directory: &Directory,
+    voter: &dyn Voter,
     limit: Duration,
-) -> Result<Vec<Option<Key>>, SuspensionError> {
+) -> Result<Waited, SuspensionError> {
     let runtime = directory.runtime();
     let store = directory.store().within(limit);
     let lease = store.grant(TTL).await.map_err(store_error)?.lease;
@@ -180,7 +196,20 @@ async fn suspend(
             view.watched_at() >= put.revision && view.hosts.nodes().all(|node| node == own)
         })
     };
-    while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
+    let mut has_quorum = false;
+    loop {
+        let probe = async {
+            has_quorum = voter.has_lasting_quorum(RENEWAL_INTERVAL).await;
+            if !has_quorum {
+                pending::<()>().await;
+            }
+        };
+        if timeout(runtime, RENEWAL_INTERVAL, first(gone(), probe))
+            .await
+            .is_ok()
+        {
+            break;
+        }
         let revision = directory.view.lock().watched_at();
         if revision != seen {
             seen = revision;
@@ -200,9 +229,10 @@ async fn suspend(
     let marks = Read::new(KeyRange::prefix(LOST)).consistency(Consistency::Local);
     let marks = store.read(marks).await.map_err(store_error)?.entries;
     let marks = marks.iter().filter(|mark| mark.mod_revision > put.revision);
-    Ok(marks
+    let marked = marks
         .map(|mark| record::parse_child_key(&mark.value))
-        .collect())
+        .collect();
+    Ok(Waited { marked, has_quorum })
 }
 
 impl Directory {
