@@ -85,18 +85,11 @@ pub struct DoubleBarriers {
     barriers: SortedMap<Label, SortedMap<Revision, Generation>>,
     /// The live sessions and their nodes.
     sessions: SortedMap<LeaseId, NodeId>,
-    /// Sessions that may have been counted without an event.
-    unconfirmed: SortedMap<LeaseId, Unconfirmed>,
+    /// Sessions that may have been counted without an event, and when each was last seen.
+    unconfirmed: SortedMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
     workload: Workload,
-}
-
-/// The calls of a session that may have been counted without an event.
-#[derive(Debug, Default)]
-struct Unconfirmed {
-    last_seen: u64,
-    calls_max: u64,
 }
 
 /// The assumptions that the checker may make about the workload.
@@ -301,7 +294,7 @@ impl DoubleBarriers {
             } => {
                 self.finished_waiting(barrier, *session, findings);
                 if generation.is_none() {
-                    self.add_unconfirmed(*session, now);
+                    self.unconfirmed.insert(*session, now);
                 }
                 for (participant, _) in self.of_session(barrier, *session) {
                     participant.withdraw();
@@ -353,12 +346,6 @@ impl DoubleBarriers {
         }
     }
 
-    fn add_unconfirmed(&mut self, session: LeaseId, now: u64) {
-        let unconfirmed = self.unconfirmed.entry(session).or_default();
-        unconfirmed.last_seen = now;
-        unconfirmed.calls_max += 1;
-    }
-
     /// Handles a node crash, after which no events are emitted for its sessions.
     fn node_down(&mut self, node: NodeId, now: u64) {
         let lost: Vec<_> = self
@@ -367,8 +354,7 @@ impl DoubleBarriers {
             .map(|(session, _)| session)
             .collect();
         for session in lost {
-            // No event shows the calls in flight. Allowing for any number would end the check.
-            self.add_unconfirmed(session, now);
+            self.unconfirmed.insert(session, now);
             let generations = self.barriers.values_mut();
             for generation in generations.flat_map(SortedMap::values_mut) {
                 if let Some(participant) = generation.members.get_mut(&session) {
@@ -403,7 +389,7 @@ fn check_attendance(
     barrier: &Label,
     name: Revision,
     generation: &Generation,
-    unconfirmed: &SortedMap<LeaseId, Unconfirmed>,
+    unconfirmed: &SortedMap<LeaseId, u64>,
     workload: Workload,
     findings: &mut Findings,
 ) {
@@ -418,16 +404,17 @@ fn check_attendance(
         .iter()
         .filter(|(_, participant)| is_lenient || **participant != Participant::Cancelled)
         .count() as u64;
-    let possible = if is_lenient {
-        // Each call is a participant, even within one session.
-        let calls = unconfirmed.values().map(|it| it.calls_max);
-        generation.further_calls + calls.sum::<u64>()
+    // Its sessions may also have several participants. Only then can a member have an unseen call.
+    let further = if is_lenient {
+        generation.further_calls
     } else {
-        let recent = unconfirmed.iter().filter(|(session, it)| {
-            it.last_seen >= oldest && !generation.members.contains_key(session)
-        });
-        recent.count() as u64
+        0
     };
+    let possible = unconfirmed.iter().filter(|(session, last_seen)| {
+        (is_lenient || **last_seen >= oldest)
+            && (further > 0 || !generation.members.contains_key(session))
+    });
+    let possible = further + possible.count() as u64;
     if counted + possible < generation.expected {
         let expected = generation.expected;
         let detail = format!(
