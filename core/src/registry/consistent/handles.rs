@@ -53,8 +53,9 @@ impl PendingHandles {
         request.map(|request| request.handle)
     }
 
-    pub(super) fn process_exited(&mut self, process: ProcessId) {
-        self.0.remove(&process);
+    /// Removes and returns the requests of a process.
+    pub(super) fn split_off(&mut self, process: ProcessId) -> Self {
+        Self(self.0.remove_entry(&process).into_iter().collect())
     }
 
     fn remove(

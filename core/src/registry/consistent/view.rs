@@ -77,6 +77,8 @@ pub(super) struct Effects {
     /// Events to emit before and after the changes.
     pub(super) before: Option<RegistryEvent>,
     pub(super) after: Option<RegistryEvent>,
+    /// Handles to drop once the view is unlocked, because a destructor may call the registry.
+    pub(super) _discarded: PendingHandles,
 }
 
 /// The local view and the queue of requested changes.
@@ -246,8 +248,10 @@ impl View {
 
     /// Removes all registrations of a local process.
     pub(super) fn process_exited(&mut self, process: ProcessId) -> Effects {
-        self.handles.process_exited(process);
-        let mut out = Effects::default();
+        let mut out = Effects {
+            _discarded: self.handles.split_off(process),
+            ..Effects::default()
+        };
         for store_key in self.held.get(&process).cloned().unwrap_or_default() {
             self.hide(&store_key, Cause::Exited, &mut out);
             self.delete_later(&store_key);
@@ -280,8 +284,10 @@ impl View {
         self.session = None;
         self.lease_handle = None;
         // A request of this session can no longer create a visible registration.
-        self.handles = PendingHandles::default();
-        let mut out = Effects::default();
+        let mut out = Effects {
+            _discarded: std::mem::take(&mut self.handles),
+            ..Effects::default()
+        };
         if self.role == Role::Retired {
             // Another backend has taken over. Keep the state intact for in-flight reads.
             return out;
@@ -583,7 +589,10 @@ impl View {
         for TransferEntry { entry, .. } in &snapshot.entries {
             if unclaimed.contains(&(&entry.key, entry.process)) {
                 let key = &entry.key;
-                let why = format!("another session of this node holds {key} in the same store");
+                let why = format!(
+                    "another session of this node holds {key} in this store: use another store, or \
+                     retry after the session's TTL if an earlier switch has failed"
+                );
                 return Err(RegistryError::unavailable(why));
             }
         }

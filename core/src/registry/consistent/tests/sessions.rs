@@ -242,8 +242,9 @@ fn end_of_the_session_drops_the_handles_of_indeterminate_requests() {
         let key = view.layout.name(&request.key);
         view.handles
             .add(&key, &request.handle(Handle::new(value.clone())));
+        let effects = view.session_lost();
         assert_eq!(Arc::strong_count(&value), 2);
-        assert!(view.session_lost().changes.is_empty());
+        drop(effects);
         assert_eq!(Arc::strong_count(&value), 1);
     });
 }
