@@ -9,9 +9,7 @@
 //! 3. A voter that starts, or has finished its wait, deletes the key if a majority stays.
 //! 4. It does so only if the key is unchanged since before its probe. A voter that has departed
 //!    since then has written it again.
-//!
-//! Other voters may restart while that voter waits. It then stops waiting, as it would not have begun
-//! to if its first probe had seen them.
+//! 5. That voter stops waiting once restarted voters form a majority.
 //!
 //! If no voter deletes the key, its lease expires once there is a quorum again.
 
@@ -125,7 +123,9 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
     let mut lost = match suspend(directory, voter, if has_others() { TTL } else { BRIEF }).await {
         Ok(Waited { marked, has_quorum }) => {
             if has_quorum {
-                others.clear();
+                // The hosts that are still alive report their own losses from now on.
+                let alive = other_hosts(directory);
+                others.retain(|host| !alive.contains(host));
             }
             timeout(runtime, BRIEF, resume(directory, voter, BRIEF))
                 .await
@@ -225,8 +225,11 @@ async fn suspend(
             return Err(SuspensionError::TimedOut(WAIT_MAX));
         }
     }
-    // Other voters may have stopped by now, and the view shows that this replica is current.
-    let marks = Read::new(KeyRange::prefix(LOST)).consistency(Consistency::Local);
+    let mut marks = Read::new(KeyRange::prefix(LOST));
+    if !has_quorum {
+        // Other voters may have stopped by now, and the view shows that this replica is current.
+        marks = marks.consistency(Consistency::Local);
+    }
     let marks = store.read(marks).await.map_err(store_error)?.entries;
     let marks = marks.iter().filter(|mark| mark.mod_revision > put.revision);
     let marked = marks
