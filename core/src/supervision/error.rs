@@ -122,7 +122,8 @@ pub enum RestartChildError {
     #[error("no such child")]
     NotFound,
     /// The child declined to start, with
-    /// [`Context::ignore`](crate::process::Context::ignore). Its spec is kept.
+    /// [`Context::ignore`](crate::process::Context::ignore). Its spec is kept, unless the child is
+    /// temporary.
     #[error("the child declined to start")]
     Ignored,
     /// The child exited during startup, or did not acknowledge its start in time. Its spec
