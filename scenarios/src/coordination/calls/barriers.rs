@@ -165,7 +165,7 @@ impl Client {
 
     /// Takes all participants of an unshared double barrier through successive generations.
     pub(super) async fn rendezvous(&mut self) -> Checked {
-        let count = self.rng.between(1, 3);
+        let count = self.rng.one_of(&[1, 2, 2, 2, 3, 3]);
         let generations = self.rng.between(1, 2);
         let mut barriers = Vec::new();
         for _ in 0..count {

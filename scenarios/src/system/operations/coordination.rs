@@ -167,7 +167,8 @@ pub(super) async fn consensus(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn double_barrier(caller: &mut Caller) -> Outcome {
-    if caller.rng.chance(0.3) {
+    // Independent calls rarely overlap for long enough to complete a shared barrier.
+    if caller.rng.chance(0.8) {
         return unshared(caller)?.call(Call::Rendezvous).await;
     }
     shared(caller)?.call(Call::DoubleBarrier).await
