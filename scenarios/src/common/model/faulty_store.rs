@@ -118,6 +118,11 @@ impl FaultyStore {
         )
     }
 
+    /// Returns whether a transaction is delayed.
+    pub(crate) fn has_late(&self) -> bool {
+        !self.state.lock().late.is_empty()
+    }
+
     /// Applies the delayed transactions.
     pub(crate) async fn deliver_late(&self) {
         let late = std::mem::take(&mut self.state.lock().late);

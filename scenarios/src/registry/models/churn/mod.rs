@@ -152,6 +152,10 @@ struct Model {
     /// The results that only a lost session, a late write or a drain can explain.
     anomalies: Arc<Mutex<Vec<String>>>,
     may_have_anomalies: bool,
+    /// Whether a drain has begun on each node. One that fails may still have an effect.
+    may_be_drained: [bool; 3],
+    /// A panic during a switch, which no fault explains.
+    switch_panic: Arc<Mutex<Option<String>>>,
     /// The last write of each node to each field since the nodes converged, unless one may be lost.
     fields: Option<SortedMap<(&'static str, usize), Option<MetadataValue>>>,
 }
@@ -285,14 +289,16 @@ impl Model {
         }
         self.fields = None;
         let (exerciser, anomalies) = (self.replicas[index].handle.clone(), self.anomalies.clone());
+        let switch_panic = self.switch_panic.clone();
         let call = async move {
-            if let Err(
-                error @ (SwitchError::Export(_)
-                | SwitchError::Incomplete { .. }
-                | SwitchError::Panicked { .. }),
-            ) = exerciser.switch(backend, options).await
-            {
-                anomalies.lock().push(error.to_string());
+            match exerciser.switch(backend, options).await {
+                Err(error @ SwitchError::Panicked { .. }) => {
+                    *switch_panic.lock() = Some(error.to_string());
+                }
+                Err(error @ (SwitchError::Export(_) | SwitchError::Incomplete { .. })) => {
+                    anomalies.lock().push(error.to_string());
+                }
+                Ok(()) | Err(_) => {}
             }
         };
         self.spawn(index, rng, call).await?;
@@ -329,7 +335,7 @@ impl Model {
             1 | 2 => self.store.fail_next(Fault::LostAnswer),
             3 => self.store.fail_next(Fault::LateRequest),
             4 => {
-                self.may_have_anomalies = true;
+                self.may_have_anomalies |= self.store.has_late();
                 self.store.deliver_late().await;
             }
             _ => self
@@ -351,6 +357,7 @@ impl Model {
         expect_eq!("a node stops in time", replica.node.stop(LONG).await, true)?;
         self.replicas[index] = self.start(index, rng).await?;
         self.is_drained[index] = false;
+        self.may_be_drained[index] = false;
         Ok(())
     }
 
@@ -395,9 +402,13 @@ impl Model {
             Action::Drain if index > 0 => {}
             Action::Drain => {
                 self.permit_losses();
+                self.may_be_drained[index] = true;
                 self.is_drained[index] |= replica.handle.registry.drain().await.is_ok();
             }
-            Action::Converge => self.converge().await?,
+            Action::Converge => {
+                self.converge().await?;
+                self.forbid_anomalies().await?;
+            }
         }
         Ok(())
     }
@@ -490,10 +501,34 @@ impl Model {
         self.check_fields()
     }
 
+    /// Stops excusing anomalies on converged nodes, unless one of their causes remains.
+    async fn forbid_anomalies(&mut self) -> Checked {
+        if !self.may_have_anomalies || self.may_be_drained.contains(&true) {
+            return Ok(());
+        }
+        let kinds = self
+            .replicas
+            .iter()
+            .map(|it| it.handle.registry.backend_kind());
+        let sessions = kinds.filter(|it| *it == "consistent").count();
+        if sessions > 0 {
+            // A node without entries converges before it detects the loss of its session.
+            self.world.sleep(TTL).await;
+            self.converge().await?;
+        }
+        // The lease of a crashed node may not have expired yet.
+        if self.store.inner.leases().await?.len() == sessions {
+            self.anomalies.lock().clear();
+            self.may_have_anomalies = false;
+        }
+        Ok(())
+    }
+
     fn check_anomalies(&self) -> Checked {
         let anomaly = self.anomalies.lock().pop();
         anomaly
             .filter(|_| !self.may_have_anomalies)
+            .or_else(|| self.switch_panic.lock().take())
             .map_or(Ok(()), |it| Err(it.into()))
     }
 }
@@ -531,10 +566,10 @@ async fn run(world: World, context: Context) -> Checked {
         switches: Vec::new(),
         anomalies: Arc::default(),
         may_have_anomalies: false,
+        may_be_drained: [false; 3],
+        switch_panic: Arc::default(),
         fields: Some(SortedMap::new()),
     };
-    // `Reports` does not know that a restarted monitor begins with a healthy backend.
-    model.config.monitor = None;
     for index in 0..NODES.len() {
         let replica = model.start(index, &mut rng).await?;
         model.replicas.push(replica);
