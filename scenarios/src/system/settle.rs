@@ -1,5 +1,6 @@
 //! The wait for a settled state, from which the rules of a calm plan apply again.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
@@ -19,7 +20,8 @@ use super::operations;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::scripts::Script;
 use super::settings::{Engine, Settings};
-use crate::common::Mutex;
+use crate::common::{Handles, Mutex};
+use crate::registry::workload::exerciser::Exerciser;
 
 /// The time within which the running calls and restarts must end.
 pub(super) const QUIET_MAX: Duration = CALL_MAX.saturating_add(Duration::from_secs(10));
@@ -50,6 +52,10 @@ pub(super) async fn settle(world: &World) {
         while let Err(error) = probe(world).await {
             problem = error.to_string();
             world.sleep(POLL_INTERVAL * 3).await;
+        }
+        // No call runs, and the abandoned writes have ended during the wait for the leases.
+        for (_, exerciser) in Handles::<Arc<Exerciser>>::running(world) {
+            exerciser.settle();
         }
     };
     let limit = Kind::of(world.plan()).settle_max();

@@ -170,8 +170,13 @@ impl Exerciser {
         let is_alone = number == Some(self.writes.lock().started);
         let mut is_exact = is_immediate || is_alone && exited.is_empty();
         match error {
-            // The `consistent` backend also returns this if the entry is removed meanwhile.
-            Some(RegistryError::Unavailable { .. }) if !is_exact => return Ok(()),
+            // The `consistent` backend also returns this if the entry is removed meanwhile. Only
+            // the text distinguishes that race from an outage.
+            Some(RegistryError::Unavailable { why })
+                if !is_exact && why.ends_with("concurrently") =>
+            {
+                return Ok(());
+            }
             Some(error) if is_indeterminate(error) => return Err(error.clone().into()),
             Some(_) | None => self.end(),
         }
