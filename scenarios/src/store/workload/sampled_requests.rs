@@ -115,12 +115,26 @@ impl<'a> Sampler<'a> {
             expected.extend((!changes.is_empty()).then_some((this.newest, changes)));
         }
         this.read().await?;
-        match this.follow(&keys, watch, &expected).await {
-            Err(error) if matches!(error.downcast_ref(), Some(WatchError::Compacted { .. })) => {
-                Ok(())
-            }
-            result => result,
+        let result = this.follow(&keys, watch, &expected).await;
+        if let Err(error) = &result
+            && let Some(WatchError::Compacted {
+                requested,
+                compacted,
+            }) = error.downcast_ref::<WatchError>()
+        {
+            // The watch has not delivered the last expected revision yet.
+            let is_pending = expected
+                .last()
+                .is_some_and(|(last, _)| requested.0 <= *last);
+            ensure(
+                runtime,
+                requested < compacted && is_pending,
+                WATCH_MATCHES,
+                (error, &expected),
+            );
+            return Ok(());
         }
+        result
     }
 
     fn key(&mut self) -> String {
@@ -213,7 +227,11 @@ impl<'a> Sampler<'a> {
                 revision,
                 done,
             } => (succeeded, revision, done),
-            Response::Rejected(Rejection::NoLease(_)) if self.lease.take().is_some() => {
+            Response::Rejected(Rejection::NoLease(lease)) => {
+                let mut steps = then.iter().chain(&otherwise);
+                let has_lease = steps.any(|it| matches!(it, Step::Put { lease: Some(_), .. }));
+                ensure(self.runtime, has_lease, MATCHES_MODEL, (&call, lease));
+                self.lease = None;
                 return Ok(Vec::new());
             }
             other => return failed(&other),
@@ -249,8 +267,15 @@ impl<'a> Sampler<'a> {
         match perform(self.store, &Call::Read(all_keys(Some(revision)))).await {
             Response::Found(found) => Ok(Some(rows(&found))),
             Response::Rejected(Rejection::Compacted { .. }) => Ok(None),
-            other => failed(&other),
+            other => self.read_failed(&other),
         }
+    }
+
+    /// Returns the error of a read. No fault hides a confirmed revision from a linearizable one.
+    fn read_failed<T>(&self, response: &Response) -> Checked<T> {
+        let is_future = matches!(response, Response::Rejected(Rejection::Future { .. }));
+        ensure(self.runtime, !is_future, MATCHES_MODEL, response);
+        failed(response)
     }
 
     async fn read(&mut self) -> Checked {
@@ -265,7 +290,7 @@ impl<'a> Sampler<'a> {
                 return Ok(());
             }
             Response::Rejected(Rejection::Future { .. }) if request.local => return Ok(()),
-            other => return failed(&other),
+            other => return self.read_failed(&other),
         };
         if let Some(rows) = self.rows_at(request.at.unwrap_or(found.revision)).await? {
             let matches = found == state::find(&rows, &request, found.revision, &self.bounds)
