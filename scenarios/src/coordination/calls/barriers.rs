@@ -92,7 +92,7 @@ impl Client {
         access(&mut self.runtime.shared_state::<Mutex<Attendance>>().lock())
     }
 
-    /// Meets the calls that happen to use the same double barrier.
+    /// Enters and leaves a double barrier whose other participants are concurrent calls.
     pub(super) async fn double_barrier(&mut self, used: &SessionUse) -> Checked {
         let varies = self.may_vary_participants;
         let mut count = if self.name.ends_with(NAMES[1]) { 3 } else { 2 };

@@ -36,16 +36,16 @@ pub(crate) struct Client {
     pub(crate) may_vary_participants: bool,
 }
 
-/// Returns an error unless a promise holds that a fault can break.
-pub(super) fn expect(holds: bool, promise: &str, detail: impl Debug) -> Checked {
+/// Returns an error unless an invariant holds. For invariants that a fault can break.
+pub(super) fn expect(holds: bool, invariant: &str, detail: impl Debug) -> Checked {
     if holds {
         return Ok(());
     }
-    Err(format!("{promise}: {detail:?}").into())
+    Err(format!("{invariant}: {detail:?}").into())
 }
 
 impl Client {
-    /// Checks a promise that holds under all faults.
+    /// Checks an invariant that holds under all faults.
     pub(super) fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
         ensure(&self.runtime, holds, invariant, (&self.name, detail));
     }

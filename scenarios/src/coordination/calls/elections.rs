@@ -16,7 +16,7 @@ use crate::common::model::Checked;
 
 const RECIPE: &str = "election";
 
-/// So few that successive leaders have the same value, and a leader returns to an earlier one.
+/// The candidates' values. The set is small, so values repeat within a term and across terms.
 const VALUES: [&str; 3] = ["", "x", "y"];
 
 /// The length of the version, the permits and the length of the value in a candidate's entry.

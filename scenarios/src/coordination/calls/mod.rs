@@ -2,8 +2,8 @@
 //! concurrently. Each compares its results with the keys in the store.
 //!
 //! A call succeeds on an undisturbed system whatever else runs, and may be dropped at any `await`.
-//! It reports a broken promise that holds under all faults as a violation. It returns any other as
-//! an error, for which its scenario must find a cause.
+//! It reports a violation if an invariant that holds under all faults is broken. It returns any
+//! other failure as an error, for which its scenario must find a cause.
 //!
 //! `client` has the arguments and the cancellation of a call, and `sessions` selects and ends its
 //! session. The other modules use one kind of primitive each.
