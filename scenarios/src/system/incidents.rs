@@ -11,6 +11,7 @@ use steadfast::process::ProcessId;
 
 use super::calm::NO_ERROR;
 use super::disturbances::Cause;
+use super::losses::LOSS_IS_REPORTED;
 use super::misbehaviour::{CHILDREN, name_of};
 use super::notes::Note;
 use super::oracle::Case;
@@ -32,7 +33,9 @@ pub(super) struct Incidents {
     /// The subjects of the next incident.
     pub(super) concerns: Vec<Concern>,
     /// The senders and receivers of lost casts that have a cause, but no incident yet.
-    pub(super) expired_casts: SortedSet<(Member, Concern)>,
+    expired_casts: SortedSet<(Member, Concern)>,
+    /// The nodes that owe such an incident. One may cover the casts to several receivers.
+    silent: SortedSet<Member>,
     /// The process that has received each unsettled failure.
     holders: SortedMap<FailureId, ProcessId>,
     /// An incident that waits for the evidence of the process that has reported it.
@@ -42,7 +45,21 @@ pub(super) struct Incidents {
 }
 
 impl Incidents {
-    pub(super) fn note(&mut self, note: &Note) {
+    pub(super) fn cast_expired(&mut self, by: Member, receiver: Concern) {
+        if matches!(receiver, Concern::Child(_)) {
+            self.silent.insert(by);
+            self.expired_casts.insert((by, receiver));
+        }
+    }
+
+    pub(super) fn note(&mut self, note: &Note, case: &mut Case<'_>) {
+        if let Note::Stopped { member, .. } = note
+            && self.silent.remove(member)
+        {
+            let detail =
+                format!("{member} has lost a queued message, and stopped without an incident");
+            case.violated(LOSS_IS_REPORTED, detail, None);
+        }
         if let Note::Saves { actor, has_failed } = note {
             let path = Label::from(format!("{CHILDREN}{}", name_of(actor)));
             self.unsaved.remove(&path);
@@ -87,6 +104,9 @@ impl Incidents {
         let is_affected = |node| {
             exposure.affects(node, cause) || is_warning && case.disturbances.removed == Some(node)
         };
+        if concerns.iter().any(|it| matches!(it, Concern::Child(_))) {
+            self.silent.remove(on);
+        }
         let names_node = concerns.iter().any(|it| matches!(it, Concern::Node(_)));
         let has_own_cause = match incident.holder.or(by).filter(|_| concerns.is_empty()) {
             Some(holder) => {

@@ -24,7 +24,7 @@ use super::oracle::Case;
 use super::programs::REMOVAL_HANDS_OVER;
 
 crate::common::invariants! {
-    LOSS_IS_REPORTED = "every_loss_is_reported":
+    pub(super) LOSS_IS_REPORTED = "every_loss_is_reported":
         "accepted work is done, or its loss is reported for its actor, or its node has crashed";
     pub(super) REPORT_IS_TRUE = "a_reported_loss_is_real":
         "a loss is reported only for work that is lost or in doubt";

@@ -88,7 +88,7 @@ impl Rules {
 
     fn note(&mut self, note: &Note, case: &mut Case<'_>) {
         self.quorum.note(note);
-        self.incidents.note(note);
+        self.incidents.note(note, case);
         self.losses.note(note, case);
         self.stops.note(note, case);
         match note {
@@ -314,7 +314,7 @@ impl Checker for Oracle {
             };
             rules.stops.report(&report);
             if rules.losses.report(&report, &mut case) {
-                rules.incidents.expired_casts.insert((*by, report.subject));
+                rules.incidents.cast_expired(*by, report.subject);
             }
         }
     }

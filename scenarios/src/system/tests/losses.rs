@@ -252,3 +252,22 @@ fn drain_fails_exactly_after_a_loss() {
     lose(drain(1)).note(fails("wallets/a")).ends(OK);
     lose(drain(1)).note(fails("wallets/b")).ends(FALSE_REPORT);
 }
+
+#[test]
+fn lost_cast_needs_an_incident_about_a_child_before_its_node_stops() {
+    for (concern, expected) in [
+        (Concern::Child(key("accounts/a")), OK),
+        (Concern::Node(NodeId(2)), UNREPORTED),
+    ] {
+        let lost = Run::start().pause(1).report(HOST, "accounts/a", 0, 1);
+        let stopped = Note::Stopped {
+            member: HOST,
+            result: StopResult::Clean,
+            is_in_time: true,
+        };
+        lost.about(concern)
+            .incident(Severity::Warning, "lost")
+            .note(stopped)
+            .ends(expected);
+    }
+}
