@@ -93,6 +93,9 @@ pub(crate) struct StoreResponses {
     compacted: u64,
     /// The revisions that the store reported as its oldest.
     oldest_reported: Vec<u64>,
+    /// The revision after the last resync that skipped changes. Their sizes are unknown, so the
+    /// history limits may have dropped anything before it.
+    known_from: u64,
     open: SortedMap<String, Invocation>,
     waiting: SortedMap<(u64, String), (Invocation, Response, u64)>,
     watch_events: Vec<WatchEvent>,
@@ -709,6 +712,7 @@ impl Checker for StoreResponses {
                 let rows = rows.into_iter().map(|row| (row.key.clone(), row));
                 self.rows.insert(revision, rows.collect());
                 self.known = revision;
+                self.known_from = revision + 1;
                 self.advance(now, findings);
             }
             Note::Lapsed(lease)
@@ -732,7 +736,7 @@ impl Checker for StoreResponses {
             findings.violated(WATCH_IS_EXACT, detail);
         }
         let kept = self.kept.values().next_back().copied().unwrap_or(0);
-        let oldest = self.compaction_requested.max(kept);
+        let oldest = self.compaction_requested.max(kept).max(self.known_from);
         if let Some(reported) = self
             .oldest_reported
             .iter()

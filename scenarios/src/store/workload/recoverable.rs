@@ -233,6 +233,8 @@ impl Checker for Recoverable {
             StoreEvent::Installed { store, last } => {
                 let replica = self.replica(node, store);
                 replica.durable.snapshot = Some(*last);
+                // A node that has abandoned its data joins again only after this event.
+                replica.has_joined &= replica.repaired == replica.damages;
                 replica.repaired = replica.damages;
             }
             StoreEvent::Led { .. } | StoreEvent::Applied { .. } => {}
