@@ -225,12 +225,20 @@ async fn suspend(
             return Err(SuspensionError::TimedOut(WAIT_MAX));
         }
     }
-    let mut marks = Read::new(KeyRange::prefix(LOST));
-    if !has_quorum {
-        // Other voters may have stopped by now, and the view shows that this replica is current.
-        marks = marks.consistency(Consistency::Local);
-    }
-    let marks = store.read(marks).await.map_err(store_error)?.entries;
+    let marks = async {
+        let marks = Read::new(KeyRange::prefix(LOST));
+        // Hosts that stay may have written marks that this replica lacks.
+        if has_quorum {
+            match store.read(marks.clone()).await.map_err(store_error) {
+                Ok(marks) => return Ok(marks),
+                Err(error) => directory.node().failure(error).report(Severity::Warning),
+            }
+        }
+        // Other voters may have stopped by now. Once the hosts have left the view, this replica
+        // has their marks.
+        store.read(marks.consistency(Consistency::Local)).await
+    };
+    let marks = marks.await.map_err(store_error)?.entries;
     let marks = marks.iter().filter(|mark| mark.mod_revision > put.revision);
     let marked = marks
         .map(|mark| record::parse_child_key(&mark.value))
