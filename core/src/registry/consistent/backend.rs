@@ -305,13 +305,13 @@ impl Backend for Consistent {
     }
 
     fn retire(&self) {
-        let deferred = self.shared.update(|view| {
+        let unfinished = self.shared.update(|view| {
             view.role = Role::Retired;
-            // Dropping the jobs fails their callers' requests.
-            view.queue.clear();
-            std::mem::take(&mut view.deferred)
+            let jobs = std::mem::take(&mut view.queue);
+            (jobs, std::mem::take(&mut view.deferred))
         });
-        drop(deferred);
+        // This fails the requests of the jobs' callers, and runs destructors of the application.
+        drop(unfinished);
     }
 
     fn forget(&self) {
