@@ -34,8 +34,8 @@ pub(super) struct Incidents {
     pub(super) concerns: Vec<Concern>,
     /// The senders and receivers of lost casts that have a cause, but no incident yet.
     expired_casts: SortedSet<(Member, Concern)>,
-    /// The nodes that owe such an incident. One may cover the casts to several receivers.
-    silent: SortedSet<Member>,
+    /// The nodes that owe such an incident, and the receivers. It must name one of them.
+    silent: SortedMap<Member, SortedSet<Concern>>,
     /// The process that has received each unsettled failure.
     holders: SortedMap<FailureId, ProcessId>,
     /// An incident that waits for the evidence of the process that has reported it.
@@ -47,18 +47,22 @@ pub(super) struct Incidents {
 impl Incidents {
     pub(super) fn cast_expired(&mut self, by: Member, receiver: Concern) {
         if matches!(receiver, Concern::Child(_)) {
-            self.silent.insert(by);
+            self.silent.entry(by).or_default().insert(receiver.clone());
             self.expired_casts.insert((by, receiver));
         }
     }
 
     pub(super) fn note(&mut self, note: &Note, case: &mut Case<'_>) {
         if let Note::Stopped { member, .. } = note
-            && self.silent.remove(member)
+            && self.silent.remove(member).is_some()
         {
             let detail =
                 format!("{member} has lost a queued message, and stopped without an incident");
             case.violated(LOSS_IS_REPORTED, detail, None);
+        }
+        if matches!(note, Note::Settled) {
+            // An incident that has covered several receivers leaves no excuse for a later one.
+            (self.expired_casts).retain(|(by, _)| self.silent.contains_key(by));
         }
         if let Note::Saves { actor, has_failed } = note {
             let path = Label::from(format!("{CHILDREN}{}", name_of(actor)));
@@ -104,7 +108,9 @@ impl Incidents {
         let is_affected = |node| {
             exposure.affects(node, cause) || is_warning && case.disturbances.removed == Some(node)
         };
-        if concerns.iter().any(|it| matches!(it, Concern::Child(_))) {
+        if let Some(receivers) = self.silent.get(on)
+            && concerns.iter().any(|it| receivers.contains(it))
+        {
             self.silent.remove(on);
         }
         let names_node = concerns.iter().any(|it| matches!(it, Concern::Node(_)));

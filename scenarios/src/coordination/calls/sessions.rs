@@ -2,6 +2,7 @@
 //! that its end cannot clean up after them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -102,12 +103,15 @@ impl Client {
             } else {
                 let pause = self.moment() + self.moment();
                 let pause = self.runtime.sleep(pause);
+                let is_ending = AtomicBool::new(false);
                 let using = async {
                     let result = body(self, &used).await;
-                    if session.is_alive() { result } else { Ok(()) }
+                    let has_ended = is_ending.load(Ordering::Relaxed) && !session.is_alive();
+                    if has_ended { Ok(()) } else { result }
                 };
                 let ending = async {
                     pause.await;
+                    is_ending.store(true, Ordering::Relaxed);
                     end.await
                 };
                 let (result, closed) = join(using, ending).await;

@@ -91,11 +91,13 @@ pub(crate) struct StoreResponses {
     /// The highest requested and the highest acknowledged compaction revision.
     compaction_requested: u64,
     compacted: u64,
-    /// The revisions that the store reported as its oldest.
-    oldest_reported: Vec<u64>,
-    /// The revision after the last resync that skipped changes. Their sizes are unknown, so the
-    /// history limits may have dropped anything before it.
-    known_from: u64,
+    /// The revisions that the store reported as its oldest, and when.
+    oldest_reported: Vec<(u64, u64)>,
+    /// For each resync that skipped changes, the next revision and a time before all of them. Their
+    /// sizes are unknown, so the history limits may have dropped anything older since then.
+    gaps: Vec<(u64, u64)>,
+    /// The invocation time of the call that created each revision, where known.
+    invoked_at: SortedMap<u64, u64>,
     open: SortedMap<String, Invocation>,
     waiting: SortedMap<(u64, String), (Invocation, Response, u64)>,
     watch_events: Vec<WatchEvent>,
@@ -199,7 +201,7 @@ impl StoreResponses {
             return;
         }
         self.check_lease(&invocation, &response, now, &bounds, findings);
-        self.check_history(&invocation, &response, findings);
+        self.check_history(&invocation, &response, now, findings);
         let Some(revision) = revision_of(&response) else {
             return;
         };
@@ -214,6 +216,9 @@ impl StoreResponses {
             findings.violated(NOT_STALE, detail);
         }
         self.has_written |= changed;
+        if changed {
+            self.invoked_at.insert(revision, invocation.at);
+        }
         self.newest = self.newest.max(revision);
         if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
             let detail = format!("{call} and {other} both created revision {revision}");
@@ -281,6 +286,7 @@ impl StoreResponses {
         &mut self,
         invocation: &Invocation,
         response: &Response,
+        now: u64,
         findings: &mut Findings,
     ) {
         let wanted = match &invocation.request {
@@ -293,7 +299,7 @@ impl StoreResponses {
         let local = matches!(&invocation.request, Call::Read(search) if search.local);
         let is_valid = match response {
             Response::Rejected(Rejection::Compacted { requested, oldest }) => {
-                self.oldest_reported.push(*oldest);
+                self.oldest_reported.push((*oldest, now));
                 *requested == wanted && (wanted < *oldest || (compacts && wanted == *oldest))
             }
             Response::Rejected(Rejection::Future { requested, newest }) => {
@@ -484,7 +490,7 @@ impl StoreResponses {
             let old = self.rows.get(&(revision - 1));
             if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
                 if missing {
-                    self.oldest_reported.push(revision);
+                    self.oldest_reported.push((revision, now));
                 } else if change.before() != Some(old) {
                     let detail = format!("{change:?} in {revision}, after {old:?}");
                     findings.violated(WATCHES_AGREE, detail);
@@ -711,8 +717,11 @@ impl Checker for StoreResponses {
             Note::Resynced { revision, rows } if revision > self.known => {
                 let rows = rows.into_iter().map(|row| (row.key.clone(), row));
                 self.rows.insert(revision, rows.collect());
+                let mut calls = self.invoked_at.iter().rev();
+                let earlier = calls.find(|(created, _)| **created <= self.known);
+                self.gaps
+                    .push((revision + 1, earlier.map_or(0, |it| *it.1)));
                 self.known = revision;
-                self.known_from = revision + 1;
                 self.advance(now, findings);
             }
             Note::Lapsed(lease)
@@ -736,12 +745,12 @@ impl Checker for StoreResponses {
             findings.violated(WATCH_IS_EXACT, detail);
         }
         let kept = self.kept.values().next_back().copied().unwrap_or(0);
-        let oldest = self.compaction_requested.max(kept).max(self.known_from);
-        if let Some(reported) = self
-            .oldest_reported
-            .iter()
-            .find(|reported| **reported > oldest)
-        {
+        let oldest = self.compaction_requested.max(kept);
+        let is_premature = |&&(reported, at): &&(u64, u64)| {
+            let mut gaps = self.gaps.iter();
+            reported > oldest && !gaps.any(|&(next, since)| reported <= next && since <= at)
+        };
+        if let Some((reported, _)) = self.oldest_reported.iter().find(is_premature) {
             let detail = format!(
                 "revisions before {reported} were compacted, but compaction was allowed only \
                  before {oldest}"

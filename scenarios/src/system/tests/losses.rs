@@ -254,9 +254,10 @@ fn drain_fails_exactly_after_a_loss() {
 }
 
 #[test]
-fn lost_cast_needs_an_incident_about_a_child_before_its_node_stops() {
+fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
     for (concern, expected) in [
         (Concern::Child(key("accounts/a")), OK),
+        (Concern::Child(key("accounts/b")), UNREPORTED),
         (Concern::Node(NodeId(2)), UNREPORTED),
     ] {
         let lost = Run::start().pause(1).report(HOST, "accounts/a", 0, 1);

@@ -19,13 +19,14 @@ crate::common::invariants! {
     KEEPS_NAMES = "a node keeps its names while its session lasts";
 }
 
-/// The fact that a session may end or a node may be drained from now on.
+/// Whether a session may end or a node may be drained from now on.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct MayLoseNames;
+pub(super) struct MayLoseNames(pub(super) bool);
 
 impl fmt::Display for MayLoseNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("nodes may lose their names")
+        let verb = if self.0 { "may lose" } else { "must keep" };
+        write!(f, "nodes {verb} their names")
     }
 }
 
@@ -134,7 +135,9 @@ impl Checker for History {
         reason = "it needs few kinds of event"
     )]
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        self.may_lose_names |= findings.fact::<MayLoseNames>(record).is_some();
+        if let Some(fact) = findings.fact::<MayLoseNames>(record) {
+            self.may_lose_names = fact.0;
+        }
         let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)
         else {
             return;

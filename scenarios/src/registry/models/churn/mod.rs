@@ -325,7 +325,7 @@ impl Model {
 
     fn permit_losses(&mut self) {
         self.may_have_anomalies = true;
-        self.world.fact(MayLoseNames);
+        self.world.fact(MayLoseNames(true));
     }
 
     async fn fail_store(&mut self, rng: &mut Rng) -> Checked {
@@ -520,6 +520,7 @@ impl Model {
         if self.store.inner.leases().await?.len() == sessions {
             self.anomalies.lock().clear();
             self.may_have_anomalies = false;
+            self.world.fact(MayLoseNames(false));
         }
         Ok(())
     }
