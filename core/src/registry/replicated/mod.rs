@@ -7,7 +7,7 @@
 //! | `row.rs`, `log.rs`, `holdings.rs`, `meta.rs` | the rows of an owner and its numbered changes; registry-wide values |
 //! | `view.rs`, `conflict.rs` | the view for readers; conflict resolution |
 //! | `replica.rs`, `effect.rs` | the state machine (no I/O): local requests, incremental bulk changes |
-//! | `protocol.rs`, `peer.rs`, `snapshot.rs`, `wire.rs` | membership, propagation of changes, anti-entropy, snapshots, messages |
+//! | `protocol.rs`, `responses.rs`, `peer.rs`, `snapshot.rs`, `wire.rs` | membership, propagation of changes, anti-entropy, snapshots, messages |
 //! | `inspection.rs` | statistics, audits, export and import |
 //! | `shared_replica.rs`, `backend.rs` | the replica behind its lock, and the `Backend` implementation |
 //! | `driver.rs`, `feed.rs` | the process that sends and receives, and its source of membership |
@@ -26,6 +26,7 @@ mod meta;
 mod peer;
 mod protocol;
 mod replica;
+mod responses;
 mod row;
 mod shared_replica;
 mod snapshot;
