@@ -16,6 +16,9 @@ use crate::common::{Rng, ensure};
 /// Names that are prefixes of each other, with and without the separator of keys.
 pub(crate) const NAMES: [&str; 3] = ["a", "a/b", "ab"];
 
+/// A function that fails the run with an invariant and its detail.
+type Fail = dyn Fn(&SimRuntime, &str, String) + Send + Sync;
+
 pub(crate) struct Client {
     pub(crate) runtime: SimRuntime,
     pub(crate) coordinator: Coordinator,
@@ -34,6 +37,9 @@ pub(crate) struct Client {
     /// participant has its own session, that a name has one count, and that resets are announced
     /// before their effects.
     pub(crate) may_vary_participants: bool,
+    /// Reports a violated invariant of a counter or a decision. The stored outcomes of
+    /// `whole_system` attribute these to its own checker.
+    pub(crate) fail_value: Box<Fail>,
 }
 
 /// Returns an error unless an invariant holds. For invariants that a fault can break.

@@ -15,7 +15,7 @@ mod client;
 mod elections;
 mod locks;
 mod sessions;
-mod values;
+pub(crate) mod values;
 
 use crate::common::{actions, invariants};
 
@@ -29,8 +29,6 @@ invariants! {
     LEADER_IS_STORED = "a reported leader is the first candidate in the store";
     WRITE_IS_FENCED = "a leader's write is applied only during its leadership";
     PASS_IS_STORED = "a barrier is passed only when it is open in the store";
-    INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
-    DECISION_FINAL = "a_decision_is_final": "a decided value never changes";
 }
 
 actions! {

@@ -5,9 +5,13 @@ use steadfast::coordination::{Consensus, ConsensusError, Counter, CounterError, 
 use steadfast::store::Value;
 
 use super::client::Client;
-use super::{DECISION_FINAL, INCREMENT_ONCE};
 use crate::common::model::Checked;
-use crate::common::{CONFIRMED_HOLDS, Mutex};
+use crate::common::{CONFIRMED_HOLDS, Mutex, invariants};
+
+invariants! {
+    INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
+    DECISION_FINAL = "a_decision_is_final": "a decided value never changes";
+}
 
 /// The history of a counter that grows in steps of one, so that competing updates write the same
 /// value.
@@ -29,6 +33,13 @@ struct Proposals {
 }
 
 impl Client {
+    fn ensure_value(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
+        if !holds {
+            let detail = format!("{:?}", (&self.name, detail));
+            (self.fail_value)(&self.runtime, invariant, detail);
+        }
+    }
+
     /// Passes the history of the call's primitive to `access`.
     fn history<H: Default + Send + 'static, T>(&self, access: impl FnOnce(&mut H) -> T) -> T {
         let histories = self.runtime.shared_state::<Mutex<SortedMap<String, H>>>();
@@ -62,7 +73,7 @@ impl Client {
             Some(Ok(value)) => {
                 let is_new =
                     by == 0 || self.history(|it: &mut Increments| it.confirmed.insert(value));
-                self.ensure(is_new, INCREMENT_ONCE, value);
+                self.ensure_value(is_new, INCREMENT_ONCE, value);
                 self.check_count(value, known + by);
             }
             Some(Err(error @ CounterError::Unknown { .. })) => return Err(error.into()),
@@ -85,7 +96,7 @@ impl Client {
             it.highest = it.highest.max(value);
             least..=it.possible
         });
-        self.ensure(possible.contains(&value), INCREMENT_ONCE, (value, possible));
+        self.ensure_value(possible.contains(&value), INCREMENT_ONCE, (value, possible));
     }
 
     /// Overwrites an unshared counter with few values, so that a late duplicate finds the value that
@@ -120,7 +131,7 @@ impl Client {
         }
         let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
         let learned = Consensus::learn(&consensus, self.limit).await?;
-        self.ensure(learned.is_some() || !was_decided, DECISION_FINAL, &learned);
+        self.ensure_value(learned.is_some() || !was_decided, DECISION_FINAL, &learned);
         self.check_decision(learned);
         Ok(())
     }
@@ -133,7 +144,7 @@ impl Client {
                 .get(&decision.value)
                 .is_some_and(|count| *count > 0);
             let is_same = *it.decision.get_or_insert_with(|| decision.clone()) == decision;
-            self.ensure(is_proposed && is_same, DECISION_FINAL, (decision, it));
+            self.ensure_value(is_proposed && is_same, DECISION_FINAL, (decision, it));
         });
     }
 }

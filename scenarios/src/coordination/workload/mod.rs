@@ -32,6 +32,7 @@ use crate::manual::{Names, claims};
 #[cfg(test)]
 pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
     super::calls::INVARIANTS,
+    super::calls::values::INVARIANTS,
     consensus::INVARIANTS,
     crdt_replicas::INVARIANTS,
     election_client::INVARIANTS,

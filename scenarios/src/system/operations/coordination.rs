@@ -15,6 +15,7 @@ use crate::common::{Rng, invariants};
 use crate::coordination::calls::{Call, Client, NAMES};
 use crate::system::caller::Caller;
 use crate::system::ledger::simulator;
+use crate::system::notes::Scope;
 
 super::operations! {
     coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
@@ -27,6 +28,7 @@ invariants! {
 }
 
 fn client(caller: &mut Caller, name: String) -> Result<Client, TestError> {
+    let topic = caller.topic.clone();
     Ok(Client {
         runtime: simulator(&caller.context).clone(),
         coordinator: caller.system.coordinator()?.clone(),
@@ -36,6 +38,9 @@ fn client(caller: &mut Caller, name: String) -> Result<Client, TestError> {
         ttl: caller.system.config().session_ttl,
         may_orphan: name == caller.own_name(),
         may_vary_participants: false,
+        fail_value: Box::new(move |runtime, invariant, detail| {
+            runtime.fact(Scope::Always.complaint(invariant, &topic, detail));
+        }),
         name,
     })
 }

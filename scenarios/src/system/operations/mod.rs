@@ -167,6 +167,7 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
         actor::INVARIANTS,
         cluster::INVARIANTS,
         coordination::INVARIANTS,
+        crate::coordination::calls::values::INVARIANTS,
         registry::INVARIANTS,
         scripted::INVARIANTS,
         store::INVARIANTS,

@@ -133,6 +133,8 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("a_failed_task_returns_an_error", "a failed task returns an error"),
         ("a_healthy_child_is_not_given_up", "a healthy child is not abandoned"),
         ("a_revoked_session_is_fenced", "a session cannot write after its lease was revoked"),
+        ("an_increment_counts_once", "an increment is applied at most once"),
+        ("a_decision_is_final", "a decided value never changes"),
         ("a_name_resolves_to_its_holder", "a name resolves to its holder"),
         ("a_deleted_state_stays_deleted", "a repaired state is not overwritten by an earlier instance"),
         ("a_full_store_can_be_emptied", "actors can delete their states while the store is full"),
