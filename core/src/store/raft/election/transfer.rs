@@ -125,7 +125,8 @@ async fn attempt(
     let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
     match wait_until(replica, to.0, deadline, has_caught_up).await {
         Some(TransferState::Ready) => {}
-        Some(TransferState::Done) => return Ok(Attempt::Succeeded),
+        // This node was deposed, possibly long ago, and the target may have failed since.
+        Some(TransferState::Done) => return Err(not_leader(replica, Some(to.0))),
         Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
         Some(TransferState::CatchingUp | TransferState::Silent) | None => return Err(timed_out),
     }
