@@ -92,6 +92,8 @@ impl Workspace {
         };
         let mut files: Vec<PathBuf> = listed.lines().map(PathBuf::from).collect();
         files.retain(|file| repository.join(file).is_file());
+        // git lists untracked files first, and a commit must not change the numbers of mutants.
+        files.sort();
         let copies = files.iter().map(|file| workspace.root.join(file));
         let generated = [DRIVER, SWITCHES].map(|file| workspace.root.join(file));
         remove_others(&workspace.root, &copies.chain(generated).collect())?;
