@@ -1,6 +1,7 @@
 //! A map of sorted vectors.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::{Bound, Index, RangeBounds};
@@ -216,6 +217,14 @@ impl<K: Ord, V> SortedMap<K, V> {
             Ok(position) => Some(&self.at(position).1),
             Err(_) => None,
         }
+    }
+
+    /// Returns the value whose key `compare` finds equal. It must agree with the order of the keys.
+    pub fn get_by(&self, compare: impl Fn(&K) -> Ordering) -> Option<&V> {
+        let (_, later) = self.chunks.split_first()?;
+        let entries = &self.chunks[later.partition_point(|it| compare(&it[0].0).is_le())];
+        let index = entries.binary_search_by(|entry| compare(&entry.0)).ok()?;
+        Some(&entries[index].1)
     }
 
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>

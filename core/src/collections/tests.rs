@@ -70,6 +70,7 @@ fn apply(step: &Step, map: &mut SortedMap<u16, Value>, model: &mut BTreeMap<u16,
         }
         Step::Remove(key) => {
             assert_eq!(map.get(&key), model.get(&key));
+            assert_eq!(map.get_by(|other| other.cmp(&key)), model.get(&key));
             assert_eq!(map.remove(&key), model.remove(&key));
         }
         Step::RemoveRun(first, count) => {

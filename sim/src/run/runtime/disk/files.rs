@@ -350,7 +350,7 @@ impl SimFiles {
     #[doc(hidden)]
     #[must_use]
     pub fn peek(&self, path: &Path) -> Option<(u64, FileStatus)> {
-        let entry = self.0.with_tree(|tree| tree.find(&absolute(path))).ok()?;
+        let entry = self.0.with_tree(|tree| tree.get(&absolute(path)))?;
         Some((entry.inode(), FileStatus::from(&entry)))
     }
 

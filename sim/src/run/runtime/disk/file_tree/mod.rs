@@ -4,6 +4,7 @@ mod background;
 mod crash;
 mod entry_log;
 mod journal;
+mod paths;
 #[cfg(test)]
 mod tests;
 mod undone;
@@ -11,7 +12,7 @@ mod writeback;
 
 use std::ffi::OsString;
 use std::ops::{Bound, Range};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
 use nix::errno::Errno;
@@ -20,6 +21,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use self::background::Background;
 use self::entry_log::{Change, EntryLog, Link, Name};
 use self::journal::{Journal, Step};
+use self::paths::{compare, is_root};
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
 use super::files::{FileSystem, OpenFlags};
@@ -27,6 +29,7 @@ use crate::plan::SimulationModel;
 use crate::sync::Mutex;
 
 pub(super) use self::background::Write;
+pub(super) use self::paths::absolute;
 
 type Names = SortedMap<PathBuf, Entry>;
 
@@ -171,12 +174,18 @@ impl FileTree {
         self.model >= SimulationModel::V2 && self.undone.contains(path)
     }
 
-    pub(super) fn find(&self, path: &Path) -> Result<Entry, Errno> {
+    /// Returns the entry at an [absolute] path.
+    pub(super) fn get(&self, path: &Path) -> Option<Entry> {
         if is_root(path) {
-            return Ok(Entry::Folder(ROOT));
+            return Some(Entry::Folder(ROOT));
         }
-        if let Some(entry) = self.names.get(path) {
-            return Ok(entry.clone());
+        self.names.get_by(|name| compare(name, path)).cloned()
+    }
+
+    /// Like [`get`](Self::get), and searches the ancestors of a missing path for its error.
+    pub(super) fn find(&self, path: &Path) -> Result<Entry, Errno> {
+        if let Some(entry) = self.get(path) {
+            return Ok(entry);
         }
         self.check_parent(path)?;
         Err(Errno::ENOENT)
@@ -504,25 +513,6 @@ impl FileTree {
         let name = path.file_name()?.to_owned();
         Some(Link { folder, name })
     }
-}
-
-/// Returns the absolute path with `.` and `..` resolved. Relative paths start at the root.
-pub(super) fn absolute(path: &Path) -> PathBuf {
-    let mut whole = PathBuf::from("/");
-    for part in path.components() {
-        match part {
-            Component::Normal(name) => whole.push(name),
-            Component::ParentDir => {
-                whole.pop();
-            }
-            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
-        }
-    }
-    whole
-}
-
-fn is_root(path: &Path) -> bool {
-    path.parent().is_none()
 }
 
 /// Returns the paths below a directory in ascending order.
