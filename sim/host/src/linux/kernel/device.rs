@@ -20,13 +20,13 @@ pub(super) enum Device {
 
 impl Device {
     pub(super) fn at(path: &Path) -> Option<Self> {
-        if path == ASSERTIONS {
+        if path.as_os_str() == ASSERTIONS {
             return Some(Self::Output(Stream::Assertions));
         }
-        Some(match path.strip_prefix("/dev").ok()?.to_str()? {
-            "null" => Self::Null,
-            "zero" => Self::Zero,
-            "random" | "urandom" => Self::Random,
+        Some(match path.as_os_str().as_encoded_bytes() {
+            b"/dev/null" => Self::Null,
+            b"/dev/zero" => Self::Zero,
+            b"/dev/random" | b"/dev/urandom" => Self::Random,
             _ => return None,
         })
     }

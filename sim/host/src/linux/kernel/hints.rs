@@ -11,6 +11,7 @@ use steadfast_sim::__private::host::{hint, printable, unmonitored};
 use super::call::{Call, Outcome, Request, fail};
 use super::image::is_private;
 use super::paths::{At, Follow};
+use super::plain;
 use super::program::Program;
 
 /// The number of features, and of paths, that are kept for one program.
@@ -86,9 +87,8 @@ fn keep<T: PartialEq>(list: &RefCell<VecDeque<T>>, item: T) {
 }
 
 fn is_within(path: &Path, directories: &[&str]) -> bool {
-    directories
-        .iter()
-        .any(|directory| path.starts_with(directory))
+    let path = plain::plain(path);
+    directories.iter().any(|it| plain::is_within(&path, it))
 }
 
 impl Hints {
@@ -99,7 +99,7 @@ impl Hints {
     /// Records a path that the program has not found, if the real machine has it.
     pub(super) fn misses(&self, path: &Path) {
         // The simulator's own descriptors are irrelevant.
-        let is_ignored = is_within(path, &ROUTINE_PATHS) || path.starts_with("/proc/self/fd");
+        let is_ignored = is_within(path, &ROUTINE_PATHS) || is_within(path, &["/proc/self/fd"]);
         if !is_ignored && unmonitored(|| path.exists()) {
             keep(&self.paths, path.to_owned());
         }

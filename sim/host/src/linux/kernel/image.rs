@@ -4,7 +4,7 @@
 //! The simulated disk lies on top. Its files hide those of the image, and new files go to it.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -20,6 +20,7 @@ use super::call::{Outcome, fail};
 use super::identity::USER;
 use super::lookups::Lookups;
 use super::paths::Follow;
+use super::plain::{PathKey, is_within, plain};
 use super::{Kernel, resolver};
 use crate::Process;
 use crate::process::Source;
@@ -126,18 +127,6 @@ fn is_public_configuration(real: &Path) -> bool {
         && real.ancestors().all(is_public)
 }
 
-/// Returns a path without `.` and redundant slashes, which can be compared by its bytes.
-fn plain(path: &Path) -> PathBuf {
-    path.components().collect()
-}
-
-/// Implements [`Path::starts_with`] for [plain] paths, at a fraction of its cost.
-fn is_within(path: &Path, directory: &Path) -> bool {
-    let [path, directory] = [path, directory].map(|path| path.as_os_str().as_encoded_bytes());
-    let rest = path.strip_prefix(directory);
-    rest.is_some_and(|rest| matches!(rest, [] | [b'/', ..]) || directory == b"/")
-}
-
 /// Returns the paths whose ancestors exist only to lead to them.
 fn leaves(roots: &[PathBuf]) -> impl Iterator<Item = &Path> {
     let generated = GENERATED.iter().map(|(path, _)| *path);
@@ -176,10 +165,14 @@ pub(super) struct ExecutableFile {
 
 /// The real paths that the ended programs of a run have opened, listed or found missing.
 #[derive(Default)]
-pub(in crate::platform) struct Dependencies(Mutex<BTreeSet<PathBuf>>);
+pub(in crate::platform) struct Dependencies(Mutex<BTreeMap<PathKey, PathBuf>>);
 
 impl Dependencies {
-    pub(in crate::platform) fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+    pub(in crate::platform) fn paths(&self) -> BTreeSet<PathBuf> {
+        self.lock().values().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PathKey, PathBuf>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -192,7 +185,7 @@ pub(super) struct Image {
     /// The directories in which the executed programs are installed, such as that of a JDK.
     prefixes: RefCell<BTreeSet<PathBuf>>,
     /// The real directories that it has listed, and the real paths that it has found missing.
-    searched: RefCell<BTreeSet<OsString>>,
+    searched: RefCell<BTreeMap<PathKey, PathBuf>>,
     /// The executable that the program starts with, as it sees it.
     executable: PathBuf,
     /// Whether that path stands for the test's own executable.
@@ -233,7 +226,7 @@ impl Image {
 
     /// Adds a real file or directory, if it exists, by this name and by its canonical one.
     fn reveal(&self, path: &Path) {
-        let path = plain(path);
+        let path = plain(path).into_owned();
         let Some(found) = self.lookups.find(&path) else {
             return;
         };
@@ -285,7 +278,7 @@ impl Image {
 
     /// Looks up a normalized path.
     pub(super) fn find(&self, kernel: &Kernel, path: &Path, follow: Follow) -> Option<Node> {
-        let path = &plain(path);
+        let path = &*plain(path);
         let mut generated = GENERATED.iter();
         if let Some((_, generate)) = generated.find(|(known, _)| path.as_os_str() == *known) {
             return Some(Node::Generated(generate(kernel).into_bytes().into()));
@@ -297,13 +290,20 @@ impl Image {
         if self.contains(path) {
             let node = unmonitored(|| self.find_real(path, follow));
             if node.is_none() {
-                self.searched.borrow_mut().insert(path.into());
+                self.note_search(path);
             }
             return node;
         }
         let roots = self.roots.borrow();
         let leads_on = leaves(&roots).any(|leaf| is_within(leaf, path));
         leads_on.then_some(Node::Directory)
+    }
+
+    fn note_search(&self, path: &Path) {
+        let mut searched = self.searched.borrow_mut();
+        searched
+            .entry(PathKey::of(path))
+            .or_insert_with(|| path.into());
     }
 
     fn find_real(&self, path: &Path, follow: Follow) -> Option<Node> {
@@ -333,7 +333,7 @@ impl Image {
 
     /// Returns whether a path would be in the image, but the real machine lacks it.
     pub(super) fn is_not_installed(&self, path: &Path) -> bool {
-        let path = &plain(path);
+        let path = &*plain(path);
         self.contains(path) && self.lookups.find(path).is_none()
     }
 
@@ -345,7 +345,7 @@ impl Image {
     /// Returns the names in a directory.
     pub(super) fn list(&self, path: &Path) -> BTreeSet<OsString> {
         if self.contains(&plain(path)) {
-            self.searched.borrow_mut().insert(path.into());
+            self.note_search(path);
             return self.lookups.list(path);
         }
         // A linked program starts in the root, which it may use as its own directory.
@@ -395,11 +395,8 @@ impl Image {
         let output = unmonitored(|| build_directory(&executable));
         let mut paths = self.dependencies.take();
         let of_run = runtime.shared_state::<Dependencies>();
-        of_run.paths().extend(paths.iter().cloned());
-        let searched = self.searched.take();
-        of_run
-            .paths()
-            .extend(searched.into_iter().map(PathBuf::from));
+        let opened = paths.iter().map(|path| (PathKey::of(path), path.clone()));
+        of_run.lock().extend(opened.chain(self.searched.take()));
         paths.retain(|path| {
             output
                 .as_ref()

@@ -10,12 +10,23 @@ use nix::libc;
 use super::call::{Call, Outcome, fail};
 use super::image::Node;
 use super::paths::{self, At, Follow, Place};
+use super::plain::is_within;
 use super::{Kernel, metadata, procfs};
 
 /// Returns the target of a link on the disk, in `/dev` or in `/proc`. `is_entered` means that the
 /// path continues after it.
 pub(super) fn target(kernel: &Kernel, path: &Path, is_entered: bool) -> Option<PathBuf> {
     target_on_disk(kernel, path).or_else(|| procfs::link_target(kernel, path, is_entered))
+}
+
+/// Returns whether a plain absolute path or one of its ancestors may have a [`target`].
+pub(super) fn may_be_in(kernel: &Kernel, path: &Path) -> bool {
+    let files = kernel.runtime.files();
+    // The disk usually lacks the top directory of an installed file.
+    let top = || path.components().take(2).collect::<PathBuf>();
+    is_within(path, "/dev")
+        || is_within(path, "/proc")
+        || files.has_symlinks() && files.peek(&top()).is_some()
 }
 
 fn target_on_disk(kernel: &Kernel, path: &Path) -> Option<PathBuf> {

@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use steadfast_sim::__private::host::unmonitored;
 
+use super::plain::PathKey;
+
 /// The number of results at which a cache is emptied.
 const RESULTS_MAX: usize = 100_000;
 
@@ -79,15 +81,16 @@ fn resolve(path: &Path) -> Option<Found> {
     })
 }
 
-/// Results by the bytes of their paths, which compare much faster than components.
+/// Results by their paths.
 #[derive(Default)]
-struct Cache<T>(Mutex<BTreeMap<OsString, T>>);
+struct Cache<T>(Mutex<BTreeMap<PathKey, T>>);
 
 impl<T: Clone> Cache<T> {
     /// Returns the result for a path. `compute` may use the cache too.
     fn get_or_insert_with(&self, path: &Path, compute: impl FnOnce() -> T) -> T {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = lock().get(path.as_os_str()) {
+        let key = PathKey::of(path);
+        if let Some(known) = lock().get(&key) {
             return known.clone();
         }
         let result = compute();
@@ -95,7 +98,7 @@ impl<T: Clone> Cache<T> {
         if results.len() >= RESULTS_MAX {
             results.clear();
         }
-        results.insert(path.into(), result.clone());
+        results.insert(key, result.clone());
         result
     }
 }

@@ -43,6 +43,7 @@ mod netlink;
 mod options;
 mod paths;
 mod pipe;
+mod plain;
 mod procfs;
 mod program;
 mod report;

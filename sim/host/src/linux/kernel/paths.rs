@@ -17,6 +17,7 @@ use super::device::Device;
 use super::file::{self, File};
 use super::image::{Installed, Node};
 use super::legacy::Feature;
+use super::plain::{is_within, plain};
 use super::{Kernel, hints, inotify, links, metadata, pipe, procfs};
 use crate::workload::Stream;
 
@@ -112,7 +113,11 @@ fn normalize_from(
     if bytes.is_empty() {
         return Err(Errno::ENOENT);
     }
+    if is_resolved(kernel, path) {
+        return Ok(path.to_owned());
+    }
     let names_directory = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
+    whole.reserve(bytes.len() + 1);
     let mut components = path.components().peekable();
     while let Some(component) = components.next() {
         if component.as_os_str().len() > NAME_MAX && kernel.machine.has(Feature::NameLimit) {
@@ -139,6 +144,15 @@ fn normalize_from(
         return Err(Errno::ENOTDIR);
     }
     Ok(whole)
+}
+
+/// Returns whether a path is absolute and cannot contain anything to resolve, as most are.
+fn is_resolved(kernel: &Kernel, path: &Path) -> bool {
+    let [b'/', names @ ..] = path.as_os_str().as_encoded_bytes() else {
+        return false;
+    };
+    let is_ordinary = |name: &[u8]| !matches!(name, b"" | b"." | b"..") && name.len() <= NAME_MAX;
+    names.split(|byte| *byte == b'/').all(is_ordinary) && !links::may_be_in(kernel, path)
 }
 
 /// Checks that a path is a directory, and resolves the links in an installed one.
@@ -172,6 +186,8 @@ pub(super) enum Place {
 impl Place {
     /// Locates a normalized path.
     pub(super) fn locate(kernel: &Kernel, path: &Path, follow: Follow) -> Self {
+        // The first working directory is as the user wrote it.
+        let path = &*plain(path);
         let files = kernel.runtime.files();
         let image = &kernel.program.image;
         if let Some(device) = Device::at(path) {
@@ -184,7 +200,7 @@ impl Place {
             return Self::Installed(node);
         }
         // The standard library and `malloc` look there for the machine's limits.
-        let is_unsimulated = path.starts_with("/proc") || path.starts_with("/sys");
+        let is_unsimulated = is_within(path, "/proc") || is_within(path, "/sys");
         let parents = path.ancestors().skip(1);
         let mut off_disk = parents.take_while(|parent| files.peek(parent).is_none());
         if is_unsimulated

@@ -17,6 +17,7 @@ use super::call::{Call, Failure, Outcome, Request};
 use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
 use super::legacy::Feature;
+use super::plain::is_within;
 use super::report::Spin;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
@@ -413,7 +414,7 @@ impl Pace {
             let Object::Installed(file) = &description.object else {
                 return false;
             };
-            file.path.starts_with("/proc")
+            is_within(&file.path, "/proc")
         };
         let is_free = READING_CALLS.contains(&request.number)
             && self.free_calls < BURST
