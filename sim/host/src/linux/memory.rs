@@ -31,18 +31,34 @@ impl Memory {
     }
 
     pub(super) fn read(self, address: u64, len: usize) -> nix::Result<Vec<u8>> {
-        self.gather(&Buffers::one(address, len as u64), 0, len)
+        let mut bytes = vec![0; len.min(TRANSFER_MAX)];
+        self.read_into(address, &mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn read_into(self, address: u64, bytes: &mut [u8]) -> nix::Result<()> {
+        let (base, len) = (address as usize, bytes.len());
+        self.read_parts(&[RemoteIoVec { base, len }], bytes)
+    }
+
+    fn read_parts(self, parts: &[RemoteIoVec], bytes: &mut [u8]) -> nix::Result<()> {
+        let len = bytes.len();
+        if len > 0 && process_vm_readv(self.0, &mut [IoSliceMut::new(bytes)], parts)? < len {
+            return Err(Errno::EFAULT);
+        }
+        Ok(())
     }
 
     pub(super) fn int(self, address: u64) -> nix::Result<i32> {
-        Ok(i32::from_ne_bytes(field(&self.read(address, 4)?, 0)))
+        let mut bytes = [0; 4];
+        self.read_into(address, &mut bytes)?;
+        Ok(i32::from_ne_bytes(bytes))
     }
 
     pub(super) fn words<const N: usize>(self, address: u64) -> nix::Result<[u64; N]> {
-        let bytes = self.read(address, 8 * N)?;
-        Ok(std::array::from_fn(|index| {
-            u64::from_ne_bytes(field(&bytes, 8 * index))
-        }))
+        let mut words = [[0; 8]; N];
+        self.read_into(address, words.as_flattened_mut())?;
+        Ok(words.map(u64::from_ne_bytes))
     }
 
     pub(super) fn text(self, address: u64, len: u64) -> nix::Result<String> {
@@ -98,11 +114,7 @@ impl Memory {
     /// Reads up to `max` bytes from the buffers, after the first `skip`.
     pub(super) fn gather(self, buffers: &Buffers, skip: usize, max: usize) -> nix::Result<Vec<u8>> {
         let mut bytes = vec![0; max.min(buffers.len() - skip)];
-        let len = bytes.len();
-        let remote = buffers.range(skip, len);
-        if len > 0 && process_vm_readv(self.0, &mut [IoSliceMut::new(&mut bytes)], &remote)? < len {
-            return Err(Errno::EFAULT);
-        }
+        self.read_parts(&buffers.range(skip, bytes.len()), &mut bytes)?;
         Ok(bytes)
     }
 
