@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::{SortedMap, SortedSet};
-use steadfast::event::{Event, StoreEvent};
+use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
@@ -29,8 +29,8 @@ struct Disturbance {
     cause: Cause,
     /// Empty if it affects all nodes.
     nodes: Vec<NodeId>,
-    /// Whether one of them has led the store since it began.
-    has_leader: bool,
+    /// Whether the store has needed one of them since it began: as its leader, or for its first write.
+    is_needed: bool,
 }
 
 impl Disturbance {
@@ -42,6 +42,35 @@ impl Disturbance {
 /// The first disturbance that counted at some point of the run.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Mark(usize);
+
+/// The progress of a Raft log towards the first write of a client, which waits for every voter.
+#[derive(Clone, Copy, Default)]
+enum FirstWrite {
+    #[default]
+    NoLog,
+    /// The first entry of the latest leader, which is its own.
+    Pending(LogPosition),
+    Stored,
+}
+
+impl FirstWrite {
+    const fn is_pending(self) -> bool {
+        matches!(self, Self::Pending(_))
+    }
+
+    fn after(self, entry: &LogEntry) -> Self {
+        match self {
+            Self::NoLog => Self::Pending(entry.at),
+            Self::Pending(first)
+                if (entry.at.term, entry.at.leader) > (first.term, first.leader) =>
+            {
+                Self::Pending(entry.at)
+            }
+            Self::Pending(first) if entry.at > first && entry.voters.is_none() => Self::Stored,
+            Self::Pending(_) | Self::Stored => self,
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Disturbances {
@@ -57,6 +86,7 @@ pub(super) struct Disturbances {
     is_up: SortedMap<NodeId, bool>,
     /// The leader of the store that each running node follows.
     leaders: SortedMap<NodeId, NodeId>,
+    first_write: FirstWrite,
     engine: Option<Engine>,
     pub(super) removed: Option<NodeId>,
 }
@@ -76,6 +106,12 @@ impl Disturbances {
             && let Some(last) = entries.last()
         {
             self.follow(node, last.at.leader);
+            self.first_write = entries.iter().fold(self.first_write, FirstWrite::after);
+            if self.first_write.is_pending() {
+                for disturbance in &mut self.all {
+                    disturbance.is_needed = true;
+                }
+            }
         }
     }
 
@@ -101,18 +137,19 @@ impl Disturbances {
     }
 
     fn add(&mut self, cause: Cause, nodes: Vec<NodeId>) {
-        let has_leader = self.leaders.values().any(|leader| nodes.contains(leader));
+        let is_needed = self.first_write.is_pending()
+            || self.leaders.values().any(|leader| nodes.contains(leader));
         self.all.push(Disturbance {
             cause,
             nodes,
-            has_leader,
+            is_needed,
         });
     }
 
     fn follow(&mut self, node: NodeId, leader: NodeId) {
         if self.leaders.insert(node, leader) != Some(leader) {
             for disturbance in &mut self.all[self.settled.0..] {
-                disturbance.has_leader |= disturbance.affects(leader);
+                disturbance.is_needed |= disturbance.affects(leader);
             }
         }
     }
@@ -194,7 +231,7 @@ impl<'a> Exposure<'a> {
     }
 
     /// Returns whether they affect this node or its store. One of three or more members must not
-    /// matter unless it leads, but a client of etcd may be connected to any.
+    /// matter unless it is needed, but a client of etcd may be connected to any.
     pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {
         let Disturbances { is_up, removed, .. } = self.0;
         let members = is_up.keys().filter(|it| Some(**it) != *removed);
@@ -202,6 +239,6 @@ impl<'a> Exposure<'a> {
         let affected = members.filter(|it| self.affects(**it, Cause::PlannedStop));
         let lacks_quorum = affected.count() > usize::from(has_spare);
         self.of(cause)
-            .any(|it| lacks_quorum || it.has_leader || it.affects(node))
+            .any(|it| lacks_quorum || it.is_needed || it.affects(node))
     }
 }

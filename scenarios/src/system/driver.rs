@@ -34,6 +34,9 @@ const PROPAGATION: Duration = Duration::from_secs(1);
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The number of concurrent calls in the last round of a run with fault points.
+const UNBATCHED_CALLS_MAX: u64 = 10;
+
 /// The note at which some plans crash all nodes.
 pub(super) const POWER_FAILS: &str = "the power may fail";
 
@@ -243,6 +246,20 @@ async fn stop_removed(world: &World, id: NodeId) {
     futures_util::future::select(pin!(stop), pin!(watch)).await;
 }
 
+/// Waits before the next call of the last round, so that the calls do not overload the store.
+async fn pace(world: &World) {
+    let round_trips = world.plan().topology.delay_max * 4;
+    world.sleep(round_trips.max(POLL_INTERVAL / 10)).await;
+    // Fault points can limit the store to one write at a time, so the rate must follow its speed.
+    let mut faults = world.plan().episodes.iter().map(|episode| episode.fault);
+    if faults.any(|fault| fault == ExtendedFault::FaultPoints.into()) {
+        let ledger = world.shared_state::<Mutex<Ledger>>();
+        let has_room = || ledger.lock().calls.1 < UNBATCHED_CALLS_MAX;
+        // Discarded: a call that exceeds this timeout reports that itself.
+        world.until(CALL_MAX, has_room).await;
+    }
+}
+
 /// Runs every operation to its end, and then calls every object from every node. Compares the
 /// views of the nodes after each.
 async fn last_round(world: &World, rng: &mut Rng) {
@@ -267,9 +284,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
             };
             let call = Call::last(action, rng.between(0, u32::MAX.into()), &nodes);
             caller::start(world, &system, call);
-            // With batches of one, the store commits only a few writes per round trip.
-            let round_trips = world.plan().topology.delay_max * 4;
-            world.sleep(round_trips.max(POLL_INTERVAL / 10)).await;
+            pace(world).await;
         }
         // Discarded: a call that exceeds this timeout reports that itself.
         world.within(CALL_MAX, await_calls(world)).await;

@@ -1,6 +1,6 @@
 //! Near misses of the rules for calls, incidents, settling and revocations.
 
-use steadfast::event::{CoordinationEvent, SessionEvent};
+use steadfast::event::{CoordinationEvent, LogEntry, LogPosition, SessionEvent};
 use steadfast::store::LeaseId;
 
 use super::*;
@@ -32,6 +32,28 @@ fn call_may_fail_only_through_a_node_that_it_needs() {
     call("store.put", same, |run| run.pause(2)).ends(OK);
     call("store.put", same, |run| run.pause(3)).ends(ERROR);
     call("store.put", same, |run| run.pause(3).lead(3)).ends(OK);
+}
+
+#[test]
+fn store_needs_a_follower_only_for_its_first_write() {
+    fn store(run: Run, term: u64, index: u64) -> Run {
+        let leader = NodeId(2);
+        let entries = vec![LogEntry {
+            at: LogPosition {
+                term,
+                leader,
+                index,
+            },
+            content: 0,
+            voters: None,
+        }];
+        let store = "store".into();
+        run.core(2, Event::Store(StoreEvent::Stored { store, entries }))
+    }
+    let elected = |run| store(run, 1, 1);
+    call("store.put", elected, |run| store(run.pause(3), 1, 2)).ends(OK);
+    call("store.put", elected, |run| store(run, 2, 2).pause(3)).ends(OK);
+    call("store.put", elected, |run| store(run, 1, 2).pause(3)).ends(ERROR);
 }
 
 #[test]
