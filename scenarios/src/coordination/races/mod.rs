@@ -89,7 +89,7 @@ impl Site {
             ttl: TTL,
             may_orphan: true,
             may_vary_participants: true,
-            fail_value: Box::new(crate::common::fail),
+            fail_value: Box::new(fail),
         }
     }
 }
