@@ -11,6 +11,7 @@ use super::mode::Mode;
 use super::moves::{Moves, WAVE_LEN};
 use super::placement;
 use super::record::{Record, StoredRecord};
+use super::rounds::Rounds;
 use super::slot::{Effect, Env, Input, Slot};
 use super::view::Snapshot;
 use super::writes::Writes;
@@ -58,7 +59,7 @@ pub(super) struct Children<'a> {
     entries: SortedMap<Key, Entry>,
     processes: SortedMap<ProcessId, Key>,
     /// The children to review as soon as there is room for a write, and those to review later.
-    pub(super) due: SortedSet<Key>,
+    pub(super) due: Rounds<Key>,
     timers: SortedSet<(Timestamp, Key)>,
     moves: Moves,
     rebalance_at: Timestamp,
@@ -76,7 +77,7 @@ impl<'a> Children<'a> {
             writes,
             entries: SortedMap::new(),
             processes: SortedMap::new(),
-            due: SortedSet::new(),
+            due: Rounds::new(),
             timers: SortedSet::new(),
             moves: Moves::default(),
             rebalance_at: Timestamp::MAX,
@@ -119,7 +120,7 @@ impl<'a> Children<'a> {
         let turn = runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN);
         for _ in 0..turn {
             if self.writes.has_room()
-                && let Some(key) = self.due.pop_first()
+                && let Some(key) = self.due.pop()
             {
                 self.step(mode, now, &key, Input::Review);
             }
@@ -309,7 +310,7 @@ impl<'a> Children<'a> {
             (Effect::Kill, Some(instance)) => instance.kill(hub),
             (Effect::QueueMove, _) => self.moves.require(key.clone()),
             (Effect::Write(write), _) => self.writes.write(key.clone(), *write),
-            (Effect::AwaitRoom, _) => drop(self.due.insert(key.clone())),
+            (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
             (Effect::DropMessages, _) => {
                 drop(self.entries.get_mut(key).and_then(|it| it.messages.take()));
             }

@@ -23,7 +23,7 @@
 //! | `follow.rs` | the process that updates the view |
 //! | `states.rs`, `child.rs` | the states and the types of children |
 //! | `requests.rs`, `drain.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
-//! | `writes.rs`, `instances.rs`, `children.rs` | the effects of the slots: transactions and processes |
+//! | `writes.rs`, `instances.rs`, `children.rs`, `rounds.rs` | the effects of the slots: transactions and processes |
 //! | `host.rs`, `tenure.rs` | the driver of a host under one lease, and its successive leases |
 //!
 //! Every host computes the same placement from its view, so each rebalances or drains by handing
@@ -54,6 +54,7 @@ mod refresh;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
 mod requests;
+mod rounds;
 mod slot;
 mod states;
 mod suspension;
