@@ -84,6 +84,20 @@ fn restarts(plan: &mut Plan, operator: Operator) {
         at = next;
     }
 }
+
+/// Returns whether the node of a shutdown crashes and restarts after its grace period, while no
+/// other crash overlaps that period. Shrinking and guided search can move or remove the crashes.
+fn is_restarted_alone(plan: &Plan, shutdown: &Operation) -> bool {
+    let gone = shutdown.at + GRACE_PERIOD;
+    let mut crashes = plan.episodes.iter().filter(|episode| {
+        let downtime = episode.duration.unwrap_or(LENGTH);
+        matches!(episode.fault, Fault::Crash { .. })
+            && matches!(episode.start, Start::At(at) if at <= gone && shutdown.at <= at + downtime)
+    });
+    let is_own = |crash: &Episode| crash.target == Target::Node(shutdown.node);
+    crashes.clone().any(|it| it.start == Start::At(gone)) && crashes.all(is_own)
+}
+
 /// Transfers leadership away from a node if it is the leader, then stops the node.
 async fn shut_down(world: &World, node: NodeId) {
     let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
@@ -192,7 +206,9 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        shut_down(&world, operation.node).await;
+        if is_restarted_alone(world.plan(), operation) {
+            shut_down(&world, operation.node).await;
+        }
     }
     await_safety_end(world).await
 }
