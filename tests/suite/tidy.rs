@@ -214,6 +214,7 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "activity",
     "exit",
     "handover",
+    "rounds",
     "moves",
     "contacts",
     "mode",
