@@ -283,7 +283,7 @@ impl View {
     pub(super) fn session_lost(&mut self) -> Effects {
         self.session = None;
         self.lease_handle = None;
-        // A request of this session can no longer create a visible registration.
+        // A request of an ended session cannot create a visible registration.
         let mut out = Effects {
             _discarded: std::mem::take(&mut self.handles),
             ..Effects::default()

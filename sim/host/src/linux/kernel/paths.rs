@@ -186,7 +186,7 @@ pub(super) enum Place {
 impl Place {
     /// Locates a normalized path.
     pub(super) fn locate(kernel: &Kernel, path: &Path, follow: Follow) -> Self {
-        // The first working directory is as the user wrote it.
+        // The initial working directory is not normalized.
         let path = &*plain(path);
         let files = kernel.runtime.files();
         let image = &kernel.program.image;

@@ -1,4 +1,4 @@
-//! Operations on the bytes of paths. Programs look up paths by the hundred thousand, and the
+//! Operations on the bytes of paths. A run can make more than 100,000 lookups, and the
 //! methods of [`Path`] parse its components each time.
 
 use std::borrow::Cow;
