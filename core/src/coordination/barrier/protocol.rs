@@ -554,7 +554,11 @@ impl Drop for EnterRequest {
         session.emit_all(resource.withdrawn(session.id(), token));
         slot.withdraw(Withdrawal {
             session,
-            keys: vec![entry.key],
+            entries: vec![EntryKeys {
+                queue: self.barrier.keys.participants(entry.generation),
+                key: entry.key,
+                revocation: None,
+            }],
             token,
             resource,
         });

@@ -35,11 +35,15 @@ impl Resume<'_> {
         let session = self.session;
         let slot = reserve(session)?;
         let term = self.record.term;
-        let key = self.record.key.clone();
+        let entry = EntryKeys {
+            queue: self.range.clone(),
+            key: self.record.key.clone(),
+            revocation: None,
+        };
         let resource = Arc::new(Resource::Election(self.election.clone()));
         let withdrawal = Withdrawal {
             session: session.clone(),
-            keys: vec![key.clone()],
+            entries: vec![entry.clone()],
             // A request to move it may be in flight.
             token: None,
             resource: resource.clone(),
@@ -62,11 +66,6 @@ impl Resume<'_> {
         let hold = Hold::new(attempt, resource, Some(claim), term, now);
         let hold = session.hold(hold, vec![resumed]);
         let hold = hold.map_err(QueueError::Session)?;
-        let entry = EntryKeys {
-            queue: self.range,
-            key,
-            revocation: None,
-        };
         let slot = removal.cancel();
         let grant = Grant::new(since, session.clone(), hold, vec![entry], slot);
         Ok(Some(grant))

@@ -11,7 +11,7 @@ use crate::coordination::session::{AlreadyClaimed, SessionState};
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{Compare, Operation, Order, Read, TransactError, Transaction, Value};
-use crate::types::{LockKind, SessionEnd};
+use crate::types::LockKind;
 
 /// The maximum number of locks in one request.
 pub(super) const LOCKS_MAX: usize = 32;
@@ -106,8 +106,8 @@ fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
 /// Requests revocation from all current holders of a lock. Returns the number of holders
 /// notified.
 ///
-/// The revocation keys are attached to the latest caller's session. They are deleted when it
-/// ends or when the holder releases the lock explicitly (not when it only drops the guard).
+/// A revocation key is attached to the holder's session, and deleted with its entry. All callers
+/// share that key, so under a caller's lease it would end the requests of the others too.
 pub(super) fn request_revocation<'a>(
     session: &'a SessionState,
     recipe: &'static str,
@@ -132,15 +132,19 @@ pub(super) fn request_revocation<'a>(
         let mut notified = 0;
         for holder in holders.filter(|entry| queue.position(&entry.key) == Position::Granted) {
             let key = entries.rebase(&holder.key, &revocations);
-            let put = Operation::put_leased(key, Value::from(""), session.id());
+            let lease = holder.lease.unwrap_or(session.id());
+            let put = Operation::put_leased(key, Value::from(""), lease);
             let same = Compare::create_revision(&holder.key, holder.create_revision);
-            let put = Transaction::when([same]).then([put]);
+            let put = Transaction::when([same, Compare::exists(session.fence_key())])
+                .then([put])
+                .otherwise([Operation::read(session.fence_key())]);
             match session.store().transact(put).await {
-                Ok(done) => notified += usize::from(done.succeeded),
-                Err(TransactError::LeaseNotFound { .. }) => {
-                    session.end(SessionEnd::Gone);
-                    return Err(ended(SessionEnd::Gone));
+                Ok(done) if done.succeeded => notified += 1,
+                Ok(done) if done.readings().any(|fence| fence.entries.is_empty()) => {
+                    return Err(ended(session.mark_gone()));
                 }
+                // The hold has ended.
+                Ok(_) | Err(TransactError::LeaseNotFound { .. }) => {}
                 Err(source) => {
                     let lock = lock.clone();
                     return Err(LockError::Refused { lock, source });

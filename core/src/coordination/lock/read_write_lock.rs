@@ -106,10 +106,7 @@ impl<R: Runtime> ReadWriteLock<R> {
 
     /// Requests that all current holders release the lock, notifying them through
     /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
-    /// holders notified.
-    ///
-    /// Each holder has at most one request, which persists until the session of the latest
-    /// caller ends, even if the session of an earlier caller is still open.
+    /// holders notified. The request persists until the holder has released or lost the lock.
     ///
     /// # Errors
     ///

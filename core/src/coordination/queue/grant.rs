@@ -333,7 +333,7 @@ impl Grant {
         let slot = self.slot.lock().take()?;
         let withdrawal = Withdrawal {
             session: self.session.clone(),
-            keys: self.entries.iter().map(|entry| entry.key.clone()).collect(),
+            entries: self.entries.clone(),
             token: Some(self.token()),
             resource: self.hold.resource(),
         };

@@ -485,11 +485,11 @@ impl Drop for Request {
         let session = self.session.clone();
         if let Some(slot) = self.slot.take() {
             session.emit_all(self.resource.withdrawn(session.id(), token));
-            let keys = self.entries.drain(..).map(|entry| entry.key).collect();
+            let entries = std::mem::take(&mut self.entries);
             let resource = self.resource.clone();
             slot.withdraw(Withdrawal {
                 session,
-                keys,
+                entries,
                 token,
                 resource,
             });

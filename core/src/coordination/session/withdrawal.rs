@@ -7,6 +7,7 @@ use std::task::{Poll, Waker};
 
 use super::coordinator_state::{CoordinatorState, watch_sessions};
 use super::state::SessionState;
+use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::resource::Resource;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
@@ -21,7 +22,7 @@ use crate::types::FencingToken;
 pub(crate) struct Withdrawal {
     /// The session that owns the entries.
     pub(crate) session: Arc<SessionState>,
-    pub(crate) keys: Vec<Key>,
+    pub(crate) entries: Vec<EntryKeys>,
     /// The entries' token, or `None` if it is unknown whether they exist or will exist.
     pub(crate) token: Option<FencingToken>,
     pub(crate) resource: Arc<Resource>,
@@ -100,8 +101,10 @@ impl Withdrawals {
     /// Returns `true` if a withdrawal of this session's key is pending.
     pub(crate) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
         let state = self.state.lock();
-        let mut all = state.queues.iter().flatten();
-        all.any(|withdrawal| withdrawal.session.id() == session && withdrawal.keys.contains(key))
+        let all = state.queues.iter().flatten();
+        all.filter(|withdrawal| withdrawal.session.id() == session)
+            .flat_map(|withdrawal| &withdrawal.entries)
+            .any(|entry| entry.key == *key)
     }
 
     fn push(&self, withdrawal: Withdrawal) {
@@ -187,7 +190,8 @@ async fn remove(withdrawal: &Withdrawal) {
 async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
     let operation = "removing a queue entry";
     let mut backoff = session.backoff();
-    for key in &withdrawal.keys {
+    for entry in &withdrawal.entries {
+        let key = &entry.key;
         // Another session may have taken over the entry.
         let own = Operand::Lease(Some(session.id()));
         let own = Compare::new(KeyRange::key(key), Relation::Equal, own);
@@ -197,7 +201,9 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
             // later resumes.
             None => session.unchanged_since_fence(key),
         };
-        let delete = Transaction::when([own, unchanged]).then([Operation::delete(key)]);
+        let delete = Transaction::when([own, unchanged])
+            .then([Operation::delete(key)])
+            .then(entry.revocation.iter().map(Operation::delete));
         loop {
             match session.store().transact(delete.clone()).await {
                 // Deleted by this or an earlier attempt, or never created.

@@ -23,6 +23,7 @@ coordination_cases! {
     waiters_acquire_in_fifo_order,
     locks_with_a_common_name_prefix_are_independent,
     revocation_request_notifies_only_the_current_holder,
+    revocation_request_outlasts_a_later_caller_and_ends_with_the_guard,
 }
 
 async fn contended_lock_is_exclusive_and_all_clients_finish(fixture: Fixture) {
@@ -179,6 +180,22 @@ async fn locks_with_a_common_name_prefix_are_independent(fixture: Fixture) {
         held.push(one.unwrap_or_else(|error| panic!("{name}: {error}")));
     }
     assert_eq!(fixture.keys().await.len(), 4);
+}
+
+async fn revocation_request_outlasts_a_later_caller_and_ends_with_the_guard(fixture: Fixture) {
+    let [holder, earlier, later] = fixture.sessions().await;
+    let held = Mutex::new(&holder, "x").lock(LONG).await.unwrap();
+    for caller in [&earlier, &later] {
+        assert_eq!(Mutex::new(caller, "x").request_revocation().await, Ok(1));
+    }
+    later.close().await.unwrap();
+    // After a compaction, this key is the holder's only evidence of the request.
+    let keys = fixture.keys().await;
+    assert!(keys.iter().any(|key| key.contains("-wanted")), "{keys:?}");
+    drop(held);
+    let next = Mutex::new(&earlier, "x").lock(LONG).await.unwrap();
+    next.release().await.unwrap();
+    fixture.assert_no_keys().await;
 }
 
 async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
