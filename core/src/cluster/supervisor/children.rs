@@ -319,7 +319,7 @@ impl<'a> Children<'a> {
                 hub.node.lose(Concern::Child(key.clone()), loss);
             }
             (Effect::Report(problem), _) => self.report(key, problem),
-            (Effect::Settled, _) => self.moves.record_progress(now),
+            (Effect::Settled, _) => self.moves.settle(key, now),
             (Effect::NotExpected, _) => {
                 let revision = snapshot.stored.as_ref().map(|stored| stored.modified);
                 let revision = revision.unwrap_or(Revision::NONE);

@@ -13,7 +13,7 @@
 //! | `record.rs`, `records.rs` | the stored format, and the newest known record of each child |
 //! | `placement.rs`, `plan.rs` | the policy: a child's node, and its next record |
 //! | `activity.rs`, `exit.rs` | what a body reports to its host, and what its exit has lost |
-//! | `handover.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the pace of many, and the links to other hosts |
+//! | `handover.rs`, `rounds.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the order and pace of many, and the links to other hosts |
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
 //! | `view.rs` | a node's knowledge of the store |
 //! | | |
@@ -23,7 +23,7 @@
 //! | `follow.rs` | the process that updates the view |
 //! | `states.rs`, `child.rs` | the states and the types of children |
 //! | `requests.rs`, `drain.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
-//! | `writes.rs`, `instances.rs`, `children.rs`, `rounds.rs` | the effects of the slots: transactions and processes |
+//! | `writes.rs`, `instances.rs`, `children.rs` | the effects of the slots: transactions and processes |
 //! | `host.rs`, `tenure.rs` | the driver of a host under one lease, and its successive leases |
 //!
 //! Every host computes the same placement from its view, so each rebalances or drains by handing

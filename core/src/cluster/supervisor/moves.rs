@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::rounds::Rounds;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::Timestamp;
@@ -24,16 +25,19 @@ struct Rebalancing {
 
 #[derive(Default)]
 pub(super) struct Moves {
-    required: SortedSet<Key>,
+    required: Rounds<Key>,
+    /// The children of earlier waves whose release has yet to be confirmed. A wave waits only for
+    /// these, because the writes of other children can keep the host backlogged indefinitely.
+    unsettled: SortedSet<Key>,
     wave_at: Timestamp,
-    /// The time of the last wave, or of the last write that was confirmed.
+    /// The time of the last wave, or of the last such confirmation.
     progress_at: Timestamp,
     optional: SortedMap<Label, Rebalancing>,
 }
 
 impl Moves {
     pub(super) fn require(&mut self, key: Key) {
-        self.required.insert(key);
+        self.required.extend([key]);
     }
 
     /// Forgets a child whose instance has exited.
@@ -56,8 +60,11 @@ impl Moves {
         rebalancing.keys.push(key);
     }
 
-    pub(super) const fn record_progress(&mut self, now: Timestamp) {
-        self.progress_at = now;
+    /// Records that the store has confirmed the release of a child.
+    pub(super) fn settle(&mut self, key: &Key, now: Timestamp) {
+        if self.unsettled.remove(key) {
+            self.progress_at = now;
+        }
     }
 
     /// Returns the children to stop now, each with whether its move is optional.
@@ -68,13 +75,19 @@ impl Moves {
         is_backlogged: bool,
     ) -> Vec<(Key, bool)> {
         let mut keys = Vec::new();
+        if !is_backlogged && self.required.is_empty() {
+            // A child that has stayed on this host is never released.
+            self.unsettled.clear();
+        }
         if now < self.wave_at || self.required.is_empty() && self.optional.is_empty() {
             return keys;
         }
         self.wave_at = now + WAVE_INTERVAL;
-        if !is_backlogged || now >= self.progress_at + STALL_MAX {
-            let wave = std::iter::from_fn(|| self.required.pop_first()).take(wave_len);
-            keys.extend(wave.map(|key| (key, false)));
+        if !is_backlogged || self.unsettled.is_empty() || now >= self.progress_at + STALL_MAX {
+            for key in std::iter::from_fn(|| self.required.pop()).take(wave_len) {
+                self.unsettled.insert(key.clone());
+                keys.push((key, false));
+            }
             self.progress_at = now;
         }
         self.optional.retain(|_, rebalancing| {
@@ -102,6 +115,23 @@ impl Moves {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wave_of_a_backlogged_host_waits_only_for_earlier_waves() {
+        let at = |millis| Timestamp::ZERO + Duration::from_millis(millis);
+        let [other, first, second, third] = ["0", "1", "2", "3"].map(|name| Key::new("a", name));
+        let mut moves = Moves::default();
+        for key in [&first, &second, &third] {
+            moves.require(key.clone());
+        }
+        assert_eq!(moves.take(at(0), 1, true), [(first.clone(), false)]);
+        assert_eq!(moves.take(at(50), 1, true), []);
+        moves.settle(&first, at(100));
+        moves.require(first);
+        assert_eq!(moves.take(at(100), 1, true), [(second, false)]);
+        moves.settle(&other, at(500));
+        assert_eq!(moves.take(at(600), 1, true), [(third, false)]);
+    }
 
     #[test]
     fn optional_moves_keep_their_rate_and_wait_for_a_backlog() {

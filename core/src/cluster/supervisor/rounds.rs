@@ -29,11 +29,22 @@ impl<T: Ord> Rounds<T> {
         }
     }
 
+    pub(super) fn remove(&mut self, item: &T) {
+        self.current.remove(item);
+        self.next.remove(item);
+    }
+
     pub(super) fn pop(&mut self) -> Option<T> {
         if self.current.is_empty() {
             std::mem::swap(&mut self.current, &mut self.next);
         }
         self.current.pop_first()
+    }
+}
+
+impl<T: Ord> Default for Rounds<T> {
+    fn default() -> Self {
+        Self::new()
     }
 }
 
