@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join;
 use steadfast::runtime::{Clock as _, NodeId, SendError};
 use steadfast::store::{
     ChangeMembersError, Consistency, KeyRange, LeaseError, Operation, RaftOptions, RaftStore, Read,
@@ -353,6 +354,17 @@ async fn transfer_leadership(world: &World, [leader, second, third]: &[Member; 3
             node: third.id,
             limit,
         })),
+    )?;
+    // A target that lacks an entry delays the next one by only one election timeout.
+    let store = raft.store().within(limit);
+    store.put(KEY, "").await?;
+    let lagging = raft.transfer_lead(third.id, ms(400));
+    let (transferred, written) = join(lagging, store.put(KEY, "")).await;
+    written?;
+    expect_matches!(
+        "a transfer to a silent member",
+        transferred,
+        Err(TransferError::TimedOut { .. })
     )?;
     let removed = raft.remove_node(second.id, TIMEOUT).await;
     expect_matches!(

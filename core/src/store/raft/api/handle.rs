@@ -272,7 +272,9 @@ impl<R: Runtime> RaftStore<R> {
     /// immediately if `to` is the leader itself.
     ///
     /// Writes are delayed while the target catches up, and then for at most two election
-    /// timeouts. If the target is not elected within `limit`, this node remains the leader.
+    /// timeouts. If it needs more than one election timeout to catch up, writes resume until it
+    /// has the earlier ones, and the next attempt waits twice as long. If the target is not
+    /// elected within `limit`, this node remains the leader.
     ///
     /// # Errors
     ///

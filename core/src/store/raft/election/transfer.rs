@@ -3,7 +3,7 @@
 //! The leader stops proposing, waits until the target has the whole log, and sends it a
 //! request to start an election. Other nodes normally grant no vote during the leader
 //! lease, but the vote request identifies the outgoing leader, whose followers then ignore
-//! the lease. If the target is not elected, the leader resumes.
+//! the lease. If the target does not catch up or is not elected in time, the leader resumes.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::runtime::{Clock, NodeId, RequestError, Timestamp, timeout};
 use crate::store::Unavailable;
 use crate::store::raft::adapter::Vote;
 use crate::store::raft::replica::Replica;
+use crate::store::raft::replication::TransferGuard;
 use crate::store::raft::transport::{Metadata, Request, Response};
 
 /// Leadership was not transferred. Unless the error is [`Unavailable`], this node is still the
@@ -60,8 +61,8 @@ enum TransferState {
     Done,
     /// Another node is the leader, or none.
     OtherLeader(Option<u32>),
-    /// The transferee lacks entries.
-    CatchingUp,
+    /// The transferee lacks the entries after this index.
+    CatchingUp(u64),
     /// The transferee has acknowledged nothing to this leader.
     Silent,
 }
@@ -110,26 +111,9 @@ async fn attempt(
         return Err(TransferError::NoVoter { node: to });
     }
     let timed_out = TransferError::TimedOut { node: to, limit };
-    // A node without data can catch up only after a commit, so writes must not wait for it yet.
-    let has_responded = |state: &TransferState| !matches!(state, TransferState::Silent);
-    if wait_until(replica, to.0, deadline, has_responded)
-        .await
-        .is_none()
-    {
+    let Some(transfer) = pause_writes(replica, to, deadline).await? else {
         return Err(timed_out);
-    }
-    let transfer = replica.leadership.begin_transfer(to.0);
-    let transfer = transfer.map_err(|other| TransferError::UnderWay {
-        heir: NodeId(other),
-    })?;
-    let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
-    match wait_until(replica, to.0, deadline, has_caught_up).await {
-        Some(TransferState::Ready) => {}
-        // This node was deposed, possibly long ago, and the target may have failed since.
-        Some(TransferState::Done) => return Err(not_leader(replica, Some(to.0))),
-        Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
-        Some(TransferState::CatchingUp | TransferState::Silent) | None => return Err(timed_out),
-    }
+    };
     let vote = replica.raft.server_metrics().borrow().vote;
     // The request may be lost or the election may fail, so writes wait for one election only.
     let now = replica.runtime().now();
@@ -157,9 +141,51 @@ async fn attempt(
     match wait_until(replica, to.0, deadline, settled).await {
         Some(TransferState::Done) => Ok(Attempt::Succeeded),
         Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
-        Some(TransferState::Ready | TransferState::CatchingUp | TransferState::Silent) | None => {
-            Err(timed_out)
+        Some(TransferState::Ready | TransferState::CatchingUp(_) | TransferState::Silent)
+        | None => Err(timed_out),
+    }
+}
+
+/// Pauses writes, and returns once the target has the whole log. Returns `None` at the deadline.
+///
+/// A target that is cut off costs one pause of an election timeout. Each further pause follows an
+/// acknowledgement, and is twice as long, so that a target with a slow disk still catches up.
+async fn pause_writes(
+    replica: &Replica,
+    to: NodeId,
+    deadline: Timestamp,
+) -> Result<Option<TransferGuard>, TransferError> {
+    let mut pause = replica.timeouts.election;
+    // The end of the log at the previous pause.
+    let mut awaited = 0;
+    loop {
+        let is_close = |state: &TransferState| match state {
+            // A node without data can catch up only after a commit.
+            TransferState::Silent => false,
+            TransferState::CatchingUp(matched) => *matched >= awaited,
+            TransferState::Ready | TransferState::Done | TransferState::OtherLeader(_) => true,
+        };
+        if wait_until(replica, to.0, deadline, is_close)
+            .await
+            .is_none()
+        {
+            return Ok(None);
         }
+        let transfer = replica.leadership.begin_transfer(to.0);
+        let transfer = transfer.map_err(|other| TransferError::UnderWay {
+            heir: NodeId(other),
+        })?;
+        let resume_at = deadline.min(replica.runtime().now() + pause);
+        let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp(_));
+        match wait_until(replica, to.0, resume_at, has_caught_up).await {
+            Some(TransferState::Ready) => return Ok(Some(transfer)),
+            // This node was deposed, possibly long ago, and the target may have failed since.
+            Some(TransferState::Done) => return Err(not_leader(replica, Some(to.0))),
+            Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
+            Some(TransferState::CatchingUp(_) | TransferState::Silent) | None => {}
+        }
+        awaited = replica.raft.metrics().borrow().last_log_index.unwrap_or(0);
+        pause = pause.saturating_mul(2);
     }
 }
 
@@ -179,10 +205,8 @@ fn current_state(replica: &Replica, transferee: u32) -> TransferState {
             let matched = matched.copied().flatten().map(|log_id| log_id.index);
             if matched >= metrics.last_log_index {
                 TransferState::Ready
-            } else if matched.is_none() {
-                TransferState::Silent
             } else {
-                TransferState::CatchingUp
+                matched.map_or(TransferState::Silent, TransferState::CatchingUp)
             }
         }
         Some(leader) if leader == transferee => TransferState::Done,

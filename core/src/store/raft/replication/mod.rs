@@ -19,6 +19,6 @@ mod snapshot_sender;
 pub(super) use ballot::{Ballot, Grants, is_safe};
 pub(super) use disk_delay::DiskDelay;
 pub(super) use followers::Followers;
-pub(super) use leadership::Leadership;
+pub(super) use leadership::{Leadership, TransferGuard};
 pub(super) use network::Peers;
 pub(super) use snapshot_sender::SnapshotTransfer;
