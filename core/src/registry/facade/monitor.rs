@@ -20,6 +20,9 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
     let mut previous_stats = registry.operation_stats();
     let mut kind = registry.backend_kind();
     let mut tracker = StatusTracker::new(monitor.threshold);
+    if let Some(reported) = *registry.tree.health.lock() {
+        (kind, tracker.status) = reported;
+    }
     loop {
         let interval = Duration::from_millis(monitor.interval_ms);
         context.runtime().sleep(interval).await;
@@ -46,6 +49,7 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
         if let Some(transition) = tracker.update(observation) {
             report_transition(&registry, transition);
         }
+        *registry.tree.health.lock() = Some((kind, tracker.status()));
         if let Some(fail_over) = &monitor.fail_over
             && tracker.status() == HealthStatus::Unhealthy
             && kind != fail_over.to.kind()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::monitor;
 use super::registry::Registry;
-use crate::event::SupervisionEvent;
+use crate::event::{HealthStatus, SupervisionEvent};
 use crate::process::{Context, ExitReason, Node};
 use crate::supervision::{
     ChildSpec, Listener, RestartGroupError, StartChildError, Strategy, SupervisorRef,
@@ -34,6 +34,9 @@ struct State {
 /// The child specs and supervisors of a registry.
 pub(super) struct SupervisionTree {
     state: Mutex<State>,
+    /// The kind of the backend at the monitor's last check, and its status. Without them, a
+    /// restarted monitor would not report a recovery.
+    pub(super) health: Mutex<Option<(&'static str, HealthStatus)>>,
 }
 
 impl SupervisionTree {
@@ -45,7 +48,10 @@ impl SupervisionTree {
             top: None,
             driver_supervisors: [None, None],
         });
-        Arc::new(Self { state })
+        Arc::new(Self {
+            state,
+            health: Mutex::default(),
+        })
     }
 
     /// Returns `true` if the top supervisor is running.

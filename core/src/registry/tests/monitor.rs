@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, on_faulty_backend};
 use crate::event::HealthStatus::{self, Healthy, Unhealthy};
-use crate::event::{Event, FailureEvent, RegistryEvent};
+use crate::event::{Event, FailureEvent, ProcessEvent, RegistryEvent};
 use crate::registry::data::Registration;
 use crate::registry::{
     BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig,
@@ -70,6 +70,26 @@ fn health_change_is_emitted_once_after_the_threshold() {
             [(Healthy, Unhealthy), (Unhealthy, Healthy)]
         );
         assert_eq!(registry.backend_kind(), "faulty");
+    });
+}
+
+#[test]
+fn restarted_monitor_reports_the_recovery() {
+    on_faulty_backend(|fixture| async move {
+        let (faults, _registry) = monitored(&fixture, MonitorConfig::new()).await;
+        faults.report(Unhealthy);
+        fixture.sleep(SECOND * 5).await;
+        let mut events = fixture.node.runtime().events().into_iter();
+        let monitor = events.find_map(|event| {
+            let Event::Process(ProcessEvent::Spawned { process, path, .. }) = event else {
+                return None;
+            };
+            path.ends_with("/monitor").then_some(process)
+        });
+        fixture.kill(monitor.unwrap()).await;
+        faults.report(Healthy);
+        fixture.sleep(SECOND * 5).await;
+        assert_eq!(transitions(&fixture).last(), Some(&(Unhealthy, Healthy)));
     });
 }
 

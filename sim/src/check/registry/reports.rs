@@ -1,8 +1,8 @@
 //! Checks that a registry's events about its backend and peers match its view.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
-use steadfast::event::{Event, HealthStatus, ProcessEvent, RegistryEvent};
+use steadfast::event::{Event, HealthStatus, RegistryEvent};
 use steadfast::runtime::NodeId;
 
 use super::view::View;
@@ -30,9 +30,6 @@ invariants! {
 pub struct Reports {
     views: Views,
     health: SortedMap<(NodeId, Label), HealthStatus>,
-    /// The registries on whose node a health monitor has started since their last health event.
-    /// A monitor starts as healthy, and its path need not name its registry.
-    restarted: SortedSet<(NodeId, Label)>,
 }
 
 impl Reports {
@@ -42,7 +39,6 @@ impl Reports {
         Self {
             views: Views::new(),
             health: SortedMap::new(),
-            restarted: SortedSet::new(),
         }
     }
 
@@ -75,9 +71,7 @@ impl Reports {
         } = event
         {
             let known = self.health.insert((node, registry.clone()), *to);
-            let is_restarted = self.restarted.remove(&(node, registry.clone()));
-            let is_initial = is_restarted && *from == HealthStatus::Healthy;
-            if from == to || (!is_initial && known.is_some_and(|known| known != *from)) {
+            if from == to || known.is_some_and(|known| known != *from) {
                 let detail = format!("{registry} goes from {from:?} to {to:?}, after {known:?}");
                 findings.violated(HEALTH_SEQUENCE, detail);
             }
@@ -116,14 +110,6 @@ impl Checker for Reports {
             (record.node, &record.event)
         {
             self.health.retain(|(other, _), _| *other != node);
-        }
-        if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) =
-            &record.event
-            && path.ends_with("/monitor")
-        {
-            for key in self.health.keys().filter(|(node, _)| *node == process.node) {
-                self.restarted.insert(key.clone());
-            }
         }
         self.views.observe(record);
     }

@@ -1,13 +1,12 @@
 //! Tests of the checkers of exited holders, rejections and restarted children.
 
-use steadfast::event::{HealthStatus, RegistryEvent};
 use steadfast::process::ExitReason;
 use steadfast::registry::Cause;
 use steadfast::supervision::Strategy;
 
-use super::fixture::{NAMES, key, pid};
+use super::fixture::{key, pid};
 use crate::check::fixture::Trace;
-use crate::check::{Handover, NoDeadHolders, Refusals, Reports};
+use crate::check::{Handover, NoDeadHolders, Refusals};
 
 const NORMAL: ExitReason = ExitReason::Normal;
 
@@ -122,29 +121,4 @@ fn restart_while_predecessor_holds_name_is_reported() {
     assert_eq!(handover(early), ["a_successor_finds_no_predecessor"]);
     let another = tree().registered("b", pid(1, 3), 1).fail_child(1, "a", 2);
     assert!(handover(another.start_child(1, "a", 4)).is_empty());
-}
-
-#[test]
-fn restarted_health_monitor_starts_healthy() {
-    use HealthStatus::{Degraded, Healthy, Unhealthy};
-    let fails = |trace: Trace, from| {
-        trace.registry(RegistryEvent::BackendHealthChanged {
-            registry: NAMES.into(),
-            backend: "memory".into(),
-            from,
-            to: Unhealthy,
-            detail: "".into(),
-        })
-    };
-    let check = |trace: Trace| trace.violated(&mut Reports::new());
-    let spawned = |path: &str| fails(tree(), Healthy).spawned(4, 1, path);
-    let restarted = || spawned("names/monitor");
-    assert!(check(fails(restarted(), Healthy)).is_empty());
-    for near_miss in [
-        fails(spawned("names/driver"), Healthy),
-        fails(restarted(), Degraded),
-        fails(fails(restarted(), Healthy), Healthy),
-    ] {
-        assert_eq!(check(near_miss), ["health_changes"]);
-    }
 }
