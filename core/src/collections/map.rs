@@ -177,11 +177,15 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        self.search_by(|other| other.borrow().cmp(key))
+    }
+
+    fn search_by(&self, compare: impl Fn(&K) -> Ordering) -> Result<Position, Position> {
         let Some((_, later)) = self.chunks.split_first() else {
             return Err(Position::START);
         };
-        let chunk = later.partition_point(|entries| entries[0].0.borrow().cmp(key).is_le());
-        match self.chunks[chunk].binary_search_by(|entry| entry.0.borrow().cmp(key)) {
+        let chunk = later.partition_point(|entries| compare(&entries[0].0).is_le());
+        match self.chunks[chunk].binary_search_by(|entry| compare(&entry.0)) {
             Ok(index) => Ok(Position { chunk, index }),
             Err(index) => Err(Position { chunk, index }),
         }
@@ -221,10 +225,8 @@ impl<K: Ord, V> SortedMap<K, V> {
 
     /// Returns the value whose key `compare` finds equal. It must agree with the order of the keys.
     pub fn get_by(&self, compare: impl Fn(&K) -> Ordering) -> Option<&V> {
-        let (_, later) = self.chunks.split_first()?;
-        let entries = &self.chunks[later.partition_point(|it| compare(&it[0].0).is_le())];
-        let index = entries.binary_search_by(|entry| compare(&entry.0)).ok()?;
-        Some(&entries[index].1)
+        let Position { chunk, index } = self.search_by(compare).ok()?;
+        Some(&self.chunks[chunk][index].1)
     }
 
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>

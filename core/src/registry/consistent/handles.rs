@@ -29,7 +29,8 @@ impl PendingHandles {
         });
     }
 
-    /// Removes the latest request, which has had no effect.
+    /// Removes the latest request, which has had no effect. Its job still has a clone of the
+    /// handle, so no destructor runs.
     pub(super) fn cancel(&mut self, store_key: &store::Key, process: ProcessId) {
         self.remove(store_key, process, |all| all.pop_if(|it| !it.is_superseded));
     }
