@@ -27,13 +27,14 @@ pub(crate) struct Run<'a> {
 
 impl Run<'_> {
     /// Returns the real-time timeout of the run. Groups often hang and get a short timeout:
-    /// if a group was only slow, its members pass individually.
+    /// if a group was only slow, its members pass individually. A single mutant gets more time
+    /// than the run without any, so that a seed that is merely slow catches nothing.
     pub(crate) fn limit_ms(&self) -> u64 {
         let of_group = 500 + self.cost / 10;
-        if self.mutants.len() > 1 {
-            of_group
-        } else {
-            5 * of_group
+        match self.mutants.len() {
+            0 => 5 * of_group,
+            1 => 15 * of_group,
+            _ => of_group,
         }
     }
 
@@ -305,6 +306,15 @@ mod tests {
             on(1) && on(3) || on(4) && run.seed == 19
         });
         assert_eq!(caught(&findings), [(4, "a", 19)]);
+    }
+
+    #[test]
+    fn seed_that_barely_meets_its_timeout_catches_nothing() {
+        let (findings, _) = detect(1, |run| {
+            let needed_ms = run.with(&[]).limit_ms() + run.mutants.len() as u64;
+            run.seed == 3 && needed_ms > run.limit_ms()
+        });
+        assert_eq!(caught(&findings), []);
     }
 
     #[test]
