@@ -355,10 +355,10 @@ async fn transfer_leadership(world: &World, [leader, second, third]: &[Member; 3
             limit,
         })),
     )?;
-    // A target that lacks an entry delays the next one by only one election timeout.
-    let store = raft.store().within(limit);
+    // A target that lacks an entry delays the next one by only two election timeouts.
+    let store = raft.store().within(ms(550));
     store.put(KEY, "").await?;
-    let lagging = raft.transfer_lead(third.id, ms(400));
+    let lagging = raft.transfer_lead(third.id, ms(600));
     let (transferred, written) = join(lagging, store.put(KEY, "")).await;
     written?;
     expect_matches!(

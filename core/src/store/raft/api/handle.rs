@@ -272,8 +272,8 @@ impl<R: Runtime> RaftStore<R> {
     /// immediately if `to` is the leader itself.
     ///
     /// Writes are delayed while the target catches up, and then for at most two election
-    /// timeouts. If it needs more than one election timeout to catch up, writes resume until it
-    /// has the earlier ones, and the next attempt waits twice as long. If the target is not
+    /// timeouts. If the target has not caught up after two election timeouts, writes resume until
+    /// it has the earlier ones, and the next attempt waits twice as long. If the target is not
     /// elected within `limit`, this node remains the leader.
     ///
     /// # Errors

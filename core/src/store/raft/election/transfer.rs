@@ -148,14 +148,14 @@ async fn attempt(
 
 /// Pauses writes, and returns once the target has the whole log. Returns `None` at the deadline.
 ///
-/// A target that is cut off costs one pause of an election timeout. Each further pause follows an
-/// acknowledgement, and is twice as long, so that a target with a slow disk still catches up.
+/// A target that is cut off costs one pause of two election timeouts. Each further pause follows
+/// an acknowledgement, and is twice as long, so that a target with a slow disk still catches up.
 async fn pause_writes(
     replica: &Replica,
     to: NodeId,
     deadline: Timestamp,
 ) -> Result<Option<TransferGuard>, TransferError> {
-    let mut pause = replica.timeouts.election;
+    let mut pause = replica.timeouts.election * 2;
     // The end of the log at the previous pause.
     let mut awaited = 0;
     loop {
