@@ -39,11 +39,11 @@ impl SessionUse {
     }
 }
 
-/// Returns whether a key under a session's lease must end with a request. The session's own key and
-/// its revocation requests may last as long as the lease.
+/// Returns whether a key under a session's lease must end with a request. The session's own key
+/// lasts as long as the lease.
 pub(crate) fn is_request(key: &Key) -> bool {
     let recipe = key.split(|byte| *byte == b'/').nth(1).unwrap_or_default();
-    recipe != b"session" && !recipe.ends_with(b"-wanted")
+    recipe != b"session"
 }
 
 /// Returns whether an entry is that of a grant to this session.
