@@ -62,7 +62,9 @@ impl Reports {
                 findings.violated(COMPLETE_MIGRATION, detail);
             }
         }
-        if let RegistryEvent::BackendSwitched { registry, .. } = event {
+        if let RegistryEvent::BackendSwitched { registry, .. }
+        | RegistryEvent::RegistryStarted { registry, .. } = event
+        {
             // The new backend has its own health state.
             self.health.remove(&(node, registry.clone()));
         }
