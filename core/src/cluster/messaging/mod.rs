@@ -14,6 +14,9 @@
 //! 64 KiB window and credit per receiver. A failed link is never resumed, which gives order and at-
 //! most-once delivery. Its failure fires monitors and kills remote tasks. One `Requester` request
 //! per message would give no order, allow duplicates and cost a packet each.
+//!
+//! Only the driver writes to the network. A caller that wrote its own request would save a tenth of
+//! a call's latency over loopback, but would make a system call under locks that Raft's thread needs.
 
 mod caller;
 mod driver;
