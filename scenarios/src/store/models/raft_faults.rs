@@ -94,7 +94,7 @@ async fn run(world: World) -> Checked {
         Action::Large => large(model, members).await?,
         Action::Stop => stop(&world, members).await?,
         Action::Lease => lease(model, members, &mut rng).await?,
-        Action::TransferLeadership => transfer_leadership(&world, members).await?,
+        Action::TransferLeadership => transfer_leadership(model, members).await?,
         Action::Learner => learner(model, members).await?,
         Action::NoLeader => no_leader(&world, members).await?,
         Action::ForeignCluster => foreign_cluster(&world, members).await?,
@@ -329,8 +329,12 @@ async fn lease(
 }
 
 /// Checks that a leadership transfer to an unreachable member blocks writes and other
-/// transfers until it times out.
-async fn transfer_leadership(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
+/// transfers, but for at most two election timeouts.
+async fn transfer_leadership(
+    model: &mut Model<'_>,
+    [leader, second, third]: &[Member; 3],
+) -> Checked {
+    let world = model.world;
     third.cut(leader);
     third.cut(second);
     let raft = &leader.handle;
@@ -355,12 +359,12 @@ async fn transfer_leadership(world: &World, [leader, second, third]: &[Member; 3
             limit,
         })),
     )?;
-    // A target that lacks an entry delays the next one by only two election timeouts.
+    // From here on, the target also lacks an entry.
     let store = raft.store().within(ms(550));
     store.put(KEY, "").await?;
     let lagging = raft.transfer_lead(third.id, ms(600));
     let (transferred, written) = join(lagging, store.put(KEY, "")).await;
-    written?;
+    model.revision = written?;
     expect_matches!(
         "a transfer to a silent member",
         transferred,

@@ -187,6 +187,21 @@ impl Peers {
         }
     }
 
+    /// Returns `true` if the target confirms that it has all entries of an append already.
+    ///
+    /// A new leader bisects its log for the end of each follower's, and commits nothing meanwhile.
+    /// openraft would send a full batch at every step.
+    async fn has_entries(&self, target: NodeId, rpc: &AppendEntriesRequest<Types>) -> bool {
+        let last = rpc.entries.last().map(|entry| entry.log_id);
+        let is_inherited = last.is_some_and(|last| last.leader_id.term < rpc.vote.leader_id.term);
+        // After any other result, the append itself shows what is wrong.
+        is_inherited
+            && matches!(
+                self.heartbeat(target, rpc.vote, last).await,
+                Ok(AppendEntriesResponse::Success)
+            )
+    }
+
     /// Sends a large append, unless the receiver of its result is dropped.
     async fn append_large(
         self,
@@ -205,6 +220,9 @@ impl Peers {
             let theirs = self.transport.affiliation(target);
             if theirs.and_then(Affiliation::cluster).is_none() {
                 self.heartbeat(target, vote, None).await?;
+            }
+            if self.has_entries(target, &rpc).await {
+                return Ok(AppendEntriesResponse::Success);
             }
             self.append(target, rpc, limit).await
         };
