@@ -111,7 +111,9 @@ impl<'a> Children<'a> {
             self.rebalance_at(Timestamp::MAX);
             self.suggest_moves();
         }
-        let wave_len = runtime.threshold("cluster.host.wave", WAVE_LEN);
+        // This splits any number of moves. Waves of one would allow a busy host only two per second.
+        let half = self.moves.required().div_ceil(2).min(WAVE_LEN);
+        let wave_len = runtime.tuned("cluster.host.wave", WAVE_LEN, half);
         let stopping_max = runtime.tuned("cluster.host.stopping", STOPPING_MAX, 4);
         let is_backlogged = self.writes.is_congested() || self.stopping >= stopping_max;
         for (key, is_optional) in self.moves.take(now, wave_len, is_backlogged) {

@@ -40,6 +40,11 @@ impl Moves {
         self.required.extend([key]);
     }
 
+    /// Returns the number of required moves that wait for a wave.
+    pub(super) fn required(&self) -> usize {
+        self.required.len()
+    }
+
     /// Forgets a child whose instance has exited.
     pub(super) fn forget(&mut self, key: &Key) {
         self.required.remove(key);

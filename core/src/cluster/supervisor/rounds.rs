@@ -21,6 +21,10 @@ impl<T: Ord> Rounds<T> {
         self.current.is_empty() && self.next.is_empty()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.current.len() + self.next.len()
+    }
+
     pub(super) fn extend(&mut self, items: impl IntoIterator<Item = T>) {
         for item in items {
             if !self.current.contains(&item) {
