@@ -301,7 +301,7 @@ impl Wallet {
                 let other = context.system()?.actor::<Self>(&key)?;
                 let other = other.within(Duration::from_millis(20));
                 // Discarded: `send` has checked the result.
-                drop(Self::send(context, &other, (&key, Route::Send), Order::Tip).await);
+                drop(Self::send(context, &other, (&key, Route::FromChild), Order::Tip).await);
             }
             Order::Forward(key) => {
                 let other = context.system()?.actor::<Self>(&key)?;

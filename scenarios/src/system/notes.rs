@@ -110,6 +110,8 @@ pub(super) enum Route {
     Send,
     /// The outbox of the sender's node has.
     Cast,
+    /// Either has, because the send of a cluster child is queued while its receiver moves.
+    FromChild,
     /// The receiver is on the sender's node.
     Local,
 }

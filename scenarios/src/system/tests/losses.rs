@@ -106,10 +106,12 @@ fn crash_accounts_only_for_the_work_that_its_incarnation_holds() {
             .accept(1, "wallets/a", Route::Send)
             .crash(of)
             .ends(send);
-        Run::start()
-            .accept(1, "wallets/a", Route::Cast)
-            .crash(of)
-            .ends(cast);
+        for route in [Route::Cast, Route::FromChild] {
+            Run::start()
+                .accept(1, "wallets/a", route)
+                .crash(of)
+                .ends(cast);
+        }
         Run::start().crash(of).lose(false).ends(state);
     }
     let too_early = Run::start().crash(HOST);
