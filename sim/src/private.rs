@@ -26,7 +26,8 @@ pub use insta;
 pub use crate::run::runtime::tokio_support as tokio;
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.
-// `steadfast-cli` also uses `host`, `isolation` and `selected`, for test files and sweeps.
+// `steadfast-cli` also uses `host`, `isolation` and `selected`, for test files and sweeps, and the
+// `steadfast` command takes its allocator from `isolation`.
 
 pub use crate::run::runtime::sockets::connection::PeerTimeouts;
 pub use crate::run::runtime::sockets::readiness::Readiness;

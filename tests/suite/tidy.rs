@@ -479,6 +479,7 @@ const BANS: &[Ban] = &[
             "sim/host/src/linux/linked.rs",
             "sim/host/src/linux/tracer/sys.rs",
             "sim/host/tests/linux/calls/raw.rs",
+            "sim/src/run/isolation/allocator.rs",
             "sim/src/run/isolation/child.rs",
             "sim/src/run/isolation/libc_io.rs",
             "sim/src/run/runtime/clock/libc_clocks.rs",
