@@ -68,7 +68,8 @@ pub enum SimulationModel {
     /// The seed chooses among the outcomes that Linux allows for crashes, unsynced data and
     /// reads from sockets, and clock faults affect every clock of a node.
     V2,
-    /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`.
+    /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`. An idle tokio runtime
+    /// without timers is rarely polled.
     #[default]
     V3,
 }

@@ -127,6 +127,7 @@ impl<'a> Director<'a> {
                     self.check_systems();
                 }
                 if !must_poll_phases {
+                    self.shared.tokio.wake_dormant();
                     return Poll::Pending;
                 }
                 if phases.as_mut().poll(context).is_ready() {

@@ -151,6 +151,7 @@ impl Wake for Alarm {
             }
             world.lock().fired = several;
         }
+        world.tokio.wake_dormant();
     }
 }
 

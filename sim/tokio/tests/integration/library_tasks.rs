@@ -12,6 +12,9 @@ use std::time::Duration;
 use real_tokio as tokio;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, test};
+use steadfast_tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use steadfast_tokio::net::{TcpListener, TcpStream};
+use steadfast_tokio::sync::Notify;
 use steadfast_tokio::time::{Instant, sleep};
 
 use crate::hosts::failure;
@@ -72,6 +75,42 @@ fn library_tasks_run_as_soon_as_they_are_woken() {
         Ok::<_, TestError>(())
     };
     quick("their_tasks_run_as_soon_as_they_are_woken")
+        .client("client", client)
+        .run_programs();
+}
+
+#[test]
+fn dormant_runtime_is_woken_by_a_timer_a_socket_and_another_node() {
+    static NOTIFY: Notify = Notify::const_new();
+    /// Makes a runtime dormant, and ends between two of its polls.
+    const IDLE: Duration = Duration::from_millis(2_500);
+    let server = || async {
+        let listener = TcpListener::bind("0.0.0.0:1").await?;
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await?;
+            stream.write_u8(1).await?;
+            NOTIFY.notified().await;
+            stream.write_u8(2).await?;
+            pending::<Result<(), TestError>>().await
+        })
+        .await?
+    };
+    let client = || async {
+        let start = Instant::now();
+        sleep(IDLE).await;
+        let mut stream = TcpStream::connect("server:1").await?;
+        stream.read_u8().await?;
+        sleep(IDLE).await;
+        NOTIFY.notify_one();
+        stream.read_u8().await?;
+        sleep(IDLE).await;
+        tokio::time::sleep(MILLISECOND * 300).await;
+        let late = start.elapsed() - 3 * IDLE - MILLISECOND * 300;
+        assert!(late < MILLISECOND * 100, "{late:?}");
+        Ok::<_, TestError>(())
+    };
+    quick("dormant")
+        .host("server", server)
         .client("client", client)
         .run_programs();
 }

@@ -10,4 +10,4 @@ mod std_clocks;
 
 pub(crate) use node_clock::NodeClock;
 pub(crate) use sleep::{NodeSleep, SimulatedSleep, now, unix_time};
-pub(crate) use std_clocks::check_std_clocks;
+pub(crate) use std_clocks::{check_std_clocks, std_clock_reads};

@@ -158,8 +158,8 @@ impl SimRuntime {
     /// The runtime's tasks stop with the incarnation and are not traced. Its timers fire at
     /// most 1 ms late while the node is busy, and 10 ms late while it is idle. The first
     /// timer after a second without any may also be 10 ms late, unless one of the runtime's
-    /// tasks waits for it. A panic in one of its tasks ends the run, unless the test
-    /// ignores lost panics.
+    /// tasks waits for it, or 1 s late if another node sets it. A panic in one of its tasks
+    /// ends the run, unless the test ignores lost panics.
     pub fn start_tokio(&self) -> bool {
         start_tokio(&self.0)
     }

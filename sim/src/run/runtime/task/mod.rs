@@ -1,12 +1,13 @@
 //! Tasks on madsim, each with an identity, an owner and a source location.
 //!
 //! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
-//! `tokio_task` and `tokio_runtime` run plain tokio code on a node, and `library_panics` finds the lost
-//! panics of the latter.
+//! `tokio_task` and `tokio_runtime` run plain tokio code on a node. `library_panics` finds the lost
+//! panics of the latter, and `park` detects when it is idle.
 
 mod current;
 mod library_panics;
 mod live_tasks;
+mod park;
 mod tokio_runtime;
 mod tokio_task;
 

@@ -7,10 +7,9 @@
 //! read simulated time, and a driver task on the node runs it whenever one of its tasks is
 //! woken.
 //!
-//! tokio does not expose its next timer deadline, or whether it has a timer at all, so the
-//! driver also polls it: every millisecond while the node is busy and a library uses the
-//! runtime, and less often otherwise. Without this backoff, polling would take more than
-//! half of the time of a run that uses no such library.
+//! tokio does not expose its next timer deadline, so the driver also polls it: every millisecond
+//! while the node is busy and a library uses the runtime, and less often otherwise. An idle
+//! runtime without a timer is *dormant*, and waits until its node runs or a task is woken.
 //!
 //! The alternative to a real runtime would be to maintain copies of `axum::serve` and of
 //! tonic's server.
@@ -18,7 +17,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -26,6 +25,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 
 use super::current::{current, run_on, swap_current};
 use super::library_panics::{self, check_panics};
+use super::park::Parks;
 use crate::plan::SimulationModel;
 use crate::run::runtime::ownership::{Group, recount};
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
@@ -39,6 +39,13 @@ const POLL_INTERVAL_MAX: u64 = 10_000_000;
 
 /// The maximum timer lateness in a long wait, if a library has ever used the runtime.
 const RESOLUTION_IN_USE_MAX: u64 = 1_000_000_000;
+
+/// The idle time after which a runtime may become dormant.
+const DORMANT_AFTER: u64 = 100_000_000;
+
+/// The interval at which a dormant runtime is polled. Another node can set one of its timers, by
+/// polling a future that the two share.
+const POLL_INTERVAL_DORMANT: u64 = 1_000_000_000;
 
 /// The time for which a runtime counts as in use after one of its timers woke a task.
 const IN_USE_DURATION: u64 = 1_000_000_000;
@@ -61,13 +68,16 @@ pub(crate) struct TokioRuntime {
     used_until: AtomicU64,
     /// Whether [`start_tokio`] has been called.
     is_requested: AtomicBool,
+    is_dormant: AtomicBool,
 }
 
 impl TokioRuntime {
     /// Notes that code of the node ran, which may have woken a task or set a timer.
     fn node_ran(&self, now: u64) {
         self.active.store(now, Ordering::Relaxed);
-        if self.is_used(now) && self.next_poll.load(Ordering::Relaxed) > now + POLL_INTERVAL_MIN {
+        if self.is_dormant.load(Ordering::Relaxed)
+            || self.is_used(now) && self.next_poll.load(Ordering::Relaxed) > now + POLL_INTERVAL_MIN
+        {
             self.wake_driver();
         } else {
             self.wakers_ran();
@@ -80,6 +90,10 @@ impl TokioRuntime {
         if self.metrics.global_queue_depth() > 0 {
             self.wake_driver();
         }
+    }
+
+    fn idle_time(&self, now: u64) -> u64 {
+        now.saturating_sub(self.active.load(Ordering::Relaxed))
     }
 
     /// Returns whether the runtime has tasks or has recently had timers.
@@ -120,6 +134,18 @@ impl TokioRuntimes {
         if self.any.load(Ordering::Relaxed) {
             for runtime in self.runtimes.lock().iter() {
                 runtime.wakers_ran();
+            }
+        }
+    }
+
+    /// Like [`wakers_ran`](Self::wakers_ran), for the runtimes that no periodic poll is about to
+    /// run.
+    pub(crate) fn wake_dormant(&self) {
+        if self.any.load(Ordering::Relaxed) {
+            for runtime in self.runtimes.lock().iter() {
+                if runtime.is_dormant.load(Ordering::Relaxed) {
+                    runtime.wakers_ran();
+                }
             }
         }
     }
@@ -172,12 +198,9 @@ fn create(instance: &Arc<NodeInstance>) {
     if instance.tokio.get().is_some() || !instance.is_alive() {
         return;
     }
-    let parked = Arc::new(ParkSignal::default());
-    let callback = parked.clone();
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .on_thread_park(move || callback.on_park())
-        .build();
+    let mut builder = Builder::new_current_thread();
+    let parks = Parks::of(&mut builder);
+    let runtime = builder.enable_time().build();
     // Without threads and sockets, building needs no operating-system resources.
     let Ok(runtime) = runtime else { return };
     let tokio_runtime = Arc::new(TokioRuntime {
@@ -189,6 +212,7 @@ fn create(instance: &Arc<NodeInstance>) {
         poll_start: AtomicU64::new(0),
         used_until: AtomicU64::new(0),
         is_requested: AtomicBool::new(false),
+        is_dormant: AtomicBool::new(false),
     });
     if instance.tokio.set(tokio_runtime.clone()).is_err() {
         return;
@@ -199,7 +223,7 @@ fn create(instance: &Arc<NodeInstance>) {
         current: Some(SimRuntime(instance.clone())),
         tokio_runtime,
         runtime: Some(runtime),
-        parked,
+        parks,
         poll_timer: None,
         counted: 0,
     };
@@ -215,6 +239,7 @@ pub(super) fn within<T>(instance: &NodeInstance, work: impl FnOnce() -> T) -> T 
     if let Some(tokio) = instance.tokio.get() {
         tokio.node_ran(instance.shared.now());
     }
+    instance.shared.tokio.wake_dormant();
     result
 }
 
@@ -268,7 +293,7 @@ struct Driver {
     tokio_runtime: Arc<TokioRuntime>,
     /// Taken when the driver is dropped.
     runtime: Option<Runtime>,
-    parked: Arc<ParkSignal>,
+    parks: Parks,
     poll_timer: Option<WorldSleep>,
     /// The number of the runtime's tasks in the census.
     counted: usize,
@@ -294,6 +319,9 @@ impl Future for Driver {
         if tokio_runtime.metrics.global_queue_depth() > 0 {
             tokio_runtime.active.store(now, Ordering::Relaxed);
         }
+        // The number of polls affects the schedule, which earlier models must keep.
+        let may_be_dormant = tokio_runtime.idle_time(now) >= DORMANT_AFTER
+            && shared.lock().model >= SimulationModel::V3;
         // `run_on` would mark the node as active, so it would never become idle.
         swap_current(&mut this.current);
         // A start time of 0 would mean that no poll is in progress.
@@ -302,7 +330,12 @@ impl Future for Driver {
             .store(now.max(1), Ordering::Relaxed);
         let metrics = &tokio_runtime.metrics;
         check_panics(instance, metrics, || {
-            runtime.block_on(this.parked.until_idle(metrics));
+            runtime.block_on(async {
+                if may_be_dormant {
+                    this.parks.calibrate(metrics).await;
+                }
+                this.parks.until_idle(metrics).await;
+            });
         });
         tokio_runtime.poll_start.store(0, Ordering::Relaxed);
         swap_current(&mut this.current);
@@ -318,8 +351,15 @@ impl Future for Driver {
             );
         }
         shared.restore_time(outer_time);
-        let idle = now.saturating_sub(tokio_runtime.active.load(Ordering::Relaxed));
-        let interval = if tokio_runtime.is_used(now) {
+        let idle = tokio_runtime.idle_time(now);
+        let is_dormant = may_be_dormant && this.parks.had_no_timer();
+        tokio_runtime
+            .is_dormant
+            .store(is_dormant, Ordering::Relaxed);
+        shared.tokio.wake_dormant();
+        let interval = if is_dormant {
+            POLL_INTERVAL_DORMANT
+        } else if tokio_runtime.is_used(now) {
             (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
         } else {
             POLL_INTERVAL_MAX
@@ -345,38 +385,5 @@ impl Drop for Driver {
         if let Some(runtime) = self.runtime.take() {
             run_on(&self.instance, || runtime.shutdown_background());
         }
-    }
-}
-
-/// Detects when the runtime is idle.
-#[derive(Default)]
-struct ParkSignal {
-    times: AtomicU32,
-    waiting: Mutex<Option<Waker>>,
-}
-
-impl ParkSignal {
-    /// Called when the runtime is about to park. The wake-up keeps it from blocking.
-    fn on_park(&self) {
-        library_panics::on_park();
-        self.times.fetch_add(1, Ordering::Relaxed);
-        if let Some(waiting) = self.waiting.lock().take() {
-            waiting.wake();
-        }
-    }
-
-    /// Waits until the runtime has become idle and then processed its timers. Tasks woken
-    /// by those timers also run, until it is idle again.
-    fn until_idle<'a>(&'a self, metrics: &'a RuntimeMetrics) -> impl Future<Output = ()> + 'a {
-        self.times.store(0, Ordering::Relaxed);
-        std::future::poll_fn(|context| {
-            let times = self.times.load(Ordering::Relaxed);
-            // The timers fire during the first park. Only tasks that they wake need a second one.
-            if times >= 2 || times == 1 && metrics.num_alive_tasks() == 0 {
-                return Poll::Ready(());
-            }
-            *self.waiting.lock() = Some(context.waker().clone());
-            Poll::Pending
-        })
     }
 }
