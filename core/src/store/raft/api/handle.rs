@@ -273,8 +273,8 @@ impl<R: Runtime> RaftStore<R> {
     ///
     /// Writes are delayed while the target catches up, and then for at most two election
     /// timeouts. If the target has not caught up after two election timeouts, writes resume until
-    /// it has the earlier ones, and the next attempt waits twice as long. If the target is not
-    /// elected within `limit`, this node remains the leader.
+    /// it has replicated the entries from before that pause, and the next pause may be twice as
+    /// long. If the target is not elected within `limit`, this node remains the leader.
     ///
     /// # Errors
     ///

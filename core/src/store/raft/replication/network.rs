@@ -194,8 +194,12 @@ impl Peers {
     async fn has_entries(&self, target: NodeId, rpc: &AppendEntriesRequest<Types>) -> bool {
         let last = rpc.entries.last().map(|entry| entry.log_id);
         let is_inherited = last.is_some_and(|last| last.leader_id.term < rpc.vote.leader_id.term);
+        // A follower that is catching up receives consecutive batches, which a probe would delay.
+        let previous = rpc.prev_log_id.map(|log_id| log_id.index);
+        let is_bisecting = previous > self.followers.acknowledged(rpc.vote, target.0);
         // After any other result, the append itself shows what is wrong.
         is_inherited
+            && is_bisecting
             && matches!(
                 self.heartbeat(target, rpc.vote, last).await,
                 Ok(AppendEntriesResponse::Success)
