@@ -90,11 +90,16 @@ impl Driver<'_> {
                 Either::Left(end) => end,
                 Either::Right(Either::Left(never) | Either::Right(never)) => match never {},
             };
-            let lost = self.shared.step(|view| {
+            let (lost, jobs) = self.shared.step(|view| {
                 let entries = view.own_count();
                 let lost = (view.role == Role::Active).then_some(entries);
-                (lost, view.session_lost())
+                // Changes queued under an expired session cannot succeed.
+                let jobs = std::mem::take(&mut view.queue);
+                ((lost, jobs), view.session_lost())
             });
+            // The destructor of a job's handle may use the registry. Its caller must also have
+            // received its exit signal before the request fails.
+            drop(jobs);
             if let Some(entries) = lost {
                 let registry = self.shared.host.registry().clone();
                 let error = ConsistencyError::SessionLost {
@@ -132,15 +137,17 @@ impl Driver<'_> {
 
     /// Closes the session, which releases all names of this node.
     async fn close(&self) {
-        let session = self.shared.step(|view| {
+        let (session, jobs) = self.shared.step(|view| {
             view.driven = false;
+            let jobs = std::mem::take(&mut view.queue);
             let session = view.session;
             let mut effects = view.session_lost();
             // This is a requested shutdown: the caller that stops the registry decides what
             // happens to the holders.
             effects.exits.clear();
-            (session, effects)
+            ((session, jobs), effects)
         });
+        drop(jobs);
         if let Some(lease) = session {
             // If revocation fails, the lease expires on its own.
             drop(self.store.within(CLOSE_TIMEOUT).revoke(lease).await);

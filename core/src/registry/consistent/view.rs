@@ -79,8 +79,6 @@ pub(super) struct Effects {
     pub(super) after: Option<RegistryEvent>,
     /// Handles to drop once the view is unlocked, because a destructor may call the registry.
     pub(super) _discarded: PendingHandles,
-    /// Jobs to drop with them, which fails the requests of their callers.
-    pub(super) _failed: VecDeque<Job>,
 }
 
 /// The local view and the queue of requested changes.
@@ -288,7 +286,6 @@ impl View {
         // A request of an ended session cannot create a visible registration.
         let mut out = Effects {
             _discarded: std::mem::take(&mut self.handles),
-            _failed: std::mem::take(&mut self.queue),
             ..Effects::default()
         };
         if self.role == Role::Retired {
