@@ -110,7 +110,8 @@ pub(super) enum Route {
     Send,
     /// The outbox of the sender's node has.
     Cast,
-    /// Either has, because the send of a cluster child is queued while its receiver moves.
+    /// The mailbox or the outbox has accepted it: a cluster child's send is queued while its
+    /// receiver moves.
     FromChild,
     /// The receiver is on the sender's node.
     Local,

@@ -111,7 +111,8 @@ impl<'a> Children<'a> {
             self.rebalance_at(Timestamp::MAX);
             self.suggest_moves();
         }
-        // This splits any number of moves. Waves of one would allow a busy host only two per second.
+        // The fault point splits any number of moves. With waves of one child, a busy host would
+        // move only two per second.
         let half = self.moves.required().div_ceil(2).min(WAVE_LEN);
         let wave_len = runtime.tuned("cluster.host.wave", WAVE_LEN, half);
         let stopping_max = runtime.tuned("cluster.host.stopping", STOPPING_MAX, 4);

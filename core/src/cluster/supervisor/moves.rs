@@ -80,7 +80,7 @@ impl Moves {
         is_backlogged: bool,
     ) -> Vec<(Key, bool)> {
         let mut keys = Vec::new();
-        if !is_backlogged && self.required.is_empty() {
+        if !is_backlogged && self.required.is_empty() || now >= self.progress_at + STALL_MAX {
             // A child that has stayed on this host is never released.
             self.unsettled.clear();
         }
@@ -88,7 +88,7 @@ impl Moves {
             return keys;
         }
         self.wave_at = now + WAVE_INTERVAL;
-        if !is_backlogged || self.unsettled.is_empty() || now >= self.progress_at + STALL_MAX {
+        if !is_backlogged || self.unsettled.is_empty() {
             for key in std::iter::from_fn(|| self.required.pop()).take(wave_len) {
                 self.unsettled.insert(key.clone());
                 keys.push((key, false));

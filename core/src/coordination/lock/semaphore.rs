@@ -103,7 +103,7 @@ impl<R: Runtime> Semaphore<R> {
 
     /// Requests that all current holders release their permits, notifying them through
     /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
-    /// holders notified. The request persists for as long as the holder has the lock.
+    /// holders notified. The request persists for as long as the holder has its permits.
     ///
     /// # Errors
     ///
