@@ -22,6 +22,8 @@ struct Follower {
     last_sent: Option<Timestamp>,
     /// The last index that it has acknowledged.
     acknowledged: Option<u64>,
+    /// The lowest index that a probe has not found in its log.
+    lacked: Option<u64>,
     /// Set if it has been sent a snapshot.
     hold: Option<Hold>,
     /// Whether it has installed a snapshot, and has not reached the commit index since.
@@ -68,6 +70,17 @@ impl Followers {
                 }
             }
         });
+    }
+
+    /// Records that a probe has not found the entry `index`, which precedes any earlier such entry.
+    pub(crate) fn lacks(&self, vote: Vote, node: u32, index: u64) {
+        self.with(vote, node, |follower| follower.lacked = Some(index));
+    }
+
+    /// Returns `true` if a probe has not found this entry, or one before it.
+    pub(crate) fn has_lacked(&self, vote: Vote, node: u32, index: u64) -> bool {
+        let lacked = self.with(vote, node, |follower| follower.lacked).flatten();
+        lacked.is_some_and(|lacked| lacked <= index)
     }
 
     /// Records the progress of a snapshot transfer, after which the node needs the entries that

@@ -189,21 +189,25 @@ impl Peers {
 
     /// Returns `true` if the target confirms that it has all entries of an append already.
     ///
-    /// A new leader bisects its log for the end of each follower's, and commits nothing meanwhile.
-    /// openraft would send a full batch at every step.
+    /// A new leader does not know where a follower's log ends. openraft resends entries from far
+    /// before that end, and commits nothing meanwhile.
     async fn has_entries(&self, target: NodeId, rpc: &AppendEntriesRequest<Types>) -> bool {
-        let last = rpc.entries.last().map(|entry| entry.log_id);
-        let is_inherited = last.is_some_and(|last| last.leader_id.term < rpc.vote.leader_id.term);
-        // A follower that is catching up receives consecutive batches, which a probe would delay.
-        let previous = rpc.prev_log_id.map(|log_id| log_id.index);
-        let is_bisecting = previous > self.followers.acknowledged(rpc.vote, target.0);
+        let vote = rpc.vote;
+        let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
+            return false;
+        };
+        let is_inherited = last.leader_id.term < vote.leader_id.term;
+        if !is_inherited || self.followers.has_lacked(vote, target.0, last.index) {
+            return false;
+        }
+        let probed = self.heartbeat(target, vote, Some(last)).await;
         // After any other result, the append itself shows what is wrong.
-        is_inherited
-            && is_bisecting
-            && matches!(
-                self.heartbeat(target, rpc.vote, last).await,
-                Ok(AppendEntriesResponse::Success)
-            )
+        let has_entries = matches!(probed, Ok(AppendEntriesResponse::Success));
+        if !has_entries {
+            // A probe before every batch would halve the rate at which the follower catches up.
+            self.followers.lacks(vote, target.0, last.index);
+        }
+        has_entries
     }
 
     /// Sends a large append, unless the receiver of its result is dropped.
