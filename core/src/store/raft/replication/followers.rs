@@ -73,7 +73,7 @@ impl Followers {
     }
 
     /// Records that a probe has not found the entry `index`, which precedes any earlier such entry.
-    pub(crate) fn lacks(&self, vote: Vote, node: u32, index: u64) {
+    pub(crate) fn record_missing(&self, vote: Vote, node: u32, index: u64) {
         self.with(vote, node, |follower| follower.lacked = Some(index));
     }
 

@@ -201,13 +201,12 @@ impl Peers {
             return false;
         }
         let probed = self.heartbeat(target, vote, Some(last)).await;
-        // After any other result, the append itself shows what is wrong.
-        let has_entries = matches!(probed, Ok(AppendEntriesResponse::Success));
-        if !has_entries {
+        if matches!(probed, Ok(AppendEntriesResponse::Conflict)) {
             // A probe before every batch would halve the rate at which the follower catches up.
-            self.followers.lacks(vote, target.0, last.index);
+            self.followers.record_missing(vote, target.0, last.index);
         }
-        has_entries
+        // After any other result, the append itself shows what is wrong.
+        matches!(probed, Ok(AppendEntriesResponse::Success))
     }
 
     /// Sends a large append, unless the receiver of its result is dropped.
