@@ -30,6 +30,9 @@ pub(crate) trait FailureBook: Send + Sync {
     /// Emits evidence if the runtime is audited.
     fn attest(&self, evidence: FailureEvidence);
 
+    /// Attests a subject of the next incident.
+    fn attest_concern(&self, concern: &Concern);
+
     /// Returns the process that is being polled on this thread.
     fn current_process(&self) -> Option<ProcessId>;
 }
@@ -63,7 +66,7 @@ struct Unsettled {
 impl Unsettled {
     fn report(&self, severity: Severity, log_state: LogState) {
         for concern in &self.concerns {
-            self.sink.attest(FailureEvidence::About(concern.clone()));
+            self.sink.attest_concern(concern);
         }
         let incident = Event::Failure(FailureEvent::Incident {
             severity,

@@ -566,6 +566,25 @@ fn assert_released_items_remain(lines: &BTreeSet<String>) {
     );
 }
 
+/// Asserts that an exhaustive `match` on an enum of the last release still compiles.
+fn assert_exhaustive_enums_have_not_grown(lines: &BTreeSet<String>) {
+    let released: BTreeSet<&str> = include_str!("public_items_released.txt").lines().collect();
+    let exhaustive = released.iter().filter(|it| !it.contains("non_exhaustive"));
+    let prefixes: Vec<String> = exhaustive
+        .filter_map(|line| line.strip_prefix("enum ")?.split([' ', '<']).next())
+        .map(|path| format!("variant {path}::"))
+        .collect();
+    let added: Vec<&String> = lines
+        .iter()
+        .filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)))
+        .filter(|line| !released.contains(line.as_str()))
+        .collect();
+    assert!(
+        added.is_empty(),
+        "these variants extend released, exhaustive enums: {added:#?}"
+    );
+}
+
 #[test]
 fn public_items_match_the_list() {
     let mut lines = BTreeSet::new();
@@ -573,6 +592,7 @@ fn public_items_match_the_list() {
         Source::read(folder).list(name, &mut lines);
     }
     assert_released_items_remain(&lines);
+    assert_exhaustive_enums_have_not_grown(&lines);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("suite/public_items.txt");
     if env::var_os(UPDATE).is_some() {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();

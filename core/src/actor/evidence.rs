@@ -15,7 +15,8 @@ use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::audit::{
-    ActorEvidence, ActorFact, EncodedValue, Evidence, STEPS_TARGET, UpgradeEvidence,
+    ActorEvidence, ActorFact, EncodedValue, Evidence, ExtendedEvidence, STEPS_TARGET,
+    UpgradeEvidence,
 };
 use crate::runtime::{AnyRuntime, Identity as _, Observer as _};
 
@@ -35,9 +36,9 @@ pub(super) fn attest_fact<A>(
     actor_type: &'static str,
     observe: impl FnOnce() -> (Label, ActorFact),
 ) {
-    runtime.attest(|| {
+    runtime.attest_extended(|| {
         let (key, fact) = observe();
-        Evidence::Upgrade(UpgradeEvidence::Actor {
+        ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
             node: runtime.node(),
             actor_type,
             key,

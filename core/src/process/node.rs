@@ -23,7 +23,7 @@ use crate::collections::SortedSet;
 use crate::event::{Event, ProcessEvent};
 use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
-use crate::runtime::audit::{Concern, FailureEvidence};
+use crate::runtime::audit::{Concern, ExtendedEvidence, FailureEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner};
 use crate::sync::{Mutex, RwLock};
 use crate::telemetry::{Reporter, spans};
@@ -691,6 +691,11 @@ impl FailureBook for Node {
 
     fn attest(&self, evidence: FailureEvidence) {
         self.0.runtime.attest_failure(evidence);
+    }
+
+    fn attest_concern(&self, concern: &Concern) {
+        let about = || ExtendedEvidence::About(concern.clone());
+        self.0.runtime.attest_extended(about);
     }
 
     fn current_process(&self) -> Option<ProcessId> {

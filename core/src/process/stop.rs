@@ -7,7 +7,7 @@ use super::node::Node;
 use super::table::Watcher;
 use crate::collections::SortedSet;
 use crate::label::Label;
-use crate::runtime::audit::{Concern, Evidence, FailureEvidence};
+use crate::runtime::audit::{Concern, ExtendedEvidence};
 use crate::runtime::{BoxFuture, Identity as _, timeout};
 use crate::sync::Mutex;
 use crate::types::{ExitReason, Member, ProcessId};
@@ -220,16 +220,14 @@ impl Node {
             return;
         }
         let runtime = self.runtime();
-        runtime.attest(|| {
-            Evidence::Failure(FailureEvidence::Lost {
-                by: Member {
-                    node: runtime.node(),
-                    incarnation: runtime.incarnation(),
-                },
-                subject: subject.clone(),
-                states: loss.states,
-                messages: loss.messages,
-            })
+        runtime.attest_extended(|| ExtendedEvidence::Lost {
+            by: Member {
+                node: runtime.node(),
+                incarnation: runtime.incarnation(),
+            },
+            subject: subject.clone(),
+            states: loss.states,
+            messages: loss.messages,
         });
         self.stopping().count(subject, loss);
     }

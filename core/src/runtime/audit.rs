@@ -33,6 +33,27 @@ pub enum Evidence {
     Cluster(ClusterEvidence),
     /// Evidence about the user's actors.
     Actor(ActorEvidence),
+}
+
+/// The kinds of evidence that the exhaustive enums under [`Evidence`] cannot gain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExtendedEvidence {
+    /// A subject of the next incident.
+    About(Concern),
+    /// A node has accounted for work that it had accepted, and neither done nor passed on.
+    Lost {
+        /// The node.
+        by: Member,
+        /// The receiver of the work.
+        subject: Concern,
+        /// The number of states with a change that was not stored.
+        states: usize,
+        /// The number of messages.
+        messages: usize,
+    },
+    /// The cluster supervisor of a node has changed its mode. Emitted only for a report.
+    Mode(String),
     /// Evidence about the compatibility of two releases of the user's service.
     Upgrade(UpgradeEvidence),
 }
@@ -95,8 +116,6 @@ pub enum ActorFact {
 /// Evidence about the user's actors. `actor` is the name of a Rust type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ActorEvidence {
-    /// The cluster supervisor of a node has changed its mode. Emitted only for a report.
-    Mode(String),
     /// An instance has started.
     Started {
         /// The actor.
@@ -336,21 +355,8 @@ pub enum FailureEvidence {
         /// Whether the thread is unwinding.
         panicking: bool,
     },
-    /// Never emitted: see [`About`](Self::About).
+    /// Never emitted: see [`ExtendedEvidence::About`].
     Concerns(Label),
-    /// A subject of the next incident.
-    About(Concern),
-    /// A node has accounted for work that it had accepted, and neither done nor passed on.
-    Lost {
-        /// The node.
-        by: Member,
-        /// The receiver of the work.
-        subject: Concern,
-        /// The number of states with a change that was not stored.
-        states: usize,
-        /// The number of messages.
-        messages: usize,
-    },
     /// The failure is about to be escalated, because a link has carried it.
     Linked {
         /// The failure.
@@ -430,6 +436,13 @@ impl AnyRuntime {
         }
     }
 
+    /// Like [`attest`](Self::attest), for the other kinds of evidence.
+    pub(crate) fn attest_extended(&self, evidence: impl FnOnce() -> ExtendedEvidence) {
+        if self.is_audited() {
+            self.audit_extended(&evidence());
+        }
+    }
+
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
@@ -439,7 +452,7 @@ impl AnyRuntime {
     #[cfg(not(steadfast_minimal))]
     pub(crate) fn attest_mode(&self, text: std::fmt::Arguments<'_>) {
         if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
-            self.attest(|| Evidence::Actor(ActorEvidence::Mode(text.to_string())));
+            self.attest_extended(|| ExtendedEvidence::Mode(text.to_string()));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A runtime's node identity and event observer.
 
-use super::audit::Evidence;
+use super::audit::{Evidence, ExtendedEvidence};
 use crate::event::Event;
 use crate::types::ProcessId;
 pub use crate::types::{Incarnation, NodeId};
@@ -71,7 +71,7 @@ pub trait Observer {
     fn sometimes(&self, _name: &'static str, _condition: bool) {}
 
     /// Returns `true` if [`audit`](Self::audit) consumes evidence. Must be constant. A
-    /// runtime that wraps another forwards both methods or neither.
+    /// runtime that wraps another forwards all three methods or none.
     #[doc(hidden)]
     fn is_audited(&self) -> bool {
         false
@@ -80,4 +80,8 @@ pub trait Observer {
     /// Receives evidence for the simulator's checkers, in order with the events.
     #[doc(hidden)]
     fn audit(&self, _evidence: &Evidence) {}
+
+    /// Like [`audit`](Self::audit), for the other kinds of evidence.
+    #[doc(hidden)]
+    fn audit_extended(&self, _evidence: &ExtendedEvidence) {}
 }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use steadfast::__private::audit::{Evidence, FailureEvidence};
+use steadfast::__private::audit::{Evidence, ExtendedEvidence, FailureEvidence};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::membership::Member;
@@ -297,14 +297,19 @@ impl Checker for Oracle {
         let (rules, mut case) = self.split();
         if let Evidence::Failure(FailureEvidence::Settling { by, .. }) = evidence {
             rules.incidents.check(*by, &mut case);
-        } else if let Evidence::Failure(FailureEvidence::About(subject)) = evidence {
+        }
+    }
+
+    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
+        let (rules, mut case) = self.split();
+        if let ExtendedEvidence::About(subject) = evidence {
             rules.incidents.concerns.push(subject.clone());
-        } else if let Evidence::Failure(FailureEvidence::Lost {
+        } else if let ExtendedEvidence::Lost {
             by,
             subject,
             states,
             messages,
-        }) = evidence
+        } = evidence
         {
             let report = Report {
                 by: *by,

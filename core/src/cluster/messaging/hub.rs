@@ -24,7 +24,9 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
-use crate::runtime::audit::{ClusterEvidence, Concern, Evidence, UpgradeEvidence};
+use crate::runtime::audit::{
+    ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
+};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
@@ -188,8 +190,8 @@ impl Hub {
     /// Attests that this node has rejected a message or reply because of its type.
     pub(super) fn attest_incompatible(&self, from: NodeId, name: &str, error: &dyn Display) {
         let runtime = self.runtime();
-        runtime.attest(|| {
-            Evidence::Upgrade(UpgradeEvidence::Incompatible {
+        runtime.attest_extended(|| {
+            ExtendedEvidence::Upgrade(UpgradeEvidence::Incompatible {
                 from,
                 to: runtime.node(),
                 name: name.to_owned().into(),

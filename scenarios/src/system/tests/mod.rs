@@ -6,7 +6,7 @@ mod losses;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::audit::{Concern, Evidence, FailureEvidence};
+use steadfast::__private::audit::{Concern, Evidence, ExtendedEvidence, FailureEvidence};
 use steadfast::event::{Event, FailureEvent, ProcessEvent, StoreEvent};
 use steadfast::failure::Severity;
 use steadfast::membership::Member;
@@ -90,8 +90,13 @@ impl Run {
         self
     }
 
+    fn extended(mut self, evidence: ExtendedEvidence) -> Self {
+        self.0.audit_extended(0, &evidence);
+        self
+    }
+
     fn about(self, concern: Concern) -> Self {
-        self.evidence(FailureEvidence::About(concern))
+        self.extended(ExtendedEvidence::About(concern))
     }
 
     fn lead(self, node: u32) -> Self {

@@ -244,7 +244,7 @@ impl Checker for ErrorAccounting {
                 });
                 return;
             }
-            E::Concerns(_) | E::About(_) | E::Lost { .. } => return,
+            E::Concerns(_) => return,
             E::Linked { failure, .. } | E::InTransit(failure) | E::Received(failure) => {
                 (failure.node, failure.incarnation)
             }

@@ -1,6 +1,6 @@
 //! The events of a run, the checkers' findings, and the outcome.
 
-use steadfast::__private::audit::Evidence;
+use steadfast::__private::audit::{Evidence, ExtendedEvidence};
 use steadfast::runtime::NodeId;
 
 #[cfg(not(steadfast_minimal))]
@@ -88,13 +88,22 @@ impl Journal {
     /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
         if !self.is_closed() {
-            #[cfg(not(steadfast_minimal))]
-            if let Evidence::Upgrade(evidence) = evidence {
-                self.releases.audit(time, evidence);
-            }
             self.findings.requests.audit(time, evidence);
             for checker in &mut self.checkers {
                 checker.audit(time, evidence);
+            }
+        }
+    }
+
+    /// Like [`audit`](Self::audit), for the other kinds of evidence.
+    pub(crate) fn audit_extended(&mut self, time: u64, evidence: &ExtendedEvidence) {
+        if !self.is_closed() {
+            #[cfg(not(steadfast_minimal))]
+            if let ExtendedEvidence::Upgrade(evidence) = evidence {
+                self.releases.audit(time, evidence);
+            }
+            for checker in &mut self.checkers {
+                checker.audit_extended(time, evidence);
             }
         }
     }

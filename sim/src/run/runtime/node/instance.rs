@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
-use steadfast::__private::audit::Evidence;
+use steadfast::__private::audit::{Evidence, ExtendedEvidence};
 use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
@@ -17,7 +17,7 @@ use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::faults::fault_point;
-use crate::run::runtime::ownership::on_evidence;
+use crate::run::runtime::ownership::{on_evidence, on_mode};
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
 use crate::run::runtime::{Shared, SimFiles};
 use crate::trace::{RunEvent, TaskId, TraceEvent};
@@ -268,6 +268,19 @@ impl Observer for SimRuntime {
                 on_evidence(&mut state, now, self.0.node, evidence);
             } else {
                 state.journal.audit(now, evidence);
+            }
+        }
+    }
+
+    fn audit_extended(&self, evidence: &ExtendedEvidence) {
+        if self.0.is_alive() {
+            let shared = &self.0.shared;
+            let now = shared.now();
+            let mut state = shared.lock();
+            if let ExtendedEvidence::Mode(mode) = evidence {
+                on_mode(&mut state, now, self.0.node, mode);
+            } else {
+                state.journal.audit_extended(now, evidence);
             }
         }
     }

@@ -102,6 +102,19 @@ fn site(actor: &'static str) -> Site {
     Site::named(actor.split('<').next().unwrap_or(actor))
 }
 
+/// Annotates a change of the cluster supervisor's mode.
+pub(crate) fn on_mode(state: &mut State, now: u64, node: NodeId, mode: &str) {
+    annotate(state, now, node, || {
+        ProgramEvent::Log(Log {
+            level: Level::Info,
+            target: "steadfast::cluster".to_owned(),
+            line: None,
+            spans: Vec::new(),
+            fields: Fields(vec![("message".to_owned(), mode.to_owned())]),
+        })
+    });
+}
+
 pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
     let actors = &mut state.actors;
     match evidence {
@@ -146,15 +159,6 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
                 recount(state, now, node, group, |count| count.saturating_sub(1));
             }
         }
-        ActorEvidence::Mode(text) => annotate(state, now, node, || {
-            ProgramEvent::Log(Log {
-                level: Level::Info,
-                target: "steadfast::cluster".to_owned(),
-                line: None,
-                spans: Vec::new(),
-                fields: Fields(vec![("message".to_owned(), text.clone())]),
-            })
-        }),
         ActorEvidence::Step { actor, key, parts } => annotate(state, now, node, || {
             let path = site(actor).place;
             let parts: Vec<String> = parts

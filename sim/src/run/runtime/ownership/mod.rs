@@ -29,7 +29,7 @@ mod verdict;
 mod wait;
 
 pub(crate) use actors::check_encodings;
-pub(super) use actors::{Actors, on_evidence, on_exit, on_register, on_spawn};
+pub(super) use actors::{Actors, on_evidence, on_exit, on_mode, on_register, on_spawn};
 pub use census::Census;
 pub(super) use census::{Counts, Group, clear_counts, recount};
 pub(super) use finding::Findings;
