@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use steadfast_scenarios::{catalogue, command_line, specimens};
-use steadfast_sim::__private::isolation::CachingAllocator;
+use steadfast_sim::__private::CachingAllocator;
 
 #[global_allocator]
 static ALLOCATOR: CachingAllocator = CachingAllocator;

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::fault::{Swarm, Target};
+use crate::fault::{Fault, Swarm, Target};
 use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
@@ -27,8 +27,9 @@ pub use crate::run::runtime::tokio_support as tokio;
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.
 // `steadfast-cli` also uses `host`, `isolation` and `selected`, for test files and sweeps, and the
-// `steadfast` command takes its allocator from `isolation`.
+// `steadfast` command uses the allocator.
 
+pub use crate::run::isolation::allocator::CachingAllocator;
 pub use crate::run::runtime::sockets::connection::PeerTimeouts;
 pub use crate::run::runtime::sockets::readiness::Readiness;
 pub use crate::run::{host_support as host, isolation};
@@ -89,8 +90,8 @@ pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, boo
 }
 
 // For `steadfast-scenarios`, which generates the manual's list of invariants, attributes failures to
-// objects, checks histories and disks, waits for events and stops whole systems. `steadfast-host`
-// also declares `Names`.
+// objects and faults, checks histories and disks, waits for events and stops whole systems.
+// `steadfast-host` also declares `Names`.
 
 pub use crate::check::catalogue::names;
 pub use crate::check::framework::{DiskChange, FileVersion, FileVersions, Names};
@@ -111,6 +112,10 @@ pub mod notes {
         ServiceStateNote, StatusNote, SupervisorAnswer, SupervisorCall, SupervisorNote,
         SupervisorRefusal, SupervisorRules,
     };
+}
+
+pub const fn is_disruptive(fault: Fault) -> bool {
+    fault.is_disruptive()
 }
 
 pub fn next_event(

@@ -13,7 +13,7 @@
 //! Two things can still differ between runs of one executable: the results of system calls
 //! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
 
-mod allocator;
+pub(crate) mod allocator;
 mod child;
 mod hints;
 mod isolate;
@@ -24,7 +24,6 @@ mod relay;
 #[cfg(test)]
 mod tests;
 
-pub use allocator::CachingAllocator;
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
