@@ -17,7 +17,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -115,6 +115,8 @@ pub(crate) struct TokioRuntimes {
     /// Whether there are any; most worlds have none.
     any: AtomicBool,
     runtimes: Mutex<Vec<Arc<TokioRuntime>>>,
+    /// The number of dormant runtimes, which spares a busy world a scan after every poll.
+    dormant: AtomicUsize,
     /// The minimum interval of periodic polls.
     resolution: AtomicU64,
 }
@@ -141,7 +143,7 @@ impl TokioRuntimes {
     /// Like [`wakers_ran`](Self::wakers_ran), for the runtimes that no periodic poll is about to
     /// run.
     pub(crate) fn wake_dormant(&self) {
-        if self.any.load(Ordering::Relaxed) {
+        if self.dormant.load(Ordering::Relaxed) > 0 {
             for runtime in self.runtimes.lock().iter() {
                 if runtime.is_dormant.load(Ordering::Relaxed) {
                     runtime.wakers_ran();
@@ -150,12 +152,20 @@ impl TokioRuntimes {
         }
     }
 
+    fn set_dormant(&self, runtime: &TokioRuntime, is_dormant: bool) {
+        if runtime.is_dormant.swap(is_dormant, Ordering::Relaxed) {
+            self.dormant.fetch_sub(1, Ordering::Relaxed);
+        }
+        self.dormant.fetch_add(is_dormant.into(), Ordering::Relaxed);
+    }
+
     fn add(&self, runtime: Arc<TokioRuntime>) {
         self.any.store(true, Ordering::Relaxed);
         self.runtimes.lock().push(runtime);
     }
 
     fn remove(&self, runtime: &Arc<TokioRuntime>) {
+        self.set_dormant(runtime, false);
         let mut runtimes = self.runtimes.lock();
         let index = runtimes
             .iter()
@@ -353,9 +363,7 @@ impl Future for Driver {
         shared.restore_time(outer_time);
         let idle = tokio_runtime.idle_time(now);
         let is_dormant = may_be_dormant && this.parks.had_no_timer();
-        tokio_runtime
-            .is_dormant
-            .store(is_dormant, Ordering::Relaxed);
+        shared.tokio.set_dormant(tokio_runtime, is_dormant);
         shared.tokio.wake_dormant();
         let interval = if is_dormant {
             POLL_INTERVAL_DORMANT
@@ -385,5 +393,37 @@ impl Drop for Driver {
         if let Some(runtime) = self.runtime.take() {
             run_on(&self.instance, || runtime.shutdown_background());
         }
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use crate::plan::Plan;
+    use crate::run::runtime::clock::std_clock_reads;
+    use crate::run::script::script;
+
+    /// Returns the number of times that an idle runtime reads the clock in four seconds.
+    fn idle_clock_reads(model: SimulationModel) -> u64 {
+        let reads = Arc::new(Mutex::new(None));
+        let result = reads.clone();
+        let script = script().process(move |context| {
+            let reads = reads.clone();
+            async move {
+                context.runtime().start_tokio();
+                let before = std_clock_reads();
+                context.sleep(Duration::from_secs(4)).await;
+                *reads.lock() = Some(std_clock_reads() - before);
+            }
+        });
+        script.run_with(&Plan::new("script", 1, 1), model, None);
+        result.lock().take().expect("the process has finished")
+    }
+
+    #[test]
+    fn idle_runtime_without_a_timer_becomes_dormant() {
+        let polled = idle_clock_reads(SimulationModel::V2);
+        let dormant = idle_clock_reads(SimulationModel::V3);
+        assert!(dormant * 10 < polled, "{dormant} reads, against {polled}");
     }
 }
