@@ -117,6 +117,30 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
 }
 
 #[test]
+fn each_stopping_leader_has_a_successor_until_the_quorum_ends() {
+    systems("raft_step_down", 5, |_| {}).run(|world| async move {
+        let mut running = BTreeMap::new();
+        for node in (1..=5).map(NodeId) {
+            running.insert(node, next_start(&world, node).await.0?);
+        }
+        let leads = |(node, system): (&NodeId, &System)| {
+            let status = system.raft().ok()?.status()?;
+            status.leader.filter(|leader| leader == node)
+        };
+        fill(&running[&NodeId(1)], 1, 1).await?;
+        // Until the other voters' copies are complete, they decline a transfer.
+        world.sleep(SECOND).await;
+        for count in [5, 4, 3] {
+            let leader = running.iter().find_map(leads);
+            let leader = leader.ok_or_else(|| format!("{count} voters have no leader"))?;
+            let system = running.remove(&leader).ok_or("the leader is running")?;
+            ensure!(system.stop().await, "the stop of {leader} is unclean");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn start_waits_until_a_lagging_node_has_caught_up() {
     let bytes_per_second = 250_000;
     let slow = ExtendedFault::LinkBandwidth { bytes_per_second };

@@ -14,7 +14,7 @@ use super::new_cluster::{FoundError, create_cluster};
 use crate::runtime::{AnyRuntime, Clock as _, NodeId, RequestError, Runtime, timeout};
 use crate::store::raft::client::leader_calls;
 use crate::store::raft::identity::ClusterId;
-use crate::store::raft::membership::{ChangeMembersError, join};
+use crate::store::raft::membership::{ChangeMembersError, admission, join};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{Problem, health};
@@ -163,13 +163,39 @@ impl<R: Runtime> RaftStore<R> {
         timeout(replica.runtime(), limit, is_removed).await != Ok(true)
     }
 
-    /// Returns `true` if this node votes, and the voters that respond within `limit` and have not
-    /// departed are a quorum.
-    pub(crate) async fn has_lasting_quorum(&self, limit: Duration) -> bool {
-        let replica = self.engine().replica().ok();
-        let Some(replica) = replica.filter(|replica| replica.is_voter(replica.id())) else {
-            return false;
+    /// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need
+    /// not wait for an election timeout. Takes at most three election timeouts.
+    pub(crate) async fn step_down(&self) {
+        let Ok(replica) = self.engine().replica() else {
+            return;
         };
+        replica.shared.lock().is_departing = true;
+        // A leader completes its change of voters as it stops.
+        let is_changing = replica.membership().membership().get_joint_config().len() > 1;
+        if !replica.is_leader() || is_changing {
+            return;
+        }
+        let election = replica.timeouts.election;
+        let staying = self.lasting_quorum(election).await;
+        let Some(next) = staying.and_then(|it| admission::most_advanced(&replica, &it)) else {
+            return;
+        };
+        if let Err(error) = self.transfer_lead(NodeId(next), election * 2).await {
+            // The remaining voters then elect a leader, as after a crash.
+            drop(replica.node.failure(error).into_error());
+        }
+    }
+
+    /// Returns `true` if there is a [lasting quorum](Self::lasting_quorum).
+    pub(crate) async fn has_lasting_quorum(&self, limit: Duration) -> bool {
+        self.lasting_quorum(limit).await.is_some()
+    }
+
+    /// Returns a quorum of voters that respond within `limit` and have not departed, if this node
+    /// votes and there is one.
+    async fn lasting_quorum(&self, limit: Duration) -> Option<BTreeSet<u32>> {
+        let replica = self.engine().replica().ok();
+        let replica = replica.filter(|replica| replica.is_voter(replica.id()))?;
         let members = replica.membership();
         let members = members.membership();
         let runtime = replica.runtime();
@@ -199,12 +225,9 @@ impl<R: Runtime> RaftStore<R> {
         let mut staying = BTreeSet::new();
         staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
         while !is_majority(members.get_joint_config(), &staying) {
-            let Some(voter) = probes.next().await else {
-                return false;
-            };
-            staying.extend(voter);
+            staying.extend(probes.next().await?);
         }
-        true
+        Some(staying)
     }
 
     /// Returns the number of bytes received of the snapshot that this node is receiving.
