@@ -15,7 +15,7 @@ use steadfast::store::LeaseId;
 use crate::check::framework::{
     Checker, ClockTolerance, Findings, HOST, checker_metadata, invariants, remove_terminated,
 };
-use crate::fault::{ExtendedFault, Fault};
+use crate::fault::Fault;
 use crate::record::Subject;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -159,7 +159,7 @@ impl ClusterChildren {
     /// Tracks the conditions under which the invariants hold.
     fn disturbance(&mut self, record: &Record) {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) = &record.event {
-            if *fault == ExtendedFault::FaultPoints.into() {
+            if !fault.is_disruptive() {
                 return;
             }
             self.faults.insert(*episode);

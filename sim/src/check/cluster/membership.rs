@@ -9,7 +9,6 @@ use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
-use crate::fault::ExtendedFault;
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 invariants! {
@@ -117,7 +116,7 @@ impl Membership {
         match &record.event {
             TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) => {
                 // A crash is instantaneous; nodes that are down are tracked separately.
-                if !fault.ends_program() && *fault != ExtendedFault::FaultPoints.into() {
+                if fault.is_disruptive() && !fault.ends_program() {
                     self.faults.insert(*episode);
                 }
             }

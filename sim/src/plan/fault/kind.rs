@@ -167,6 +167,15 @@ impl Fault {
         )
     }
 
+    /// Returns whether the fault can excuse a failure or a delay. Fault points only select rare
+    /// paths of correct behaviour, so all guarantees hold while they fire.
+    pub(crate) const fn is_disruptive(&self) -> bool {
+        !matches!(
+            self.decode(),
+            AnyFault::Extended(ExtendedFault::FaultPoints)
+        )
+    }
+
     /// Returns whether the fault damages synced data.
     pub(crate) const fn corrupts(&self) -> bool {
         matches!(self.decode(), AnyFault::Extended(ExtendedFault::Corrupt(_)))
