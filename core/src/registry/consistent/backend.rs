@@ -42,6 +42,8 @@ impl Consistent {
     }
 
     fn enqueue(&self, job: Job) -> Result<(), RegistryError> {
+        // A rejected job is dropped after the lock is released.
+        let mut job = Some(job);
         self.shared.update(|view| {
             view.check_available()?;
             let most = view.config.queue_max;
@@ -49,7 +51,7 @@ impl Consistent {
                 let why = format!("nothing has changed: the queue is full with {most} changes");
                 return Err(RegistryError::unavailable(why));
             }
-            view.queue.push_back(job);
+            view.queue.extend(job.take());
             Ok(())
         })
     }

@@ -13,7 +13,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::encoding::encoded;
-use super::job::Pending;
+use super::job::{Job, Pending};
 use super::plan::required_revision;
 use super::shared_view::Shared;
 use super::view::Role;
@@ -246,6 +246,8 @@ impl Driver<'_> {
     /// process is free before it is requested again. Inherited values follow, then callers'
     /// changes in FIFO order.
     fn poll_work(&self, waker: &Waker) -> Poll<Work> {
+        // Declared first, so that the handles of cancelled and rejected jobs outlive the lock.
+        let mut handles = Vec::new();
         let mut view = self.shared.lock();
         if view.driven {
             if !view.deletions.is_empty() {
@@ -265,6 +267,9 @@ impl Driver<'_> {
             }
             let admits = |process| self.shared.host.admits(process);
             while let Some(job) = view.queue.pop_front() {
+                if let Job::Register { rows, .. } = &job {
+                    handles.extend(rows.iter().filter_map(|row| row.handle.clone()));
+                }
                 if !job.is_awaited() {
                     continue;
                 }

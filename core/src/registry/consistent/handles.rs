@@ -1,38 +1,51 @@
 //! The handles of registrations that the watch has not yet delivered.
 
-use std::collections::BTreeMap;
-
 use super::encoding::Row;
 use crate::process::ProcessId;
 use crate::registry::data::{Handle, Metadata, Registration};
 use crate::store;
 
+/// Maximum number of requests with an indeterminate result that keep their handles.
+const INDETERMINATE_MAX: usize = 1_024;
+
 struct Request {
+    process: ProcessId,
+    store_key: store::Key,
     metadata: Metadata,
     handle: Option<Handle>,
-    /// Whether a later request has taken effect.
+    /// Whether a later request of the process for this key has taken effect.
     is_superseded: bool,
 }
 
-/// The requests of each process for each key, oldest first. One with an indeterminate result can
-/// take effect at any time, so it stays until its process exits or the session ends.
+impl Request {
+    fn is_for(&self, store_key: &store::Key, process: ProcessId) -> bool {
+        self.process == process && self.store_key == *store_key
+    }
+}
+
+/// The requests, oldest first. One with an indeterminate result can take effect at any time, so it
+/// stays until its process exits, the session ends, or it is [evicted](Self::evict).
+///
+/// Removed handles are returned, because their destructors must not run under the view's lock.
 #[derive(Default)]
-pub(super) struct PendingHandles(BTreeMap<ProcessId, BTreeMap<store::Key, Vec<Request>>>);
+pub(super) struct PendingHandles(Vec<Request>);
 
 impl PendingHandles {
     pub(super) fn add(&mut self, store_key: &store::Key, row: &Registration) {
-        let keys = self.0.entry(row.process).or_default();
-        keys.entry(store_key.clone()).or_default().push(Request {
+        self.0.push(Request {
+            process: row.process,
+            store_key: store_key.clone(),
             metadata: row.metadata.clone(),
             handle: row.handle.clone(),
             is_superseded: false,
         });
     }
 
-    /// Removes the latest request, which has had no effect. Its job still has a clone of the
-    /// handle, so no destructor runs.
-    pub(super) fn cancel(&mut self, store_key: &store::Key, process: ProcessId) {
-        self.remove(store_key, process, |all| all.pop_if(|it| !it.is_superseded));
+    /// Removes the latest request, which has had no effect.
+    pub(super) fn cancel(&mut self, store_key: &store::Key, process: ProcessId) -> Option<Handle> {
+        let latest = self.0.iter().rposition(|it| it.is_for(store_key, process));
+        let index = latest.filter(|index| !self.0[*index].is_superseded)?;
+        self.0.remove(index).handle
     }
 
     /// Removes the request that has written `row`, if there is one, and returns its handle. An
@@ -43,35 +56,34 @@ impl PendingHandles {
         row: &Row,
         is_new: bool,
     ) -> Option<Option<Handle>> {
-        let matches = |it: &Request| it.metadata == row.metadata && (is_new || !it.is_superseded);
-        let request = self.remove(store_key, row.process, |all| {
-            let index = all.iter().rposition(matches)?;
-            for earlier in &mut all[..index] {
-                earlier.is_superseded = true;
-            }
-            Some(all.remove(index))
-        });
-        request.map(|request| request.handle)
-    }
-
-    /// Removes and returns the requests of a process.
-    pub(super) fn split_off(&mut self, process: ProcessId) -> Self {
-        Self(self.0.remove_entry(&process).into_iter().collect())
-    }
-
-    fn remove(
-        &mut self,
-        store_key: &store::Key,
-        process: ProcessId,
-        select: impl FnOnce(&mut Vec<Request>) -> Option<Request>,
-    ) -> Option<Request> {
-        let keys = self.0.get_mut(&process)?;
-        let all = keys.get_mut(store_key)?;
-        let request = select(all);
-        if all.is_empty() {
-            keys.remove(store_key);
+        let index = self.0.iter().rposition(|it| {
+            it.is_for(store_key, row.process)
+                && it.metadata == row.metadata
+                && (is_new || !it.is_superseded)
+        })?;
+        for earlier in &mut self.0[..index] {
+            earlier.is_superseded |= earlier.is_for(store_key, row.process);
         }
-        request
+        Some(self.0.remove(index).handle)
+    }
+
+    /// Removes the oldest requests beyond the limit, but none of the latest batch.
+    pub(super) fn evict(&mut self, batch_len: usize) -> impl Iterator<Item = Handle> {
+        let excess = self
+            .0
+            .len()
+            .saturating_sub(INDETERMINATE_MAX.max(batch_len));
+        self.0.drain(..excess).filter_map(|it| it.handle)
+    }
+
+    /// Removes the requests of a process.
+    pub(super) fn remove_process(&mut self, process: ProcessId) -> Vec<Handle> {
+        let removed = self.0.extract_if(.., |it| it.process == process);
+        removed.filter_map(|it| it.handle).collect()
+    }
+
+    pub(super) fn remove_all(&mut self) -> Vec<Handle> {
+        self.0.drain(..).filter_map(|it| it.handle).collect()
     }
 }
 
@@ -80,9 +92,8 @@ mod tests {
     use super::*;
     use crate::runtime::{Incarnation, NodeId};
 
-    #[test]
-    fn indeterminate_request_keeps_its_handle_for_its_own_process() {
-        let [own, other] = [1, 2].map(|local| Row {
+    fn row(local: u64) -> Row {
+        Row {
             process: ProcessId {
                 node: NodeId(1),
                 incarnation: Incarnation(1),
@@ -90,14 +101,36 @@ mod tests {
             },
             metadata: Metadata::new(),
             priority: 0,
-        });
+        }
+    }
+
+    #[test]
+    fn indeterminate_request_keeps_its_handle_for_its_own_process() {
+        let [own, other] = [1, 2].map(row);
         let key = store::Key::from(b"k".to_vec());
         let request = Registration::new("s", "k", own.process);
         let mut handles = PendingHandles::default();
         handles.add(&key, &request.clone().handle(Handle::new(())));
         handles.add(&key, &request);
-        handles.cancel(&key, own.process);
+        assert!(handles.cancel(&key, own.process).is_none());
         assert!(handles.take(&key, &other, false).is_none());
         assert!(handles.take(&key, &own, true).flatten().is_some());
+    }
+
+    #[test]
+    fn oldest_requests_beyond_the_limit_are_evicted_unless_they_are_in_the_latest_batch() {
+        let request = Registration::new("s", "k", row(1).process);
+        let mut handles = PendingHandles::default();
+        for number in 0..INDETERMINATE_MAX + 2 {
+            let key = store::Key::from(number.to_be_bytes().to_vec());
+            handles.add(&key, &request.clone().handle(Handle::new(number)));
+        }
+        let mut evict = |batch_len| -> Vec<usize> {
+            let evicted = handles.evict(batch_len);
+            evicted.map(|it| *it.get::<usize>().unwrap()).collect()
+        };
+        assert_eq!(evict(INDETERMINATE_MAX + 1), [0]);
+        assert_eq!(evict(1), [1]);
+        assert_eq!(handles.remove_all().len(), INDETERMINATE_MAX);
     }
 }

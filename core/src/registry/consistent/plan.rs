@@ -296,6 +296,9 @@ impl View {
             } => {
                 let batch = self.registered(registry, &rows, &store_keys, result, &mut out);
                 drop(reply.send(batch));
+                out.discarded.extend(self.handles.evict(rows.len()));
+                out.discarded
+                    .extend(rows.into_iter().filter_map(|row| row.handle));
             }
             Pending::Unregister {
                 store_key,
@@ -350,7 +353,7 @@ impl View {
             Err(error) => {
                 let certain = !matches!(error, TransactError::Unknown(_));
                 if certain {
-                    self.forget_handles(rows, store_keys);
+                    self.forget_handles(rows, store_keys, out);
                 }
                 return Err((0, to_registry_error(error, "register")));
             }
@@ -375,7 +378,7 @@ impl View {
             });
             return registered.collect();
         }
-        self.forget_handles(rows, store_keys);
+        self.forget_handles(rows, store_keys, out);
         let holders: BTreeMap<_, _> = found(&done)
             .filter_map(|entry| Some((&entry.key, decoded::<Row>(&entry.value)?.process)))
             .collect();
@@ -424,9 +427,11 @@ impl View {
         }
     }
 
-    fn forget_handles(&mut self, rows: &[Registration], store_keys: &[RowKey]) {
-        for (store_key, row) in last_rows(rows, store_keys) {
-            self.handles.cancel(store_key, row.process);
+    fn forget_handles(&mut self, rows: &[Registration], store_keys: &[RowKey], out: &mut Effects) {
+        // In this order, each request is the last one in the list.
+        for (store_key, row) in last_rows(rows, store_keys).into_iter().rev() {
+            out.discarded
+                .extend(self.handles.cancel(store_key, row.process));
         }
     }
 }

@@ -33,6 +33,7 @@ pub(super) struct Shared {
 /// |---|---|
 /// | a name is registered | one store transaction, which succeeds if the name is free in the store |
 /// | the store is unavailable | changes fail with `Unavailable`; existing registrations remain while the node's session is known to be valid |
+/// | a registration has an indeterminate result | it may still take effect; it then has its handle only if it is among the node's latest 1,024 such registrations |
 /// | a node fails | its names are released when its session TTL expires |
 /// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
 /// | a holder exits | its names are removed locally at once, and from the store as soon as it is available |

@@ -78,7 +78,7 @@ pub(super) struct Effects {
     pub(super) before: Option<RegistryEvent>,
     pub(super) after: Option<RegistryEvent>,
     /// Handles to drop once the view is unlocked, because a destructor may call the registry.
-    pub(super) _discarded: PendingHandles,
+    pub(super) discarded: Vec<Handle>,
 }
 
 /// The local view and the queue of requested changes.
@@ -249,7 +249,7 @@ impl View {
     /// Removes all registrations of a local process.
     pub(super) fn process_exited(&mut self, process: ProcessId) -> Effects {
         let mut out = Effects {
-            _discarded: self.handles.split_off(process),
+            discarded: self.handles.remove_process(process),
             ..Effects::default()
         };
         for store_key in self.held.get(&process).cloned().unwrap_or_default() {
@@ -285,7 +285,7 @@ impl View {
         self.lease_handle = None;
         // A request of an ended session cannot create a visible registration.
         let mut out = Effects {
-            _discarded: std::mem::take(&mut self.handles),
+            discarded: self.handles.remove_all(),
             ..Effects::default()
         };
         if self.role == Role::Retired {
@@ -457,6 +457,8 @@ impl View {
         // The key is new, was recreated while the watch was down, or has another holder.
         self.deleted(store_key, out);
         let handle = self.take_handle(entry, &row, true).flatten();
+        // The row may be deleted below.
+        out.discarded.extend(handle.clone());
         let stored = StoredRow {
             key,
             keys,
@@ -517,7 +519,8 @@ impl View {
         stored.row = row;
         let has_new_handle = handle.is_some();
         if let Some(handle) = handle {
-            stored.handle = handle;
+            let replaced = std::mem::replace(&mut stored.handle, handle);
+            out.discarded.extend(replaced);
         }
         let Some(old) = old else {
             return;
