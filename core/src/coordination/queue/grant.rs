@@ -195,7 +195,8 @@ impl Grant {
             .map(|entry| Operation::delete(&entry.key));
         let delete = Transaction::when(self.still_held())
             .then(entries)
-            .then(self.revocations().map(Operation::delete));
+            .then(self.revocations().map(Operation::delete))
+            .otherwise(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {
             // An earlier attempt may have deleted the missing entries.
             Ok(
@@ -347,7 +348,12 @@ impl Drop for Grant {
         held_entries.remove(&self.hold, &self.entries);
         self.session.end_if_due();
         let released = self.session.end_hold(&self.hold, HoldEnd::Released);
-        if released.is_ok() {
+        // A lock whose entry was deleted in the store may still have a revocation key, or entries
+        // for other names. A lost leadership has neither, and its session may have resumed it.
+        let has_leftovers = released == Err(HoldEnd::Lost(LossCause::Removed))
+            && self.revocations().next().is_some()
+            && self.session.check().is_ok();
+        if released.is_ok() || has_leftovers {
             drop(self.removal());
         }
     }

@@ -201,9 +201,12 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
             // later resumes.
             None => session.unchanged_since_fence(key),
         };
+        // The revocation key remains if an operator has deleted the entry.
+        let revocation = entry.revocation.iter().map(Operation::delete);
         let delete = Transaction::when([own, unchanged])
             .then([Operation::delete(key)])
-            .then(entry.revocation.iter().map(Operation::delete));
+            .then(revocation.clone())
+            .otherwise(revocation);
         loop {
             match session.store().transact(delete.clone()).await {
                 // Deleted by this or an earlier attempt, or never created.

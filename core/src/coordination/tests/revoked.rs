@@ -3,8 +3,8 @@
 use super::fixture::{LONG, SECOND, TTL, for_all_seeds};
 use super::participants::{SETTLE, all_inside};
 use crate::coordination::{
-    Barrier, Coordinator, CoordinatorOptions, Election, LossCause, Mutex, ReadWriteLock, Semaphore,
-    SessionEnd, SessionOptions,
+    Barrier, Coordinator, CoordinatorOptions, Election, LossCause, MultiLock, Mutex, ReadWriteLock,
+    Semaphore, SessionEnd, SessionOptions,
 };
 use crate::store::KeyRange;
 
@@ -108,4 +108,25 @@ fn deleting_the_key_takes_the_lock_from_its_holder() {
         assert!(!held.is_held());
         fixture.finish().await;
     });
+}
+
+#[test]
+fn dropped_guard_of_a_deleted_entry_leaves_no_revocation_key_or_other_entry() {
+    for is_loss_detected in [false, true] {
+        for_all_seeds(async |fixture| {
+            let session = fixture.session().await;
+            let lock = MultiLock::new(&session, ["x", "y"]);
+            let held = lock.lock(LONG).await.unwrap();
+            let entry_of_x = KeyRange::key(fixture.keys().await.remove(0));
+            assert_eq!(Mutex::new(&session, "x").request_revocation().await, Ok(1));
+            fixture.store.delete(entry_of_x).await.unwrap();
+            if is_loss_detected {
+                assert_eq!(held.lost().await, LossCause::Removed);
+            }
+            drop(held);
+            fixture.settle().await;
+            fixture.assert_no_keys().await;
+            fixture.finish().await;
+        });
+    }
 }
