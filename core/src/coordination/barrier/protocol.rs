@@ -176,6 +176,16 @@ struct ParticipantEntry {
     key: Key,
 }
 
+impl ParticipantEntry {
+    fn keys(&self, barrier: &BarrierKeys) -> EntryKeys {
+        EntryKeys {
+            queue: barrier.participants(self.generation),
+            key: self.key.clone(),
+            revocation: None,
+        }
+    }
+}
+
 /// Whether a participant has an entry.
 enum Entered {
     /// There is no entry, and no request in flight can create one.
@@ -228,16 +238,12 @@ impl EnterRequest {
 
     /// Converts the entry into a hold.
     fn hold(&mut self, session: &Arc<SessionState>) -> Result<Participant, BarrierError> {
-        let Entered::Yes(ParticipantEntry { generation, key }, token) = &self.entered else {
+        let Entered::Yes(entry, token) = &self.entered else {
             return Err(self.barrier.error(QueueError::Removed));
         };
-        let generation = *generation;
+        let generation = entry.generation;
         let token = *token;
-        let entry = EntryKeys {
-            queue: self.barrier.keys.participants(generation),
-            key: key.clone(),
-            revocation: None,
-        };
+        let entries = vec![entry.keys(&self.barrier.keys)];
         let resource = Arc::new(self.barrier.resource(generation, false));
         let passed = resource.granted(session.id(), token, Duration::ZERO, 0);
         let now = session.runtime().now();
@@ -248,7 +254,7 @@ impl EnterRequest {
         self.entered = Entered::No;
         let slot = self.slot.take();
         Ok(Participant {
-            grant: Grant::new(token.0, session.clone(), hold, vec![entry], slot),
+            grant: Grant::new(token.0, session.clone(), hold, entries, slot),
             barrier: self.barrier.clone(),
             generation,
         })
@@ -554,11 +560,7 @@ impl Drop for EnterRequest {
         session.emit_all(resource.withdrawn(session.id(), token));
         slot.withdraw(Withdrawal {
             session,
-            entries: vec![EntryKeys {
-                queue: self.barrier.keys.participants(entry.generation),
-                key: entry.key,
-                revocation: None,
-            }],
+            entries: vec![entry.keys(&self.barrier.keys)],
             token,
             resource,
         });
