@@ -28,6 +28,7 @@ pub use super::phases::{
     is_effective, last_fault_end, node, restart, restarts_on_failure, running_incarnation, select,
     sometimes, start_faults, world,
 };
+pub use super::runtime::is_normal;
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
 pub use crate::run::isolation::{call_site, warn_once};
 pub use crate::trace::render::text::{printable, without_controls};

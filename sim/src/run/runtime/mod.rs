@@ -46,7 +46,7 @@ mod task;
 pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations};
 pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
-pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
+pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
 pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
 pub(crate) use event_queue::QueuedEvent;
 pub(crate) use faults::{

@@ -276,9 +276,8 @@ impl Image {
         self.is_linked && path == self.executable
     }
 
-    /// Looks up a normalized path.
+    /// Looks up a normalized path, which must also be [plain].
     pub(super) fn find(&self, kernel: &Kernel, path: &Path, follow: Follow) -> Option<Node> {
-        let path = &*plain(path);
         let mut generated = GENERATED.iter();
         if let Some((_, generate)) = generated.find(|(known, _)| path.as_os_str() == *known) {
             return Some(Node::Generated(generate(kernel).into_bytes().into()));

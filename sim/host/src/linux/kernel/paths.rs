@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use nix::errno::Errno;
 use nix::libc;
+use steadfast_sim::__private::host::is_normal;
 use steadfast_sim::files::OpenFlags;
 
 use super::call::{Call, Outcome, fail};
@@ -148,11 +149,8 @@ fn normalize_from(
 
 /// Returns whether a path is absolute and cannot contain anything to resolve, as most are.
 fn is_resolved(kernel: &Kernel, path: &Path) -> bool {
-    let [b'/', names @ ..] = path.as_os_str().as_encoded_bytes() else {
-        return false;
-    };
-    let is_ordinary = |name: &[u8]| !matches!(name, b"" | b"." | b"..") && name.len() <= NAME_MAX;
-    names.split(|byte| *byte == b'/').all(is_ordinary) && !links::may_be_in(kernel, path)
+    // A longer path may contain a name that is too long.
+    path.as_os_str().len() <= NAME_MAX && is_normal(path) && !links::may_be_in(kernel, path)
 }
 
 /// Checks that a path is a directory, and resolves the links in an installed one.

@@ -4,15 +4,15 @@
 use std::borrow::Cow;
 use std::path::Path;
 
+use steadfast_sim::__private::host::is_normal;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns a path without `.` and redundant slashes, which can be compared by its bytes.
 pub(super) fn plain(path: &Path) -> Cow<'_, Path> {
-    let mut names = bytes(path).split(|byte| *byte == b'/').skip(1);
-    if names.any(|name| matches!(name, [] | [b'.'])) {
-        Cow::Owned(path.components().collect())
-    } else {
+    if is_normal(path) {
         Cow::Borrowed(path)
+    } else {
+        Cow::Owned(path.components().collect())
     }
 }
 

@@ -21,6 +21,7 @@ use crate::plan::{Key, SimulationModel};
 use crate::trace::annotation::{OnExt4, Remainder};
 
 pub(crate) use corruption::corrupt;
+pub use file_tree::is_normal;
 pub use files::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 pub(super) use storage::SimulatedStorage;
 

@@ -30,6 +30,7 @@ use crate::sync::Mutex;
 
 pub(super) use self::background::Write;
 pub(super) use self::paths::absolute;
+pub use self::paths::is_normal;
 
 type Names = SortedMap<PathBuf, Entry>;
 

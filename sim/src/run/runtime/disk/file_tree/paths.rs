@@ -5,9 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 /// Returns the absolute path with `.` and `..` resolved. Relative paths start at the root.
 pub(crate) fn absolute(path: &Path) -> PathBuf {
-    if let [b'/', rest @ ..] = bytes(path)
-        && !rest.split(|byte| *byte == b'/').any(is_special)
-    {
+    if is_normal(path) {
         return path.to_owned();
     }
     let mut whole = PathBuf::from("/");
@@ -23,8 +21,14 @@ pub(crate) fn absolute(path: &Path) -> PathBuf {
     whole
 }
 
-const fn is_special(name: &[u8]) -> bool {
-    matches!(name, b"" | b"." | b"..")
+/// Returns whether a path is absolute, and has a name other than `.` and `..` after every slash.
+/// Most paths do, and need not be parsed.
+pub fn is_normal(path: &Path) -> bool {
+    let [b'/', names @ ..] = bytes(path) else {
+        return false;
+    };
+    let is_special = |name: &[u8]| matches!(name, b"" | b"." | b"..");
+    !names.split(|byte| *byte == b'/').any(is_special)
 }
 
 /// Returns whether an [absolute] path is the root.
