@@ -17,6 +17,8 @@ pub(crate) enum ToolError {
     Outdated { path: PathBuf },
     #[error("no mutant is selected; check the domains, --only, --each and --draw")]
     NoMutants,
+    #[error("the last build has no mutant that matches --only; run without --built")]
+    NotBuilt,
     #[error("no scenario matches --scenario; `steadfast list` shows their names")]
     NoScenarios,
     #[error("{operation} failed: {text}")]

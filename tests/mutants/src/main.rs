@@ -59,7 +59,7 @@ struct Arguments {
     /// Run only scenarios whose name begins with this, such as registry; can be repeated.
     #[arg(long)]
     scenario: Vec<String>,
-    /// Reuse the previous build.
+    /// Reuse the previous build; --only then selects among its mutants.
     #[arg(long)]
     built: bool,
     /// Only mutants whose line in the result begins with this, such as
@@ -99,16 +99,26 @@ fn run(arguments: &Arguments) -> Result<(), ToolError> {
     if selected.is_empty() {
         return Err(ToolError::NoMutants);
     }
-    let compiled = sample::compiled(&all, arguments).chain(selected.iter().copied());
-    workspace.retain(&compiled.map(|mutant| mutant.number).collect());
+    let selects_from_build = arguments.built && !arguments.only.is_empty();
+    if selects_from_build {
+        workspace.retain_built();
+    } else {
+        let compiled = sample::compiled(&all, arguments).chain(selected.iter().copied());
+        workspace.retain(&compiled.map(|mutant| mutant.number).collect());
+    }
     let driver = Driver(match arguments.built {
         true => workspace.built()?,
         false => workspace.build()?,
     });
     let count = selected.len();
     selected.retain(|mutant| workspace.has(mutant));
+    let others = match selects_from_build {
+        true if selected.is_empty() => return Err(ToolError::NotBuilt),
+        true => "are not in the build",
+        false => "do not compile",
+    };
     println!(
-        "{} mutants, {count} with those that do not compile",
+        "{} mutants, {count} with those that {others}",
         selected.len()
     );
     if arguments.unreached {

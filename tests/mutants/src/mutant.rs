@@ -86,6 +86,12 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
     MutatedFile { text, ranges }
 }
 
+/// Returns whether the text of a [`MutatedFile`] has a mutation with this number.
+pub(crate) fn is_planted(text: &str, number: u32, mutation: &Mutation) -> bool {
+    let mut edits = mutation.edits.iter();
+    edits.all(|edit| text.contains(&edit.text.replace(NUMBER, &number.to_string())))
+}
+
 /// Returns the source of the module that mutants query to see whether they are enabled.
 pub(crate) fn module(count: u32) -> String {
     let mut text = include_str!("switches.rs.txt").to_owned();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::{ToolError, file_error, output};
-use super::mutant::{Mutant, module, plant};
+use super::mutant::{Mutant, is_planted, module, plant};
 use super::mutation::{Mutation, mutations};
 
 /// Maximum number of rounds of removing mutants that do not compile.
@@ -173,6 +173,15 @@ impl Workspace {
     pub(crate) fn retain(&mut self, numbers: &BTreeSet<u32>) {
         for (_, mutations) in self.sources.values_mut() {
             mutations.retain(|(number, _)| numbers.contains(number));
+        }
+    }
+
+    /// Keeps only the mutants of the last build.
+    pub(crate) fn retain_built(&mut self) {
+        for (file, (_, mutations)) in &mut self.sources {
+            // `built` reports a missing file.
+            let text = fs::read_to_string(self.root.join(file)).unwrap_or_default();
+            mutations.retain(|(number, mutation)| is_planted(&text, *number, mutation));
         }
     }
 
@@ -403,5 +412,30 @@ mod tests {
         assert_eq!(copied(), [true, false]);
         fs::rename(repository.join(old), repository.join(new)).unwrap();
         assert_eq!(copied(), [false, true]);
+    }
+
+    #[test]
+    fn mutants_of_the_last_build_are_recovered_from_the_copy() {
+        let [repository, folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [repository, folder] = [repository.path(), folder.path()];
+        output(Command::new("git").arg("init").current_dir(repository)).unwrap();
+        fs::create_dir_all(repository.join("core/src")).unwrap();
+        let file = Path::new("core/src/a.rs");
+        let body = "if a < b { return; }".repeat(12);
+        fs::write(repository.join(file), format!("fn f() {{ {body} }}")).unwrap();
+        fs::write(repository.join(LIBRARY), "").unwrap();
+
+        let compiled = BTreeSet::from([2, 11]);
+        let mut first = Workspace::new(repository, folder).unwrap();
+        first.retain(&compiled);
+        let (source, mutations) = &first.sources[file];
+        let planted = plant(source, mutations);
+        first.write(file, planted.text.as_bytes()).unwrap();
+
+        let mut second = Workspace::new(repository, folder).unwrap();
+        second.retain_built();
+        second.built().unwrap();
+        let found = second.mutants.iter().filter(|mutant| second.has(mutant));
+        assert_eq!(BTreeSet::from_iter(found.map(|it| it.number)), compiled);
     }
 }
