@@ -272,6 +272,12 @@ impl AnyRuntime {
         self.tuned(name, usual, 1)
     }
 
+    /// Returns a backoff or polling interval, or a quarter of it if the fault point `name` fires. A
+    /// longer one would miss deadlines, and a much shorter one would starve other work.
+    pub(crate) fn interval(&self, name: &'static str, usual: Duration) -> Duration {
+        self.tuned(name, usual, usual / 4)
+    }
+
     /// Returns the `usual` value of a size or time that is only a matter of tuning, or `rare` if the
     /// fault point `name` fires. Each call decides anew, and either value must be correct.
     pub(crate) fn tuned<T>(&self, name: &'static str, usual: T, rare: T) -> T {
