@@ -174,7 +174,8 @@ impl Slot {
         loop {
             match self.directory.store().get(&key).await {
                 Err(ReadError::Unavailable(_)) if runtime.now() < deadline => {
-                    runtime.sleep(RETRY_DELAY_MAX).await;
+                    let delay = runtime.interval("actor.loads.retry", RETRY_DELAY_MAX);
+                    runtime.sleep(delay).await;
                 }
                 result => return result,
             }
@@ -317,7 +318,8 @@ impl Slot {
             if runtime.now() >= deadline {
                 return Err(SlotError::Save(problem));
             }
-            runtime.sleep(delay).await;
+            let pause = runtime.interval("actor.saves.retry", delay);
+            runtime.sleep(pause).await;
             delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
     }

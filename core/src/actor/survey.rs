@@ -314,7 +314,8 @@ impl Surveyor {
                     format!("its new instance has not moved it within {MOVE_LIMIT:?}").into(),
                 );
             }
-            runtime.sleep(MOVE_CHECK_INTERVAL).await;
+            let interval = runtime.interval("actor.survey.poll", MOVE_CHECK_INTERVAL);
+            runtime.sleep(interval).await;
         };
         // This lies between the tokens of all earlier and all later instances.
         let token = FencingToken(inactive_at);
