@@ -66,7 +66,8 @@ impl<'a> Deadline<'a> {
 
     /// Sleeps before a retry. Returns `false` if the deadline has passed.
     pub(super) async fn back_off(&mut self) -> bool {
-        self.runtime.sleep(self.backoff.min(self.remaining())).await;
+        let delay = self.runtime.interval("cluster.backoff", self.backoff);
+        self.runtime.sleep(delay.min(self.remaining())).await;
         self.backoff = (self.backoff * 2).min(Self::BACKOFF_MAX);
         !self.remaining().is_zero()
     }

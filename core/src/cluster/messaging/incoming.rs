@@ -270,7 +270,8 @@ impl Incoming {
         if is_due || !self.output.is_empty() {
             self.return_credit();
         } else if !self.accepted.is_empty() {
-            self.credit_at = self.credit_at.min(now + ACK_DELAY);
+            let delay = runtime.interval("cluster.messaging.credit.delay", ACK_DELAY);
+            self.credit_at = self.credit_at.min(now + delay);
         }
         std::mem::take(&mut self.output)
     }

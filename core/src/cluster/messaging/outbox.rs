@@ -467,7 +467,10 @@ impl State {
             lost: &mut self.lost,
         };
         change(queue, &mut turn);
-        let due_at = if !queue.unsent.is_empty() {
+        let due_at = if !queue.unsent.is_empty() && queue.backoff == BACKOFF_MAX {
+            // The earlier delays are not shortened, because they add up to the wait in `review`.
+            Some(now + hub.runtime().interval("cluster.outbox.retry", BACKOFF_MAX))
+        } else if !queue.unsent.is_empty() {
             Some(now + queue.backoff)
         } else if queue.is_empty() && (queue.instance.is_some() || queue.locating.is_some()) {
             let runtime = hub.runtime();

@@ -7,7 +7,7 @@
 use std::convert::Infallible;
 use std::task::Waker;
 
-use super::directory::{CONFLICT_DELAY, Directory, RETRY_DELAY, batch_len_max};
+use super::directory::{Directory, RETRY_DELAY, batch_len_max};
 use super::placement;
 use super::record::{self, Record, StoredRecord};
 use super::view::View;
@@ -48,7 +48,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                     .failure(ActivationFailed(error));
                 failure.report(Severity::Warning);
             }
-            runtime.sleep(RETRY_DELAY).await;
+            runtime.sleep(directory.retry_delay()).await;
             break;
         }
     }
@@ -99,7 +99,7 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
     let (expected, limit) = if done.succeeded {
         (done.revision, RETRY_DELAY)
     } else {
-        (seen.next(), CONFLICT_DELAY)
+        (seen.next(), directory.conflict_delay())
     };
     directory.change(|view| view.records.expect(expected));
     // The hosts start the children when their watches show them, so an earlier message is too early.

@@ -8,7 +8,7 @@ use super::child::ChildType;
 use super::exit::Problem;
 use super::instances::{Instance, Parent};
 use super::mode::Mode;
-use super::moves::{Moves, WAVE_LEN};
+use super::moves::{Moves, WAVE_INTERVAL, WAVE_LEN};
 use super::placement;
 use super::record::{Record, StoredRecord};
 use super::rounds::Rounds;
@@ -77,7 +77,7 @@ impl<'a> Children<'a> {
             writes,
             entries: SortedMap::new(),
             processes: SortedMap::new(),
-            due: Rounds::new(),
+            due: Rounds::default(),
             timers: SortedSet::new(),
             moves: Moves::default(),
             rebalance_at: Timestamp::MAX,
@@ -115,9 +115,10 @@ impl<'a> Children<'a> {
         // move only two per second.
         let half = self.moves.required().div_ceil(2).min(WAVE_LEN);
         let wave_len = runtime.tuned("cluster.host.wave", WAVE_LEN, half);
+        let interval = runtime.interval("cluster.host.wave.interval", WAVE_INTERVAL);
         let stopping_max = runtime.tuned("cluster.host.stopping", STOPPING_MAX, 4);
         let is_backlogged = self.writes.is_congested() || self.stopping >= stopping_max;
-        for (key, is_optional) in self.moves.take(now, wave_len, is_backlogged) {
+        for (key, is_optional) in self.moves.take(now, wave_len, interval, is_backlogged) {
             self.step(mode, now, &key, Input::Turn { is_optional });
         }
         let turn = runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::collections::SortedMap;
 use crate::runtime::{NodeId, Timestamp};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time without a link after which a host reports another as unreachable.
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
 
@@ -29,7 +29,6 @@ impl Contacts {
         links: impl Iterator<Item = (NodeId, bool)>,
         unreachable: &mut BTreeSet<NodeId>,
     ) {
-        self.check_at = now + CHECK_INTERVAL;
         let before = std::mem::take(&mut self.linked_at);
         for (node, is_linked) in links {
             let last = before.get(&node).filter(|_| !is_linked);

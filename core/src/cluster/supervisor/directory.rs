@@ -24,7 +24,7 @@ const LOADS_MAX: usize = 128;
 /// The delay before a failed request to the store is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time for the view to catch up after a transaction has lost a race.
-pub(super) const CONFLICT_DELAY: Duration = Duration::from_millis(20);
+const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 
 /// Returns the number of conditional writes that fit into a transaction, besides the comparisons of
 /// a host's key and of the reserve.
@@ -70,6 +70,16 @@ impl Directory {
             loads: Semaphore::new(loads_max),
             confirmations: Semaphore::new(loads_max),
         })
+    }
+
+    pub(super) fn retry_delay(&self) -> Duration {
+        self.runtime()
+            .interval("cluster.directory.retry", RETRY_DELAY)
+    }
+
+    pub(super) fn conflict_delay(&self) -> Duration {
+        self.runtime()
+            .interval("cluster.directory.conflict", CONFLICT_DELAY)
     }
 
     pub(crate) fn store(&self) -> &Store {

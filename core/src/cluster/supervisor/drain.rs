@@ -3,7 +3,6 @@
 //! The request only writes a key. The node's host hands over its children, lists the node in each
 //! record until the child has started elsewhere, and marks any loss in the write that releases it.
 
-use super::directory::RETRY_DELAY;
 use super::record::{self, Record};
 use super::requests::Requests;
 use super::view::ChildLocation;
@@ -39,7 +38,8 @@ impl Requests<'_> {
             if is_vacated {
                 break;
             }
-            self.directory.runtime().sleep(RETRY_DELAY).await;
+            let delay = self.directory.retry_delay();
+            self.directory.runtime().sleep(delay).await;
         }
         let mark = self.store.get(&lost).await?;
         let child = mark.and_then(|mark| record::parse_child_key(&mark.value));

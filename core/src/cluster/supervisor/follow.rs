@@ -205,6 +205,6 @@ async fn follow(context: &Context, directory: &Directory) -> Infallible {
             reported = Some(next);
             context.node().failure(error).report(Severity::Warning);
         }
-        context.sleep(RETRY_DELAY).await;
+        context.sleep(directory.retry_delay()).await;
     }
 }

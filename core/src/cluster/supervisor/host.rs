@@ -8,8 +8,7 @@ use std::task::{self, Poll, Waker};
 
 use super::child::ChildType;
 use super::children::Children;
-use super::contacts::Contacts;
-use super::directory::RETRY_DELAY;
+use super::contacts::{CHECK_INTERVAL, Contacts};
 use super::instances::{HostSettings, Parent};
 use super::mode::{Cause, Facts, Mode};
 use super::record::HostRecord;
@@ -288,7 +287,7 @@ impl<'a> Host<'a> {
         let owner = self.session.id();
         let page = async move {
             if is_retry {
-                directory.runtime().sleep(RETRY_DELAY).await;
+                directory.runtime().sleep(directory.retry_delay()).await;
             }
             let next = refresh::scan_page(directory, owner, after.as_ref()).await;
             Page { after, next }
@@ -428,6 +427,8 @@ impl<'a> Host<'a> {
         if now < self.contacts.check_at {
             return;
         }
+        let runtime = self.settings.directory.runtime();
+        self.contacts.check_at = now + runtime.interval("cluster.host.contacts", CHECK_INTERVAL);
         let hosts = self.settings.directory.view.lock().newest_hosts().1.clone();
         let others = hosts.nodes().filter(|node| *node != self.record.node);
         let links = others.map(|node| (node, self.settings.hub().contact(node)));

@@ -10,7 +10,7 @@ use crate::types::Key;
 
 /// Children are handed over in waves, so that none waits for all the others.
 pub(super) const WAVE_LEN: usize = 126;
-const WAVE_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const WAVE_INTERVAL: Duration = Duration::from_millis(20);
 /// The time without progress after which a wave no longer waits for the earlier ones.
 const STALL_MAX: Duration = Duration::from_millis(500);
 /// The number of times per second at which a type is rebalanced.
@@ -77,6 +77,7 @@ impl Moves {
         &mut self,
         now: Timestamp,
         wave_len: usize,
+        interval: Duration,
         is_backlogged: bool,
     ) -> Vec<(Key, bool)> {
         let mut keys = Vec::new();
@@ -87,7 +88,7 @@ impl Moves {
         if now < self.wave_at || self.required.is_empty() && self.optional.is_empty() {
             return keys;
         }
-        self.wave_at = now + WAVE_INTERVAL;
+        self.wave_at = now + interval;
         if !is_backlogged || self.unsettled.is_empty() {
             for key in std::iter::from_fn(|| self.required.pop()).take(wave_len) {
                 self.unsettled.insert(key.clone());
@@ -129,13 +130,22 @@ mod tests {
         for key in [&first, &second, &third] {
             moves.require(key.clone());
         }
-        assert_eq!(moves.take(at(0), 1, true), [(first.clone(), false)]);
-        assert_eq!(moves.take(at(50), 1, true), []);
+        assert_eq!(
+            moves.take(at(0), 1, WAVE_INTERVAL, true),
+            [(first.clone(), false)]
+        );
+        assert_eq!(moves.take(at(50), 1, WAVE_INTERVAL, true), []);
         moves.settle(&first, at(100));
         moves.require(first);
-        assert_eq!(moves.take(at(100), 1, true), [(second, false)]);
+        assert_eq!(
+            moves.take(at(100), 1, WAVE_INTERVAL, true),
+            [(second, false)]
+        );
         moves.settle(&other, at(500));
-        assert_eq!(moves.take(at(600), 1, true), [(third, false)]);
+        assert_eq!(
+            moves.take(at(600), 1, WAVE_INTERVAL, true),
+            [(third, false)]
+        );
     }
 
     #[test]
@@ -148,7 +158,11 @@ mod tests {
                 moves.suggest(Key::new("a", number.to_string()), per_second);
             }
             let times = (0..2_000).map(|millis| Timestamp::ZERO + Duration::from_millis(millis));
-            let moved = times.map(|now| moves.take(now, WAVE_LEN, is_backlogged).len());
+            let moved = times.map(|now| {
+                moves
+                    .take(now, WAVE_LEN, WAVE_INTERVAL, is_backlogged)
+                    .len()
+            });
             assert_eq!(moved.sum::<usize>(), expected);
         }
     }

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use super::directory::{Directory, PAGE, RETRY_DELAY, batch_len_max};
+use super::directory::{Directory, PAGE, batch_len_max};
 use super::record::{self, StoredRecord};
 use super::view::View;
 use crate::failure::Severity;
@@ -68,14 +68,15 @@ async fn keep_fetching<T>(directory: &Directory) -> T {
             fetched = fetch(directory, batch).await;
         }
         let Err(error) = fetched else {
-            runtime.sleep(FETCH_INTERVAL).await;
+            let interval = runtime.interval("cluster.directory.poll", FETCH_INTERVAL);
+            runtime.sleep(interval).await;
             continue;
         };
         if !is_reported {
             is_reported = true;
             directory.node().failure(error).report(Severity::Warning);
         }
-        runtime.sleep(RETRY_DELAY).await;
+        runtime.sleep(directory.retry_delay()).await;
     }
 }
 

@@ -6,7 +6,6 @@ use std::future::pending;
 use std::sync::Arc;
 
 use super::child::ChildType;
-use super::directory::RETRY_DELAY;
 use super::host::Host;
 use super::instances::HostSettings;
 use super::mode::Cause;
@@ -121,7 +120,7 @@ async fn join(
                 is_reported = true;
             }
         }
-        directory.runtime().sleep(RETRY_DELAY).await;
+        directory.runtime().sleep(directory.retry_delay()).await;
     }
 }
 

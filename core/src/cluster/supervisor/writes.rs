@@ -5,7 +5,7 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::directory::{CONFLICT_DELAY, Directory, RETRY_DELAY, batch_len_max};
+use super::directory::{Directory, batch_len_max};
 use super::record::{self, HostRecord, StoredRecord};
 use super::slot::{Input, Write};
 use crate::cluster::jobs::Jobs;
@@ -185,9 +185,9 @@ impl<'a> Writes<'a> {
             let runtime = self.directory.runtime();
             runtime.sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
             let delay = if is_conflict {
-                CONFLICT_DELAY
+                self.directory.conflict_delay()
             } else {
-                RETRY_DELAY
+                self.directory.retry_delay()
             };
             inputs.extend(batch.iter().map(|(key, write)| {
                 let input = Input::Written {
@@ -257,7 +257,7 @@ impl<'a> Writes<'a> {
                 break;
             };
             self.offer.writing = None;
-            delay = RETRY_DELAY;
+            delay = self.directory.retry_delay();
             let Some(done) = self.settle(outcome) else {
                 continue;
             };
