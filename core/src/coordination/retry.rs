@@ -47,7 +47,8 @@ impl<'a> Backoff<'a> {
         operation: &'static str,
         error: impl Error + Send + 'static,
     ) -> Duration {
-        let delay = self.next;
+        let runtime = self.client.runtime();
+        let delay = runtime.interval("coordination.retry", self.next);
         self.next = (self.next * 2).min(Self::MAX_DELAY);
         if !self.reported {
             self.reported = true;

@@ -82,7 +82,9 @@ impl Resume<'_> {
         // A pending removal from an earlier call would also delete the entry that this call
         // takes over.
         while session.withdrawals().is_pending(session.id(), key) {
-            session.runtime().sleep(REMOVAL_POLL_INTERVAL).await;
+            let runtime = session.runtime();
+            let interval = runtime.interval("coordination.resume.poll", REMOVAL_POLL_INTERVAL);
+            runtime.sleep(interval).await;
         }
         let mut written = term.0;
         loop {

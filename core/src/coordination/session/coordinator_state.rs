@@ -69,7 +69,9 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
             // This records the restore for nodes that start later, and returns the same error.
             drop(client.store.check_restore(&client.root).await);
         }
-        client.runtime().sleep(WATCH_RETRY_DELAY).await;
+        let runtime = client.runtime();
+        let delay = runtime.interval("coordination.watch.retry", WATCH_RETRY_DELAY);
+        runtime.sleep(delay).await;
     }
 }
 
