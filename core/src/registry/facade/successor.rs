@@ -119,15 +119,17 @@ impl<'a> Successor<'a> {
     /// Returns `false` once the holder is confirmed to be running, or `true` once the name may be
     /// free.
     async fn may_retry(&self, key: &Key, holder: ProcessId) -> bool {
+        let runtime = self.shared.clock();
+        let delay = runtime.interval("registry.successor.retry", RETRY_DELAY);
         let running = async {
             while !self.cluster.0.is_running(holder).await {
-                self.shared.clock().sleep(RETRY_DELAY).await;
+                runtime.sleep(delay).await;
             }
             false
         };
         let released = async {
             if !self.observe_release(key, holder).await {
-                self.shared.clock().sleep(RETRY_DELAY).await;
+                runtime.sleep(delay).await;
             }
             true
         };

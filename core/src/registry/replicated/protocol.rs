@@ -525,7 +525,7 @@ impl Replica {
     /// Maximum number of snapshot parts in flight.
     pub(super) const WINDOW: usize = 8;
     /// Number of pulls without a response from the owner before a relay is tried.
-    const PULLS_BEFORE_RELAY: u32 = 2;
+    pub(super) const PULLS_BEFORE_RELAY: u32 = 2;
     /// Time for which an unused snapshot is cached.
     const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(10);
     /// The sequence number that marks a terminated origin, so that anti-entropy propagates
@@ -738,7 +738,7 @@ impl Replica {
             return;
         }
         let target = match peer.relay {
-            Some(relay) if peer.unanswered_pulls >= Self::PULLS_BEFORE_RELAY => relay,
+            Some(relay) if peer.unanswered_pulls >= self.pulls_before_relay => relay,
             Some(_) | None => node,
         };
         if target == node {

@@ -59,6 +59,8 @@ pub(super) struct Replica {
     rules: Rules,
     /// Space for steps and records in one message, in bytes.
     pub(super) payload_max: usize,
+    /// See [`PULLS_BEFORE_RELAY`](Self::PULLS_BEFORE_RELAY).
+    pub(super) pulls_before_relay: u32,
     pub(super) own: Holdings,
     /// Local row numbers, by process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
@@ -118,6 +120,7 @@ impl Replica {
             rules: Rules::for_incarnation(me.node, me.incarnation, config.owner_only),
             config,
             payload_max,
+            pulls_before_relay: Self::PULLS_BEFORE_RELAY,
             own: Holdings::default(),
             held: BTreeMap::new(),
             pushed: 0,

@@ -172,7 +172,8 @@ impl Replicated {
         let payload_max = len_max.saturating_sub(wire::PACKET_LEN);
         // It stays constant, so that a snapshot that is split again has the same parts.
         let payload_max = runtime.tuned("registry.message", payload_max, 100);
-        let replica = Replica::new(me, registry, config.clone(), payload_max);
+        let mut replica = Replica::new(me, registry, config.clone(), payload_max);
+        replica.pulls_before_relay = runtime.tuned("registry.relay", replica.pulls_before_relay, 1);
         let state = Mutex::new(State {
             replica,
             table,
