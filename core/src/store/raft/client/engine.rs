@@ -218,7 +218,7 @@ impl RaftEngine {
         // A lost message must not consume the whole timeout, but a commit on slow disks can take
         // longer than the first attempt.
         let mut elections = 1;
-        let search_at = self.runtime.now() + self.options.election * SEARCH_AFTER;
+        let began = self.runtime.now();
         for attempt in 0.. {
             let replica = match self.ready(deadline).await {
                 Ok(replica) => replica,
@@ -240,7 +240,7 @@ impl RaftEngine {
                     self.forward(&replica, target, request(), attempt_limit, remaining)
                         .await
                 }
-                None if self.runtime.now() >= search_at => Err(RpcError::NotLeader(
+                None if self.is_search_due(began) => Err(RpcError::NotLeader(
                     find_leader(&replica, attempt, remaining).await,
                 )),
                 None => Err(RpcError::NotLeader(None)),
@@ -277,6 +277,12 @@ impl RaftEngine {
             }
             .into()
         })
+    }
+
+    /// Returns `true` if a request has waited long enough to query other members for the leader.
+    fn is_search_due(&self, began: Timestamp) -> bool {
+        let elections = self.runtime.tuned("store.search", SEARCH_AFTER, 1);
+        self.runtime.now() >= began + self.options.election * elections
     }
 
     /// Waits before the next attempt, returning early if the leader changes.

@@ -39,7 +39,8 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
             last_contact = runtime.now();
         }
         last_contact = last_contact.max(replica.leadership.last_contact().unwrap_or(started_at));
-        let is_isolated = runtime.now().since(last_contact) > election * ISOLATED_AFTER;
+        let elections = runtime.tuned("store.join.isolated", ISOLATED_AFTER, 3);
+        let is_isolated = runtime.now().since(last_contact) > election * elections;
         if is_isolated || wants_admission(&replica) {
             // A hint is followed once: the nodes of another cluster may name each other.
             let followed = hint.take();
@@ -63,7 +64,7 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
             replica.node.failure(problem).report(Severity::Warning);
         }
         let delay = if had_data && hint.is_none() {
-            election * POLL_INTERVAL
+            runtime.interval("store.join.poll", election * POLL_INTERVAL)
         } else {
             election / 2
         };
