@@ -9,14 +9,16 @@ pub(super) struct Rounds<T> {
     next: SortedSet<T>,
 }
 
-impl<T: Ord> Rounds<T> {
-    pub(super) const fn new() -> Self {
+impl<T> Default for Rounds<T> {
+    fn default() -> Self {
         Self {
             current: SortedSet::new(),
             next: SortedSet::new(),
         }
     }
+}
 
+impl<T: Ord> Rounds<T> {
     pub(super) const fn is_empty(&self) -> bool {
         self.current.is_empty() && self.next.is_empty()
     }
@@ -46,19 +48,13 @@ impl<T: Ord> Rounds<T> {
     }
 }
 
-impl<T: Ord> Default for Rounds<T> {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn high_item_is_served_once_and_before_lower_ones_of_a_later_round() {
-        let mut rounds = Rounds::new();
+        let mut rounds = Rounds::default();
         rounds.extend([9, 1]);
         assert_eq!(rounds.pop(), Some(1));
         rounds.extend([9, 2, 1]);
