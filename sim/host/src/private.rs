@@ -19,8 +19,8 @@ pub fn is_system_call(name: &str) -> bool {
 
 // Each of these calls the method of the same name, which documents it.
 
-pub const fn with_search_path(process: Process, directories: &'static str) -> Process {
-    process.with_search_path(directories)
+pub const fn for_test_file(process: Process, search_path: &'static str) -> Process {
+    process.for_test_file(search_path)
 }
 
 pub fn check_platform() -> Result<(), WorkloadError> {

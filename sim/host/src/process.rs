@@ -41,6 +41,8 @@ pub struct Process {
     pub(crate) arguments: Vec<OsString>,
     pub(crate) environment: BTreeMap<OsString, OsString>,
     search_path: &'static str,
+    /// Whether it belongs to a test file, so that the simulator's process runs no code of the user.
+    pub(crate) is_from_test_file: bool,
     /// The files to create, and the directories, which have no contents.
     pub(crate) files: BTreeMap<PathBuf, Option<Vec<u8>>>,
     /// The real paths to copy, each with its simulated path.
@@ -90,6 +92,7 @@ impl Process {
             arguments: Vec::new(),
             environment: BTreeMap::new(),
             search_path: SEARCH_PATH,
+            is_from_test_file: false,
             files: BTreeMap::from([("/tmp".into(), None)]),
             copies: Vec::new(),
             preparations: Vec::new(),
@@ -130,9 +133,10 @@ impl Process {
         self
     }
 
-    /// Replaces the directories with which the default `PATH` starts.
-    pub(crate) const fn with_search_path(mut self, directories: &'static str) -> Self {
-        self.search_path = directories;
+    /// Marks the process of a test file, whose default `PATH` starts with `search_path`.
+    pub(crate) const fn for_test_file(mut self, search_path: &'static str) -> Self {
+        self.search_path = search_path;
+        self.is_from_test_file = true;
         self
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use steadfast_host::__private::{is_system_call, with_search_path};
+use steadfast_host::__private::{for_test_file, is_system_call};
 use steadfast_host::{Client, Host, Process, Workload, servers};
 use steadfast_sim::files::FileSystem;
 use toml::Spanned;
@@ -309,7 +309,7 @@ impl Program<'_> {
     }
 
     fn configure(&self, process: Process) -> Result<Process, Mistake> {
-        let process = with_search_path(process, SEARCH_PATH);
+        let process = for_test_file(process, SEARCH_PATH);
         let mut process = process.visible(self.directory).current_dir(self.directory);
         for (name, value) in VARIABLES {
             process = process.env(name, value);

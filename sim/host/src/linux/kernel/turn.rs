@@ -25,7 +25,7 @@ use super::time::{self, Clock};
 use super::{Kernel, frame, hints, moment, report};
 use crate::invariants;
 use crate::platform::linked::request;
-use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, is_stub};
+use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, is_stub, trap_own_cpuid};
 use crate::process::Source;
 
 /// The number of calls after which a thread sleeps. Timers fire and packets arrive only while
@@ -193,6 +193,9 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
     let has_called = std::mem::replace(&mut call.kernel.executable.borrow_mut().has_called, true);
     if !has_called && call.kernel.machine.has(Feature::HiddenRandomness) {
         call.thread.tracee.hide_hardware_randomness();
+        if call.kernel.program.process.is_from_test_file {
+            trap_own_cpuid();
+        }
     }
     // Both depend on state that the call may change, such as the descriptor that it closes.
     let cost = pace.charge(call, request);

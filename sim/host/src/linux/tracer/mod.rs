@@ -10,6 +10,7 @@
 //! the registers.
 
 mod core_file;
+mod cpuid;
 mod cycle;
 mod filter;
 mod maps;
@@ -17,7 +18,6 @@ mod pages;
 mod start;
 mod sys;
 
-use std::arch::x86_64::__cpuid_count;
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -30,12 +30,14 @@ use nix::unistd::{Pid, getpgid};
 use steadfast_sim::__private::host::unmonitored;
 
 pub(super) use self::core_file::write_core_file;
+use self::cpuid::{CPUID, identify_cpu};
 pub(super) use self::cycle::Cycle;
 pub(super) use self::maps::{Mapping, mappings};
 pub(super) use self::pages::{
     ARGUMENT_MAX, Pages, READINGS_MAX, SIGNAL_RETURN, is_stub, memory_file,
 };
 pub(super) use self::start::{StartError, Startup, confine, prepare, spawn, start_ticks};
+pub(super) use self::sys::trap_own_cpuid;
 use super::memory::Memory;
 
 pub(super) type Registers = libc::user_regs_struct;
@@ -46,15 +48,9 @@ pub(super) const STACK_LIMIT: u64 = 8 << 20;
 /// The trap and resume flags, which depend on how the thread was stopped.
 const DEBUG_FLAGS: u64 = 0x1_0100;
 
-/// The option of `arch_prctl` that enables or traps `cpuid`, and two features in its results.
-const ARCH_SET_CPUID: u64 = 0x1012;
-const RDRAND: u32 = 1 << 30;
-const RDSEED: u32 = 1 << 18;
-
-/// The encodings of the instructions that are trapped.
+/// The encodings of the instructions that read the time stamp counter.
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
-const CPUID: &[u8] = &[0x0f, 0xa2];
 
 /// The signals that the CPU raises.
 const FAULTS: [Signal; 5] = [
@@ -187,12 +183,6 @@ impl Tracee {
         }
     }
 
-    /// Makes `cpuid` deny `rdrand` and `rdseed`, which cannot be trapped, in this thread and its
-    /// descendants until they execute a program. Some CPUs and hypervisors cannot trap it either.
-    pub(super) fn hide_hardware_randomness(&self) {
-        let _ = self.call(libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0]);
-    }
-
     /// Makes the thread perform a real system call.
     pub(super) fn call(&self, number: i64, arguments: [u64; 6]) -> nix::Result<u64> {
         if number == libc::SYS_clone && arguments[0] & libc::CLONE_THREAD as u64 != 0 {
@@ -273,7 +263,7 @@ impl Tracee {
     ///
     /// A thread that was killed while it was stopped stops again to announce its exit, and resuming
     /// it discards that event. If it is a main thread, no other event of it follows until the
-    /// tracer has reaped the rest of its process. Only such a thread needs a second wait call.
+    /// tracer has reaped the rest of its process. Such a thread waits for its whole group.
     fn wait_after_resuming(&self) -> nix::Result<Event> {
         if self.id != self.process || !self.has_cloned.get() {
             return self.wait();
@@ -284,6 +274,15 @@ impl Tracee {
                 Err(Errno::EINTR) => continue,
                 Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXIT)) if id != self.id => {
                     Err(Errno::ESRCH)
+                }
+                // Resuming a thread discards its stop, so the commonest one needs no second call.
+                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_SECCOMP)) => {
+                    if id == self.id {
+                        return Ok(Event::Call);
+                    }
+                    // Another main thread has not been resumed since, and its stop would hide ours.
+                    waitpid(id, Some(WaitPidFlag::WNOHANG | WaitPidFlag::__WALL))?;
+                    continue;
                 }
                 Ok(_) | Err(_) => self.wait(),
             };
@@ -355,23 +354,6 @@ impl Tracee {
     pub(super) fn set_float_registers(&self, bytes: &mut [u8]) -> nix::Result<()> {
         sys::set_float_registers(self.id, bytes)
     }
-}
-
-/// Completes `cpuid`.
-fn identify_cpu(registers: &mut Registers) {
-    let leaf = registers.rax as u32;
-    let subleaf = registers.rcx as u32;
-    let mut result = __cpuid_count(leaf, subleaf);
-    match (leaf, subleaf) {
-        (1, _) => result.ecx &= !RDRAND,
-        (7, 0) => result.ebx &= !RDSEED,
-        _ => {}
-    }
-    registers.rax = result.eax.into();
-    registers.rbx = result.ebx.into();
-    registers.rcx = result.ecx.into();
-    registers.rdx = result.edx.into();
-    registers.rip += CPUID.len() as u64;
 }
 
 impl Drop for Tracee {

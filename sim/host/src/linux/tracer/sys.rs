@@ -12,13 +12,14 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::ptr::NonNull;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::sys::{prctl, ptrace};
 use nix::unistd::Pid;
 
@@ -30,6 +31,10 @@ const NT_X86_XSTATE: usize = 0x202;
 
 /// An upper bound for the size of that set.
 const XSTATE_MAX: usize = 16 * 1024;
+
+/// The options of `arch_prctl` that query and set whether a thread may execute `cpuid`.
+const ARCH_GET_CPUID: u64 = 0x1011;
+pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
 
 // The only code of the simulator in a foreign process. It uses one word of the stack and no
 // thread-locals, so it also runs on Go's stacks.
@@ -190,6 +195,59 @@ pub(super) fn cpu_time(process: Pid) -> Duration {
     Duration::new(time[0], time[1] as u32)
 }
 
+/// The action for `SIGSEGV` that [`on_own_fault`] has replaced.
+static FAULT_ACTION: OnceLock<nix::Result<SigAction>> = OnceLock::new();
+
+/// Traps `cpuid` in the calling thread, as in its tracees, until that thread next executes it.
+///
+/// A switch between threads that differ in this setting writes a register of the CPU, which a
+/// hypervisor must emulate. That can be a third of the cost of a stop. The process must run no
+/// code of the user, which could replace the handler of `SIGSEGV`.
+pub(in crate::platform) fn trap_own_cpuid() {
+    let replaced = FAULT_ACTION.get_or_init(|| {
+        let handler = SigHandler::Handler(on_own_fault);
+        let action = SigAction::new(handler, SaFlags::SA_ONSTACK, SigSet::empty());
+        // SAFETY: the handler only makes system calls.
+        unsafe { sigaction(Signal::SIGSEGV, &action) }
+    });
+    if replaced.is_ok() {
+        allow_cpuid(false);
+    }
+}
+
+/// Removes the likeliest cause of a fault, after which the instruction is repeated. Any other
+/// fault thus reaches the original action, at the latest when it is raised for the third time.
+extern "C" fn on_own_fault(_signal: i32) {
+    if is_cpuid_trapped() {
+        allow_cpuid(true);
+    } else if let Some(Ok(original)) = FAULT_ACTION.get() {
+        // SAFETY: the process had this action before.
+        let _ = unsafe { sigaction(Signal::SIGSEGV, original) };
+    }
+}
+
+/// Lets `work` execute `cpuid`, without ending the trap of the calling thread for good.
+pub(super) fn with_cpuid<T>(work: impl FnOnce() -> T) -> T {
+    if !is_cpuid_trapped() {
+        return work();
+    }
+    allow_cpuid(true);
+    let result = work();
+    allow_cpuid(false);
+    result
+}
+
+fn is_cpuid_trapped() -> bool {
+    // SAFETY: the call accesses no memory.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_GET_CPUID, 0) == 0 }
+}
+
+/// Has no effect on a machine that cannot trap `cpuid`.
+fn allow_cpuid(is_allowed: bool) {
+    // SAFETY: the call accesses no memory, and `on_own_fault` handles the trap.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, u64::from(is_allowed)) };
+}
+
 /// [`Clocks`] in shared memory.
 pub(super) struct SharedClocks(NonNull<Clocks>);
 
@@ -219,5 +277,23 @@ impl Drop for SharedClocks {
     fn drop(&mut self) {
         // SAFETY: no reference outlives `self`.
         unsafe { munmap(self.0.cast(), Self::LEN.get()) }.unwrap_or_default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::arch::x86_64::__cpuid;
+
+    use super::*;
+
+    #[test]
+    fn thread_that_traps_its_own_cpuid_can_still_execute_it() {
+        let expected = __cpuid(0);
+        trap_own_cpuid();
+        let was_trapped = is_cpuid_trapped();
+        assert_eq!(with_cpuid(|| __cpuid(0)), expected);
+        assert_eq!(is_cpuid_trapped(), was_trapped);
+        assert_eq!(__cpuid(0), expected);
+        assert!(!is_cpuid_trapped());
     }
 }
