@@ -4,12 +4,14 @@
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
 //! - `cues` starts operations at protocol events.
 //! - `results` and `delivery` have the rules for every call and every message.
+//! - `cancellation` drops a future after some polls.
 //! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
 //! - `panics` has the scenario builder, which detects unintended panics.
 //! - `model` is the harness of the model-based scenarios.
 
 mod action;
+mod cancellation;
 pub(crate) mod cues;
 mod delivery;
 pub(crate) mod fault_profiles;
@@ -34,6 +36,7 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 use crate::{CaughtBy, Specimen};
 
 pub(crate) use action::{PlanAction, actions};
+pub(crate) use cancellation::{Cancel, poll_at_most};
 pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;

@@ -8,9 +8,8 @@ use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, MailboxLi
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::timeout;
 
-use crate::common::Mutex;
 use crate::common::model::ms;
-use crate::supervision::workload::programs::timing::poll_at_most;
+use crate::common::{Cancel, Mutex, poll_at_most};
 
 pub(super) const MESSAGES_MAX: usize = 3;
 /// The limit on the steps in a mailbox.
@@ -89,7 +88,7 @@ impl Puppet {
                 Step::CheckpointNow => context.checkpoint_now(self).await?,
                 Step::CancelCheckpoint(millis) => {
                     let clock = context.runtime().clone();
-                    let save = poll_at_most(1, context.checkpoint_now(self));
+                    let save = poll_at_most(1, Cancel::AtWakeup, context.checkpoint_now(self));
                     if let Ok(Some(saved)) = timeout(&clock, ms(millis), save).await {
                         saved?;
                     }

@@ -8,9 +8,10 @@ use std::time::Duration;
 use steadfast::coordination::{Coordinator, CoordinatorOptions};
 use steadfast::process::Node;
 use steadfast::store::{
-    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
-    LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
-    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
+    Changes, CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits,
+    LocalOptions, LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store,
+    TransactError, Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom,
+    WatchSource,
 };
 use steadfast_sim::World;
 
@@ -154,6 +155,14 @@ impl FaultyStore {
             return Err(Unavailable::NotRunning);
         }
         Ok(fault)
+    }
+}
+
+/// Discards the whole history of a store.
+pub(super) async fn compact_all(store: &Store) {
+    if let Ok(reading) = store.read(Read::new(KeyRange::key("none"))).await {
+        // Discarded: it fails only if nothing has changed since the last compaction.
+        drop(store.compact(reading.revision).await);
     }
 }
 

@@ -7,7 +7,7 @@
 //! - `harness` has the scenario builder and the assertions.
 //! - `expected_events` checks the events of an operation, and `attribution` names the
 //!   operation in a violation.
-//! - `host`, `faulty_runtime` and `faulty_store` inject faults on demand.
+//! - `host`, `faulty_runtime` and `faulty_store` inject faults on demand, and `link` at random.
 //! - `polled` keeps a call in flight and detects lost wake-ups.
 
 mod attribution;
@@ -16,6 +16,7 @@ mod faulty_runtime;
 mod faulty_store;
 mod harness;
 mod host;
+mod link;
 mod polled;
 
 pub(crate) use expected_events::{expect_counts, expect_emitted, expect_some};
@@ -25,6 +26,7 @@ pub(crate) use harness::{
     node, operations, promptly, standard_except, supervise,
 };
 pub(crate) use host::{Host, NODES, Service};
+pub(crate) use link::{Conditions, Link};
 pub(crate) use polled::Polled;
 
 #[cfg(test)]

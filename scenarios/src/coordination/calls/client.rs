@@ -1,8 +1,6 @@
 //! The arguments of a call, its view of the store, and the cancellation of its steps.
 
 use std::fmt::Debug;
-use std::future::poll_fn;
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::coordination::Coordinator;
@@ -11,7 +9,7 @@ use steadfast::store::{Entry, KeyRange, Order, Read, ReadError, Revision, Store}
 use steadfast_sim::SimRuntime;
 
 use crate::common::model::{Checked, ms};
-use crate::common::{Rng, ensure};
+use crate::common::{Cancel, Rng, ensure, poll_at_most};
 
 /// Names that are prefixes of each other, with and without the separator of keys.
 pub(crate) const NAMES: [&str; 3] = ["a", "a/b", "ab"];
@@ -96,18 +94,9 @@ impl Client {
             let points_max = self.rng.one_of(&[2, 4, 12]);
             points = self.rng.between(1, points_max);
         }
-        let mut step = Box::pin(step);
-        poll_fn(move |task| {
-            if points == 0 {
-                return Poll::Ready(None);
-            }
-            let polled = step.as_mut().poll(task).map(Some);
-            if polled.is_pending() && points == 1 {
-                return Poll::Ready(None);
-            }
-            points = points.saturating_sub(2);
-            polled
-        })
+        // Each poll is followed by two points.
+        let cancel = [Cancel::AtWakeup, Cancel::AtOnce][(points % 2) as usize];
+        poll_at_most(points.div_ceil(2), cancel, Box::pin(step))
     }
 
     /// Returns the keys of a primitive, oldest first.

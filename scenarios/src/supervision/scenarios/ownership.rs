@@ -22,10 +22,9 @@ use steadfast_sim::{Scenario, SimRuntime, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
 use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
-use crate::common::{Checks as _, Rng, await_safety_end, fault_profiles};
+use crate::common::{Cancel, Checks as _, Rng, await_safety_end, fault_profiles, poll_at_most};
 use crate::supervision::workload::programs::Group;
 use crate::supervision::workload::programs::outcomes::Outcomes;
-use crate::supervision::workload::programs::timing::poll_at_most;
 
 /// The lifetime of work that nothing stops. Far longer than the grace period of an orphan.
 const LONG: Duration = Duration::from_millis(700);
@@ -221,7 +220,7 @@ impl Action {
     /// Drops the future if it does not complete soon.
     async fn abandon(&mut self, future: impl Future + Send) {
         let short_delay = self.short_delay();
-        let future = poll_at_most(1 + self.rng.below(4), future);
+        let future = poll_at_most(1 + self.rng.below(4), Cancel::AtWakeup, future);
         // Discarded: the error accounting must notice a failure in the result.
         drop(timeout(self.context.runtime(), short_delay, future).await);
     }

@@ -16,7 +16,7 @@ pub(crate) mod outcomes;
 mod process;
 mod specs;
 mod tasks;
-pub(crate) mod timing;
+mod timing;
 
 use std::sync::Arc;
 use std::task::Waker;

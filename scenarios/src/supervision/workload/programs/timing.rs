@@ -9,7 +9,7 @@ use futures_util::future::{Either, select};
 use steadfast::runtime::{BoxFuture, Clock as _, Timestamp};
 
 use super::Group;
-use crate::common::{Rng, WITHIN_TIMEOUT, fail};
+use crate::common::{Cancel, Rng, WITHIN_TIMEOUT, fail, poll_at_most};
 
 const TICK: Duration = Duration::from_millis(1);
 
@@ -34,20 +34,6 @@ async fn suspend(register: impl FnOnce(Waker)) {
         })
     })
     .await;
-}
-
-/// Polls a future at most `polls` times, and drops it at the next wakeup, when its result may
-/// already be waiting.
-pub(crate) async fn poll_at_most<F: Future>(mut polls: u64, future: F) -> Option<F::Output> {
-    let mut future = pin!(future);
-    poll_fn(|task| {
-        if polls == 0 {
-            return Poll::Ready(None);
-        }
-        polls -= 1;
-        future.as_mut().poll(task).map(Some)
-    })
-    .await
 }
 
 impl Group {
@@ -95,7 +81,10 @@ impl Group {
             }
             1 => {
                 let polls = rng.between(0, 3);
-                if poll_at_most(polls, &mut future).await.is_none() {
+                if poll_at_most(polls, Cancel::AtWakeup, &mut future)
+                    .await
+                    .is_none()
+                {
                     self.pause(rng).await;
                 }
             }

@@ -1,10 +1,8 @@
 //! The scenario `session_races`: rounds of concurrent calls on one primitive, from two coordinators
-//! whose `link` to the store reorders their requests.
+//! whose [`Link`] to the store reorders their requests.
 //!
 //! Without Raft, a run has time for hundreds of contended calls. A round has so few faults that
 //! every wait must end, and nothing follows it that could make up for a lost wake-up or removal.
-
-mod link;
 
 use std::error::Error;
 use std::sync::Arc;
@@ -20,9 +18,10 @@ use steadfast::store::{
 use steadfast_sim::check::builtin::{Barriers, Leaderships, LockHolders};
 use steadfast_sim::{Scenario, SimRuntime, World};
 
-use self::link::{Conditions, Link};
 use super::calls::{Call, Client, NAMES, NOTHING_REMAINS, is_request};
-use crate::common::model::{Checked, LONG, Workload, builder, expect_eq, ms, standard_except};
+use crate::common::model::{
+    Checked, Conditions, LONG, Link, Workload, builder, expect_eq, ms, standard_except,
+};
 use crate::common::{EXPECTED_ERRORS, Mutex, Rng, fail};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -213,14 +212,7 @@ async fn run(world: World, context: Context) -> Checked {
     let node = context.node();
     let runtime: &SimRuntime = context.runtime().downcast_ref().ok_or("not simulated")?;
     let store = LocalStore::start(node, "store", LocalOptions::default())?;
-    let conditions = Arc::new(Mutex::new(Conditions {
-        rng: Rng::new(0, "links"),
-        faults: 0,
-        fault_rate: 0.0,
-        late_rate: 0.0,
-        cut: None,
-        late: Vec::new(),
-    }));
+    let conditions = Arc::<Mutex<Conditions>>::default();
     let mut sites = Vec::new();
     for (index, name) in ["first", "second"].into_iter().enumerate() {
         let link = Link {

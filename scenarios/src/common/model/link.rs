@@ -1,4 +1,4 @@
-//! A coordinator's connection to an in-memory store, which delays, reorders and loses messages.
+//! A client's connection to an in-memory store, which delays, reorders and loses messages.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use steadfast::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use steadfast::store::{
-    Changes, CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits,
-    Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError, Transacted,
-    Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
+    ReadError, Reading, Revision, Revoked, Store, TransactError, Transacted, Transaction,
+    Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
 };
 use steadfast_sim::SimRuntime;
 
-use crate::common::model::ms;
+use super::faulty_store::compact_all;
+use super::harness::ms;
 use crate::common::{Mutex, Rng};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,25 +30,39 @@ enum Fault {
 }
 
 /// The behaviour of all links during one round.
-pub(super) struct Conditions {
-    pub(super) rng: Rng,
+pub(crate) struct Conditions {
+    pub(crate) rng: Rng,
     /// The number of faults that may still occur, and the probability of one for each request.
-    pub(super) faults: u64,
-    pub(super) fault_rate: f64,
+    pub(crate) faults: u64,
+    pub(crate) fault_rate: f64,
     /// The probability that a late transaction arrives just before a request.
-    pub(super) late_rate: f64,
+    pub(crate) late_rate: f64,
     /// The link that delivers nothing, and the time during which it is cut.
-    pub(super) cut: Option<(usize, std::ops::Range<Timestamp>)>,
+    pub(crate) cut: Option<(usize, std::ops::Range<Timestamp>)>,
     /// The transactions in flight whose callers have stopped waiting.
-    pub(super) late: Vec<Transaction>,
+    pub(crate) late: Vec<Transaction>,
+}
+
+impl Default for Conditions {
+    /// Returns conditions under which messages are only delayed.
+    fn default() -> Self {
+        Self {
+            rng: Rng::new(0, "links"),
+            faults: 0,
+            fault_rate: 0.0,
+            late_rate: 0.0,
+            cut: None,
+            late: Vec::new(),
+        }
+    }
 }
 
 #[derive(Clone)]
-pub(super) struct Link {
-    pub(super) index: usize,
-    pub(super) runtime: SimRuntime,
-    pub(super) store: Store,
-    pub(super) conditions: Arc<Mutex<Conditions>>,
+pub(crate) struct Link {
+    pub(crate) index: usize,
+    pub(crate) runtime: SimRuntime,
+    pub(crate) store: Store,
+    pub(crate) conditions: Arc<Mutex<Conditions>>,
 }
 
 /// A transaction on its way, which its caller cannot take back.
@@ -101,7 +116,7 @@ impl Link {
     }
 
     /// Applies one of the late transactions, and returns whether there was one.
-    pub(super) async fn deliver_late(&self) -> bool {
+    pub(crate) async fn deliver_late(&self) -> bool {
         let transaction = {
             let Conditions { rng, late, .. } = &mut *self.conditions.lock();
             let Some(last) = late.len().checked_sub(1) else {
@@ -113,13 +128,6 @@ impl Link {
         // Discarded: its caller has stopped waiting for the response.
         drop(self.store.transact(transaction).await);
         true
-    }
-
-    async fn compact_all(&self) {
-        if let Ok(reading) = self.store.read(Read::new(KeyRange::key("none"))).await {
-            // Discarded: it fails only if nothing has changed since the last compaction.
-            drop(self.store.compact(reading.revision).await);
-        }
     }
 
     /// Sends the request that `send` creates, and returns its response or else the error `lost`.
@@ -140,7 +148,7 @@ impl Link {
             if fault == Some(Fault::Late) {
                 return None;
             } else if fault == Some(Fault::Compaction) {
-                self.compact_all().await;
+                compact_all(&self.store).await;
             }
             let is_overtaken = {
                 let conditions = &mut *self.conditions.lock();
@@ -276,7 +284,7 @@ impl WatchSource for LinkWatch {
                     let fault = link.fault();
                     link.travel(fault.is_some()).await;
                     if matches!(fault, Some(Fault::Compaction | Fault::Rejected)) {
-                        link.compact_all().await;
+                        compact_all(&link.store).await;
                     }
                     if matches!(fault, Some(Fault::LostResponse | Fault::Rejected)) {
                         return Err(Unavailable::NotRunning.into());
