@@ -185,9 +185,7 @@ impl Grant {
 
     async fn release_and_confirm(&self) -> Result<(), ReleaseError> {
         let session = &self.session;
-        // If the session has ended, the hold counts as lost, not released.
-        session.end_if_due();
-        session.end_hold(&self.hold, HoldEnd::Released)?;
+        self.end_hold()?;
         let mut removal = self.removal().ok_or(ReleaseError::NotHeld)?;
         let entries = self
             .entries
@@ -198,6 +196,8 @@ impl Grant {
             .then(self.revocations().map(Operation::delete))
             .otherwise(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {
+            // If an operator has deleted one entry instead, `removal` deletes the others.
+            Ok(UpdateOutcome::NotHeld { in_doubt: true }) if self.entries.len() > 1 => Ok(()),
             // An earlier attempt may have deleted the missing entries.
             Ok(
                 UpdateOutcome::Done
@@ -329,6 +329,22 @@ impl Grant {
         }
     }
 
+    /// Ends the hold, unless it has ended already.
+    fn end_hold(&self) -> Result<(), HoldEnd> {
+        // If the session has ended, the hold counts as lost, not released.
+        self.session.end_if_due();
+        let released = self.session.end_hold(&self.hold, HoldEnd::Released);
+        // A lock whose entry was deleted in the store may still have a revocation key, or entries
+        // for other names. A lost leadership has neither, and its session may have resumed it.
+        if released == Err(HoldEnd::Lost(LossCause::Removed))
+            && self.revocations().next().is_some()
+            && self.session.check().is_ok()
+        {
+            drop(self.removal());
+        }
+        released
+    }
+
     /// Returns the removal of the entries, or `None` if it has already begun.
     fn removal(&self) -> Option<WithdrawOnDrop> {
         let slot = self.slot.lock().take()?;
@@ -346,14 +362,7 @@ impl Drop for Grant {
     fn drop(&mut self) {
         let held_entries = &self.session.coordinator().held_entries;
         held_entries.remove(&self.hold, &self.entries);
-        self.session.end_if_due();
-        let released = self.session.end_hold(&self.hold, HoldEnd::Released);
-        // A lock whose entry was deleted in the store may still have a revocation key, or entries
-        // for other names. A lost leadership has neither, and its session may have resumed it.
-        let has_leftovers = released == Err(HoldEnd::Lost(LossCause::Removed))
-            && self.revocations().next().is_some()
-            && self.session.check().is_ok();
-        if released.is_ok() || has_leftovers {
+        if self.end_hold().is_ok() {
             drop(self.removal());
         }
     }

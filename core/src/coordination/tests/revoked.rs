@@ -111,8 +111,8 @@ fn deleting_the_key_takes_the_lock_from_its_holder() {
 }
 
 #[test]
-fn dropped_guard_of_a_deleted_entry_leaves_no_revocation_key_or_other_entry() {
-    for is_loss_detected in [false, true] {
+fn released_lock_with_a_deleted_entry_leaves_no_revocation_key_or_other_entry() {
+    for (is_loss_detected, is_dropped) in [(false, true), (true, true), (true, false)] {
         for_all_seeds(async |fixture| {
             let session = fixture.session().await;
             let lock = MultiLock::new(&session, ["x", "y"]);
@@ -123,7 +123,10 @@ fn dropped_guard_of_a_deleted_entry_leaves_no_revocation_key_or_other_entry() {
             if is_loss_detected {
                 assert_eq!(held.lost().await, LossCause::Removed);
             }
-            drop(held);
+            let kept = (!is_dropped).then_some(held);
+            if let Some(held) = &kept {
+                held.release().await.unwrap_err();
+            }
             fixture.settle().await;
             fixture.assert_no_keys().await;
             fixture.finish().await;
