@@ -62,7 +62,8 @@ pub(super) async fn claim(
     let owner = loop {
         match claim_once(store, &config.cluster).await {
             Err(error) if is_transient(&error) && runtime.now() < deadline => {
-                runtime.sleep(RETRY_DELAY).await;
+                let delay = runtime.interval("system.etcd.retry", RETRY_DELAY);
+                runtime.sleep(delay).await;
             }
             result => break result?,
         }

@@ -111,8 +111,11 @@ impl SnapshotTransfer<'_> {
         }
         let state = offload(move || machine.snapshot()).await;
         let state = state.ok_or(PeerError::Abandoned)?;
-        for (number, data) in state.chunks(WHOLE_CHUNK_LEN).enumerate() {
-            let offset = number * WHOLE_CHUNK_LEN;
+        let third = state.len().div_ceil(3).clamp(1, WHOLE_CHUNK_LEN);
+        let runtime = self.peers.node.runtime();
+        let chunk_len = runtime.tuned("store.transfer.chunk", WHOLE_CHUNK_LEN, third);
+        for (number, data) in state.chunks(chunk_len).enumerate() {
+            let offset = number * chunk_len;
             let chunk = InstallSnapshotRequest {
                 vote: self.vote,
                 meta: meta.clone(),
