@@ -128,8 +128,6 @@ fn each_stopping_leader_has_a_successor_until_the_quorum_ends() {
             status.leader.filter(|leader| leader == node)
         };
         fill(&running[&NodeId(1)], 1, 1).await?;
-        // Until the other voters' copies are complete, they decline a transfer.
-        world.sleep(SECOND).await;
         for count in [5, 4, 3] {
             let leader = running.iter().find_map(leads);
             let leader = leader.ok_or_else(|| format!("{count} voters have no leader"))?;

@@ -16,10 +16,12 @@ fn core_event_names_match_their_log_names() {
     let logged: BTreeSet<_> = table::event_table!(names)
         .into_iter()
         .filter(|name| {
-            !matches!(*name, "peer.back" | "store.follows" | "store.receiving")
-                && !["system.", "http.", "control.", "actor."]
-                    .iter()
-                    .any(|domain| name.starts_with(domain))
+            !matches!(
+                *name,
+                "peer.back" | "store.follows" | "store.receiving" | "store.step_down_failed"
+            ) && !["system.", "http.", "control.", "actor."]
+                .iter()
+                .any(|domain| name.starts_with(domain))
         })
         .collect();
     let domains: BTreeSet<_> = logged

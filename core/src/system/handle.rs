@@ -68,10 +68,6 @@ impl StopHook for Shared {
             close_again().await;
             self.spawned.stop(&self.node, limit).await;
             close_again().await;
-            #[cfg(feature = "raft")]
-            if let Some(raft) = &self.components.raft {
-                raft.step_down().await;
-            }
             limit.max(COMPONENTS_STOP_MIN)
         })
     }

@@ -161,6 +161,13 @@ impl Reporter {
         emit!(source info "store.receiving" %store, bytes, total_bytes = total);
     }
 
+    /// Logs that a stopping leader has not transferred leadership.
+    #[cfg(feature = "raft")]
+    pub(crate) fn step_down_failed(&self, runtime: &AnyRuntime, store: &Label, error: &str) {
+        let source = Source::of(runtime);
+        emit!(source info "store.step_down_failed" %store, %error);
+    }
+
     /// Counts a change of a cluster child, which has no supervision events.
     #[cfg_attr(
         not(feature = "http"),

@@ -104,6 +104,7 @@ macro_rules! event_table {
             "store.truncated" "warn" "store since";
             "store.installed" "info" "store term leader index";
             "store.receiving" "info" "store bytes total_bytes";
+            "store.step_down_failed" "info" "store error";
             "store.applied" "trace" "store since term leader index";
             "actor.error_dropped" "warn, when `count` for the type reaches a power of two" "path error count";
             "system.started" "info" "cluster address data parts version took_ms";

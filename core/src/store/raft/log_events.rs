@@ -103,6 +103,12 @@ impl LogEvents {
         reporter.receiving(self.node.runtime(), &self.store, bytes, total_bytes);
     }
 
+    /// Logs that a stopping leader has not transferred leadership.
+    pub(crate) fn step_down_failed(&self, error: &dyn std::fmt::Display) {
+        let reporter = self.node.reporter();
+        reporter.step_down_failed(self.node.runtime(), &self.store, &error.to_string());
+    }
+
     pub(crate) fn applied(&self, since: LogId, last: LogId) {
         self.emit(StoreEvent::Applied {
             store: self.store.clone(),

@@ -1,24 +1,19 @@
 //! Administrative operations: bootstrap, backup, restore and node removal.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
-
 use super::backup::{self, Backup, BackupError};
 use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
-use crate::runtime::{AnyRuntime, Clock as _, NodeId, RequestError, Runtime, timeout};
+use crate::runtime::{AnyRuntime, NodeId, Runtime, timeout};
 use crate::store::raft::client::leader_calls;
+use crate::store::raft::election::lasting_quorum;
 use crate::store::raft::identity::ClusterId;
-use crate::store::raft::membership::{ChangeMembersError, admission, join};
+use crate::store::raft::membership::{ChangeMembersError, join};
 use crate::store::raft::options::RaftOptions;
-use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{Problem, health};
-use crate::store::raft::transport::{Request, Response};
 use crate::store::{Consistency, Unavailable};
 
 /// The longest wait for a node that is still catching up.
@@ -163,71 +158,13 @@ impl<R: Runtime> RaftStore<R> {
         timeout(replica.runtime(), limit, is_removed).await != Ok(true)
     }
 
-    /// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need
-    /// not wait for an election timeout. Takes at most three election timeouts.
-    pub(crate) async fn step_down(&self) {
-        let Ok(replica) = self.engine().replica() else {
-            return;
-        };
-        replica.shared.lock().is_departing = true;
-        // A leader completes its change of voters as it stops.
-        let is_changing = replica.membership().membership().get_joint_config().len() > 1;
-        if !replica.is_leader() || is_changing {
-            return;
-        }
-        let election = replica.timeouts.election;
-        let staying = self.lasting_quorum(election).await;
-        let Some(next) = staying.and_then(|it| admission::most_advanced(&replica, &it)) else {
-            return;
-        };
-        if let Err(error) = self.transfer_lead(NodeId(next), election * 2).await {
-            // The remaining voters then elect a leader, as after a crash.
-            drop(replica.node.failure(error).into_error());
-        }
-    }
-
-    /// Returns `true` if there is a [lasting quorum](Self::lasting_quorum).
+    /// Returns `true` if this node votes, and the voters that respond within `limit` and have not
+    /// departed are a quorum.
     pub(crate) async fn has_lasting_quorum(&self, limit: Duration) -> bool {
-        self.lasting_quorum(limit).await.is_some()
-    }
-
-    /// Returns a quorum of voters that respond within `limit` and have not departed, if this node
-    /// votes and there is one.
-    async fn lasting_quorum(&self, limit: Duration) -> Option<BTreeSet<u32>> {
-        let replica = self.engine().replica().ok();
-        let replica = replica.filter(|replica| replica.is_voter(replica.id()))?;
-        let members = replica.membership();
-        let members = members.membership();
-        let runtime = replica.runtime();
-        let deadline = runtime.now() + limit;
-        let probe = async |voter| loop {
-            let retry_at = deadline.min(runtime.now() + replica.timeouts.election);
-            let limit = retry_at.since(runtime.now());
-            let response = replica
-                .transport
-                .request(NodeId(voter), &Request::InitialVoters, limit);
-            match response
-                .await
-                .map_err(|error| replica.node.failure(error).into_error())
-            {
-                Ok(Response::InitialVoters(_)) => return Some(voter),
-                Ok(_) | Err(RequestError::Declined { .. }) => return None,
-                Err(_) if retry_at == deadline => return None,
-                Err(_) => runtime.sleep_until(retry_at).await,
-            }
+        let Ok(replica) = self.engine().replica() else {
+            return false;
         };
-        let mut probes = FuturesUnordered::new();
-        for voter in members.voter_ids().collect::<Vec<_>>() {
-            if voter != replica.id() {
-                probes.push(probe(voter));
-            }
-        }
-        let mut staying = BTreeSet::new();
-        staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
-        while !is_majority(members.get_joint_config(), &staying) {
-            staying.extend(probes.next().await?);
-        }
-        Some(staying)
+        lasting_quorum(&replica, limit).await.is_some()
     }
 
     /// Returns the number of bytes received of the snapshot that this node is receiving.

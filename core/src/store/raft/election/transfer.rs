@@ -88,13 +88,13 @@ pub(crate) async fn transfer(
 }
 
 #[derive(PartialEq, Eq)]
-enum Attempt {
+pub(super) enum Attempt {
     Succeeded,
-    /// The target may not campaign yet, for example because it started without data.
+    /// The target may not campaign, for example because it started without data or is stopping.
     Declined,
 }
 
-async fn attempt(
+pub(super) async fn attempt(
     replica: &Replica,
     to: NodeId,
     deadline: Timestamp,
@@ -241,8 +241,11 @@ async fn wait_until(
 }
 
 /// Starts an election in place of the leader with this vote, if this node still follows it.
-/// `None` if openraft has stopped.
+/// Returns `None` if this node is about to stop, or openraft has stopped.
 pub(crate) async fn timeout_now(replica: &Replica, leader: Vote) -> Option<Response> {
+    if replica.shared.lock().is_departing {
+        return None;
+    }
     let followed = replica.raft.server_metrics().borrow().vote;
     if followed == leader && leader.committed && replica.is_voter(replica.id()) {
         let until = replica.runtime().now() + replica.timeouts.election;

@@ -17,7 +17,7 @@ use crate::runtime::{
 };
 use crate::store::raft::adapter::{Host, RaftHandle, Tasks, WithRuntime, Work};
 use crate::store::raft::client::RaftEngine;
-use crate::store::raft::election::{CheckQuorum, pre_vote};
+use crate::store::raft::election::{CheckQuorum, pre_vote, step_down};
 use crate::store::raft::identity::Affiliation;
 use crate::store::raft::membership::{bootstrap, change, join, repair};
 use crate::store::raft::options::Timeouts;
@@ -319,11 +319,7 @@ async fn supervise(
                 linked: false,
                 ..
             }) => {
-                engine.readiness.stopping(context.runtime().now());
-                change::finish_before_stop(replica).await;
-                // A lagging mark only narrows the detection of damage, so this may fail.
-                let marked = replica.peers.marks.flush();
-                drop(timeout(context.runtime(), engine.options.heartbeat, marked).await);
+                Box::pin(stop(engine, replica)).await;
                 return reason;
             }
             Some(Signal::Exit { linked: true, .. } | Signal::Down { .. }) => {}
@@ -358,6 +354,20 @@ async fn supervise(
             }
         }
     }
+}
+
+/// Takes the steps of a graceful stop.
+async fn stop(engine: &RaftEngine, replica: &Replica) {
+    let runtime = replica.runtime();
+    engine.readiness.stopping(runtime.now());
+    change::finish_before_stop(replica).await;
+    // On a node that keeps running, the store may be restarted at once.
+    if replica.node.stopping().limit().is_some() {
+        replica.enter(Box::pin(step_down(replica))).await;
+    }
+    // A lagging mark only narrows the detection of damage, so this may fail.
+    let marked = replica.peers.marks.flush();
+    drop(timeout(runtime, engine.options.heartbeat, marked).await);
 }
 
 /// Silences a leader without a quorum, and records whether all voters respond to it. `term` is

@@ -163,7 +163,7 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
 }
 
 /// Returns the follower in `voters` with the longest replicated log. Leader only.
-pub(crate) fn most_advanced(replica: &Replica, voters: &BTreeSet<u32>) -> Option<u32> {
+fn most_advanced(replica: &Replica, voters: &BTreeSet<u32>) -> Option<u32> {
     let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     let followers = metrics.replication.as_ref()?.iter();

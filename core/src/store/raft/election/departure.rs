@@ -1,0 +1,90 @@
+//! The departure of a voter whose node stops.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+
+use super::transfer::{Attempt, attempt};
+use crate::runtime::{Clock as _, NodeId, RequestError};
+use crate::store::raft::quorum::is_majority;
+use crate::store::raft::replica::Replica;
+use crate::store::raft::transport::{Request, Response};
+
+/// The longest timeout of each of the two phases of [`step_down`], which must both fit into the
+/// shutdown timeout of the store.
+const PHASE_MAX: Duration = Duration::from_secs(1);
+
+/// Returns a quorum of voters that respond within `limit` and have not departed, if this node votes
+/// and there is one.
+pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option<BTreeSet<u32>> {
+    if !replica.is_voter(replica.id()) {
+        return None;
+    }
+    let members = replica.membership();
+    let members = members.membership();
+    let runtime = replica.runtime();
+    let deadline = runtime.now() + limit;
+    let probe = async |voter| loop {
+        let retry_at = deadline.min(runtime.now() + replica.timeouts.election);
+        let limit = retry_at.since(runtime.now());
+        let response = replica
+            .transport
+            .request(NodeId(voter), &Request::InitialVoters, limit);
+        match response
+            .await
+            .map_err(|error| replica.node.failure(error).into_error())
+        {
+            Ok(Response::InitialVoters(_)) => return Some(voter),
+            Ok(_) | Err(RequestError::Declined { .. }) => return None,
+            Err(_) if retry_at == deadline => return None,
+            Err(_) => runtime.sleep_until(retry_at).await,
+        }
+    };
+    let mut probes = FuturesUnordered::new();
+    for voter in members.voter_ids().collect::<Vec<_>>() {
+        if voter != replica.id() {
+            probes.push(probe(voter));
+        }
+    }
+    let mut staying = BTreeSet::new();
+    staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
+    while !is_majority(members.get_joint_config(), &staying) {
+        staying.extend(probes.next().await?);
+    }
+    Some(staying)
+}
+
+/// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need not
+/// wait for an election timeout. After a failure, the other voters elect a leader as after a crash.
+pub(crate) async fn step_down(replica: &Replica) {
+    replica.shared.lock().is_departing = true;
+    if !replica.is_leader() {
+        return;
+    }
+    let limit = replica.timeouts.election.min(PHASE_MAX);
+    let Some(staying) = lasting_quorum(replica, limit).await else {
+        return;
+    };
+    let deadline = replica.runtime().now() + limit;
+    let mut staying = Vec::from_iter(staying);
+    while let Some(index) = (0..staying.len()).max_by_key(|it| matched(replica, staying[*it])) {
+        let target = NodeId(staying.swap_remove(index));
+        match attempt(replica, target, deadline, limit).await {
+            Ok(Attempt::Succeeded) => return,
+            Ok(Attempt::Declined) => {}
+            Err(error) => {
+                let error = replica.node.failure(error).into_error();
+                return replica.events.step_down_failed(&error);
+            }
+        }
+    }
+    replica.events.step_down_failed(&"the voters have declined");
+}
+
+/// Returns the last index that a follower has acknowledged to this leader.
+fn matched(replica: &Replica, follower: u32) -> Option<u64> {
+    let vote = replica.log.vote()?;
+    replica.peers.followers.acknowledged(vote, follower)
+}
