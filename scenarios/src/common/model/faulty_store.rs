@@ -1,5 +1,6 @@
 //! An in-memory store that injects faults on demand.
 
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -21,7 +22,7 @@ use crate::common::{Mutex, Rng};
 /// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
 const REJECTED_MAX: u32 = 100;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// Requests are rejected for a short time.
     Outage,
@@ -33,12 +34,21 @@ pub(crate) enum Fault {
     Full { is_applied: bool },
     /// A transaction is delayed by this duration.
     Slow(Duration),
+    /// One request is rejected.
+    Rejected,
+    /// The whole history is compacted before a request arrives.
+    Compaction,
+    /// The delayed transactions are applied just before a request arrives.
+    Overtaken,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The next fault, and the number of requests that succeed before it.
-    next: Option<(Fault, u64)>,
+    /// The next faults, each with the number of requests that succeed before it.
+    next: VecDeque<(Fault, u64)>,
+    occurred: Vec<Fault>,
+    /// Number of random sequences so far. Each has its own stream.
+    sequences: u64,
     /// A fault that applies to every request.
     always: Option<Fault>,
     /// Number of times that all open watches were broken.
@@ -84,16 +94,36 @@ impl FaultyStore {
         Ok((this, coordinator.await?))
     }
 
-    /// Schedules a random fault for one of the next requests, with probability 0.7.
+    /// Schedules a random fault for one of the next requests, with probability 0.7. Up to two more
+    /// follow it, and so hit the requests that recover from it.
     pub(crate) fn arm_random_fault(&self, rng: &mut Rng) {
-        let fault = rng.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
-        self.state.lock().next = rng
+        use Fault::{Compaction, LateRequest, LostAnswer, Outage, Overtaken, Rejected};
+        let fault = rng.one_of(&[Outage, LostAnswer, LateRequest]);
+        let first = rng
             .chance(0.7)
             .then_some((fault, rng.one_of(&[0, 0, 1, 2])));
+        let mut state = self.state.lock();
+        state.sequences += 1;
+        let label = format!("fault sequence {}", state.sequences);
+        let rng = &mut Rng::new(self.world.plan().seed, &label);
+        state.next = first.into_iter().collect();
+        // A longer sequence after an outage would outlast the backoffs that the models allow for.
+        let count = match first {
+            None => 0,
+            Some((Outage, _)) => rng.between(0, 1),
+            Some(_) => rng.between(0, 2),
+        };
+        for _ in 0..count {
+            let fault = rng.one_of(&[Rejected, LostAnswer, LateRequest, Compaction, Overtaken]);
+            state.next.push_back((fault, rng.one_of(&[0, 0, 0, 1])));
+        }
+        if count > 0 && rng.chance(0.2) {
+            state.next.rotate_left(1);
+        }
     }
 
     pub(crate) fn fail_next(&self, fault: Fault) {
-        self.state.lock().next = Some((fault, 0));
+        self.state.lock().next = [(fault, 0)].into();
     }
 
     /// Applies a fault to all requests until the store is healed. Such an outage also
@@ -111,12 +141,19 @@ impl FaultyStore {
 
     pub(crate) fn heal(&self) -> Checked {
         let mut state = self.state.lock();
-        (state.next, state.always, state.down_until) = (None, None, Duration::ZERO);
+        state.next.clear();
+        state.occurred.clear();
+        (state.always, state.down_until) = (None, Duration::ZERO);
         expect_matches!(
             "requests during an outage",
             std::mem::take(&mut state.rejected),
             ..REJECTED_MAX
         )
+    }
+
+    /// Returns the scheduled faults that have occurred since the store was last healed.
+    pub(crate) fn occurred(&self) -> Vec<Fault> {
+        self.state.lock().occurred.clone()
     }
 
     /// Returns whether a transaction is delayed.
@@ -133,16 +170,28 @@ impl FaultyStore {
         }
     }
 
-    /// Returns the fault for the next request, or an error during an outage.
-    fn admit(&self) -> Result<Option<Fault>, Unavailable> {
+    /// Applies the faults that precede a request, and returns the one that remains.
+    async fn admit(&self) -> Result<Option<Fault>, Unavailable> {
+        let fault = self.next_fault()?;
+        if fault == Some(Fault::Compaction) {
+            compact_all(&self.inner).await;
+        } else if fault == Some(Fault::Overtaken) {
+            self.deliver_late().await;
+        }
+        Ok(fault)
+    }
+
+    /// Returns the fault for the next request, or an error if that is rejected.
+    fn next_fault(&self) -> Result<Option<Fault>, Unavailable> {
         let mut state = self.state.lock();
-        let fault = state
-            .next
-            .take_if(|(_, before)| *before == 0)
-            .map(|(fault, _)| fault)
-            .or(state.always);
-        if let Some((_, before)) = &mut state.next {
-            *before -= 1;
+        let mut fault = state.always;
+        match state.next.front_mut() {
+            Some((_, before @ 1..)) => *before -= 1,
+            Some(_) => {
+                fault = state.next.pop_front().map(|(fault, _)| fault);
+                state.occurred.extend(fault);
+            }
+            None => {}
         }
         if let Some(fault) = fault {
             self.world.note(format!("store fault {fault:?}"));
@@ -150,7 +199,8 @@ impl FaultyStore {
                 state.down_until = self.world.time() + ms(60);
             }
         }
-        if self.world.time() < state.down_until && state.rejected < REJECTED_MAX {
+        let is_down = self.world.time() < state.down_until;
+        if (is_down || fault == Some(Fault::Rejected)) && state.rejected < REJECTED_MAX {
             state.rejected += 1;
             return Err(Unavailable::NotRunning);
         }
@@ -177,7 +227,7 @@ impl Engine for FaultyStore {
 
     fn read(&self, read: Read, _: Duration) -> Pending<'_, Reading, ReadError> {
         Box::pin(async move {
-            self.admit()?;
+            self.admit().await?;
             self.inner.read(read).await
         })
     }
@@ -188,8 +238,11 @@ impl Engine for FaultyStore {
         _: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
         Box::pin(async move {
-            match self.admit()? {
-                None | Some(Fault::Outage) => return self.inner.transact(transaction).await,
+            match self.admit().await? {
+                None
+                | Some(Fault::Outage | Fault::Rejected | Fault::Compaction | Fault::Overtaken) => {
+                    return self.inner.transact(transaction).await;
+                }
                 Some(Fault::Slow(delay)) => {
                     self.world.sleep(delay).await;
                     return self.inner.transact(transaction).await;
@@ -226,7 +279,7 @@ impl Engine for FaultyStore {
     fn keep_alive(&self, lease: LeaseId, _: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
             if self.state.lock().always.is_some() {
-                self.admit()?;
+                self.admit().await?;
             }
             self.inner.keep_alive(lease).await
         })
@@ -234,7 +287,7 @@ impl Engine for FaultyStore {
 
     fn revoke(&self, lease: LeaseId, _: Duration) -> Pending<'_, Revoked, LeaseError> {
         Box::pin(async move {
-            self.admit()?;
+            self.admit().await?;
             self.inner.revoke(lease).await
         })
     }
@@ -249,7 +302,7 @@ impl Engine for FaultyStore {
 
     fn watch(&self, from: WatchFrom, _: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            self.admit()?;
+            self.admit().await?;
             let inner = match from.revision {
                 Some(revision) => self.inner.watch_from(from.range, revision).await?,
                 None => self.inner.watch(from.range).await?,

@@ -14,7 +14,7 @@ use steadfast::store::Value;
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_eq,
+    Checked, Fault, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_eq,
     expect_matches, ms,
 };
 use crate::common::{Rng, actions};
@@ -274,14 +274,15 @@ impl Model {
             .await
             .is_err()
         {
-            // Only an outage may cause this failure, and then the lease cannot be revoked
-            // either.
-            expect_matches!(
-                "the store",
-                self.coordinator.store().get(NAME).await,
-                Err(_)
-            )?;
-            return Ok(());
+            // Only a rejection, or three attempts with unknown outcomes, may cause this failure.
+            let is_unknown = |fault: &_| matches!(fault, Fault::LostAnswer | Fault::LateRequest);
+            return expect_matches!(
+                "the faults of a session that does not open",
+                self.store.occurred(),
+                faults if faults.contains(&Fault::Outage)
+                    || faults.contains(&Fault::Rejected)
+                    || faults.len() == 3 && faults.iter().all(is_unknown)
+            );
         }
         let before = self.store.inner.leases().await?.len();
         self.world.sleep(SETTLED).await;

@@ -477,21 +477,35 @@ impl Model<'_> {
     /// leadership that a second `resume` acquired.
     async fn abandon_resume(&self, rng: &mut Rng) -> Checked {
         let [own, other] = [&self.own, &self.other].map(|session| Election::new(session, NAME));
-        let mut leadership = own.campaign("", LONG).await?;
+        let leadership = own.campaign("", LONG).await?;
         let record = leadership.record().ok_or("a leader has no record")?;
         self.store.fail_next(Fault::LateRequest);
         drop(Polled::start(other.resume(&record, "")));
         self.store.arm_random_fault(rng);
+        let mut resumed = None;
         if rng.chance(0.5) {
-            leadership = other.resume(&record, "").await?;
+            resumed = Some(other.resume(&record, "").await);
         }
         self.world.sleep(SETTLED).await;
+        // If the abandoned request overtakes its withdrawal, the two together end the leadership.
+        let may_have_ended = self.store.occurred().contains(&Fault::Overtaken);
         self.store.heal()?;
+        let is_lost = self
+            .world
+            .within(SETTLED, leadership.lost())
+            .await
+            .is_some();
+        let leader = match resumed {
+            None if may_have_ended && is_lost => None,
+            Some(Err(ElectionError::NotLeader { .. })) if may_have_ended => None,
+            None => Some(leadership),
+            Some(resumed) => Some(resumed?),
+        };
         self.store.deliver_late().await;
         expect_eq!(
             "the leader after an abandoned resume",
             own.leader().await.ok().and_then(|leader| leader.session),
-            Some(leadership.session().id()),
+            leader.as_ref().map(|leader| leader.session().id()),
         )
     }
 
