@@ -103,7 +103,11 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         coordination::models::crdts::scenario(),
         coordination::models::status::scenario(),
         cluster::models::actors::scenario(),
+        cluster::models::local_actors::scenario(),
+        cluster::models::states::scenario(),
+        cluster::models::handovers::scenario(),
         cluster::models::children::scenario(),
+        cluster::models::remote::scenario(),
     ]
 }
 

@@ -26,7 +26,8 @@ pub(crate) async fn poll_at_most<F: Future>(
         polls -= 1;
         match future.as_mut().poll(task) {
             Poll::Pending if polls == 0 && cancel == Cancel::AtOnce => Poll::Ready(None),
-            polled => polled.map(Some),
+            Poll::Pending => Poll::Pending,
+            Poll::Ready(output) => Poll::Ready(Some(output)),
         }
     })
     .await

@@ -1,5 +1,12 @@
-//! Model-based scenarios of actors and cluster children.
+//! Model-based scenarios of actors, cluster children and remote requests.
+//!
+//! `puppet` is an actor that follows scripts, and `sample` generates states and messages.
 
 pub(crate) mod actors;
 pub(crate) mod children;
+pub(crate) mod handovers;
+pub(crate) mod local_actors;
 mod puppet;
+pub(crate) mod remote;
+mod sample;
+pub(crate) mod states;

@@ -16,7 +16,7 @@ use steadfast::runtime::{
     TaskHandle, Timestamp,
 };
 
-use crate::common::Mutex;
+use crate::common::{Mutex, Rng};
 
 /// Port offset of a duplicate node relative to the node whose ID it shares.
 const DUPLICATE_PORTS: u16 = 10_000;
@@ -36,6 +36,8 @@ pub(crate) struct Faults {
     /// they can be closed.
     pub(crate) inboxes: Option<Vec<InboxSender>>,
     pub(crate) disk_stalled_until: Timestamp,
+    /// If set, the generator that decides whether a fault point fires.
+    pub(crate) points: Option<Rng>,
     /// Number of send attempts per destination.
     pub(crate) sent: SortedMap<NodeId, usize>,
 }
@@ -90,6 +92,11 @@ impl Observer for FaultyRuntime {
 
     fn sometimes(&self, name: &'static str, condition: bool) {
         self.inner.sometimes(name, condition);
+    }
+
+    fn fault_point(&self, _: &'static str) -> bool {
+        let points = &mut self.faults().points;
+        points.as_mut().is_some_and(|rng| rng.chance(0.5))
     }
 
     fn is_audited(&self) -> bool {

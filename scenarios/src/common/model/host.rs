@@ -8,13 +8,13 @@ use steadfast::process::{Node, ProcessId};
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::{ChildSpec, SupervisorRef};
 use steadfast_sim::World;
-use steadfast_sim::check::builtin::Orphans;
+use steadfast_sim::check::builtin::{Membership, Orphans};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
 use super::faulty_runtime::{Faults, FaultyRuntime};
-use super::harness::{Checked, LONG, expect_eq, node, supervise};
-use crate::common::Mutex;
+use super::harness::{Checked, LONG, expect_eq, node, standard_except, supervise};
+use crate::common::{Mutex, Rng};
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -64,6 +64,13 @@ impl Host {
 
     pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {
         self.runtime.faults()
+    }
+
+    /// Makes fault points fire in half of the runs, so that pages and batches reach their limits.
+    pub(crate) fn with_fault_points(self, world: &World) -> Self {
+        let mut rng = Rng::new(world.plan().seed, "fault points");
+        self.faults().points = rng.chance(0.5).then_some(rng);
+        self
     }
 
     /// Drops all further messages between the two hosts.
@@ -118,6 +125,12 @@ impl<T> Deref for Service<T> {
     fn deref(&self) -> &Host {
         &self.host
     }
+}
+
+/// Returns the standard checkers for hosts with a registry. That of membership would reject their
+/// incarnations, which the simulator has not started.
+pub(crate) fn checkers_without_membership() -> Vec<Box<dyn Checker>> {
+    standard_except(&[Membership::new().name()])
 }
 
 /// Adapts the orphan checker, which tracks one incarnation per node at a time, by

@@ -25,7 +25,7 @@ pub(crate) use harness::{
     Checked, LONG, Workload, builder, compare, expect_eq, expect_matches, idle, kill, mismatch, ms,
     node, operations, promptly, standard_except, supervise,
 };
-pub(crate) use host::{Host, NODES, Service};
+pub(crate) use host::{Host, NODES, Service, checkers_without_membership};
 pub(crate) use link::{Conditions, Link};
 pub(crate) use polled::Polled;
 

@@ -1,23 +1,26 @@
 //! Checks cluster children against a model: their nodes, states, restarts and messages.
 
+mod cell;
+mod herd;
+mod model;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
-use steadfast::cluster::{
-    Child, ChildError, ChildLocation, ChildType, Cluster, Message, Rejection, RemoteError,
-};
-use steadfast::process::{Context, ExitReason, Reply};
+use steadfast::__private::collections::SortedMap;
+use steadfast::cluster::{ChildError, ChildLocation, ChildType, Cluster, Rejection, RemoteError};
+use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
-use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::runtime::NodeId;
 use steadfast::store::{LocalOptions, LocalStore, Store};
 use steadfast::{System, SystemConfig};
 use steadfast_sim::{Scenario, World};
 
+use self::cell::{Command, SCOPE, Starts, cell, mix};
+use self::model::{CELLS, Model, SINGLETON, child_type, place};
 use crate::common::model::{
-    Checked, Host, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
-    promptly,
+    Checked, Host, NODES, Workload, builder, checkers_without_membership, expect_emitted,
+    expect_eq, expect_matches, ms, promptly,
 };
 use crate::common::{Mutex, Rng, actions};
 
@@ -36,6 +39,8 @@ actions! {
         Undrain = "undrain",
         ToggleNode = "node",
         Isolate = "isolate",
+        Herd = "herd",
+        InvalidRequest = "invalid",
     }
 }
 
@@ -57,11 +62,11 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Undrain,
         Action::ToggleNode,
         Action::Isolate,
+        Action::Herd,
+        Action::InvalidRequest,
     ],
 };
 
-const CELLS: &str = "cells";
-const SINGLETON: &str = "singleton";
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 const LIMIT: Duration = ms(2_000);
@@ -77,155 +82,9 @@ const ISOLATED: &str = "reported this node hands over its children";
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "cluster children are started, moved and failed while nodes stop and are \
         drained; their nodes and states match a model";
-    builder("cluster_model", description, WORKLOAD, run).build()
-}
-
-#[derive(Serialize, Deserialize)]
-enum Command {
-    /// Mixes a number into the state, with padding.
-    Mix(u64, Vec<u8>),
-    Read(Reply<u64>),
-    Fail(Reply<u64>),
-    Return(Reply<u64>),
-    Set(u64),
-}
-
-impl Message for Command {
-    const NAME: &str = "command";
-}
-
-/// Returns a state that depends on the order of the numbers.
-const fn mix(state: u64, number: u64) -> u64 {
-    state.wrapping_mul(31).wrapping_add(number)
-}
-
-/// The start of an instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Start {
-    node: NodeId,
-    state: u64,
-    was_interrupted: bool,
-}
-
-/// The starts since the last comparison, by the child's name.
-type Starts = SortedMap<String, Vec<Start>>;
-
-async fn cell(
-    starts: Arc<Mutex<Starts>>,
-    context: Context,
-    mut child: Child<Command, u64>,
-) -> Result<u64, ExitReason> {
-    let start = Start {
-        node: context.runtime().node(),
-        state: child.state,
-        was_interrupted: child.was_interrupted,
-    };
-    let name = child.name.to_string();
-    starts.lock().entry(name).or_default().push(start);
-    while let Some(command) = child.mailbox.receive().await {
-        match command {
-            Command::Mix(number, _) => child.state = mix(child.state, number),
-            Command::Set(state) => child.state = state,
-            Command::Read(reply) => reply.answer(child.state),
-            Command::Fail(reply) => {
-                reply.answer(child.state);
-                return Err(ExitReason::failed("injected failure in the cell"));
-            }
-            Command::Return(reply) => {
-                reply.answer(child.state);
-                break;
-            }
-        }
-    }
-    Ok(child.state)
-}
-
-fn place(name: &str, nodes: &[NodeId]) -> NodeId {
-    nodes[name.bytes().map(usize::from).sum::<usize>() % nodes.len()]
-}
-
-fn child_type(name: &str) -> &'static str {
-    if name == SINGLETON { SINGLETON } else { CELLS }
-}
-
-struct Cell {
-    node: NodeId,
-    state: u64,
-    stored: u64,
-    pinned: Option<NodeId>,
-}
-
-/// The behavior that the manual specifies.
-#[derive(Default)]
-struct Model {
-    rebalances: bool,
-    running: SortedSet<NodeId>,
-    drained: SortedSet<NodeId>,
-    isolated: Option<NodeId>,
-    cells: SortedMap<&'static str, Cell>,
-    starts: Starts,
-}
-
-impl Model {
-    fn available(&self) -> Vec<NodeId> {
-        let mut nodes = Vec::from_iter(self.running.iter().copied());
-        let is_avoided =
-            |node: &NodeId| self.drained.contains(node) || self.isolated == Some(*node);
-        if !nodes.iter().all(is_avoided) {
-            nodes.retain(|node| !is_avoided(node));
-        }
-        nodes
-    }
-
-    fn target(&self, name: &str, pinned: Option<NodeId>) -> NodeId {
-        let nodes = self.available();
-        let pinned = pinned.filter(|node| nodes.contains(node));
-        pinned.unwrap_or_else(|| place(name, &nodes))
-    }
-
-    /// Starts an instance on the node on which it is placed.
-    fn start(&mut self, name: &'static str, state: u64, pinned: Option<NodeId>) {
-        let cell = Cell {
-            node: self.target(name, pinned),
-            state,
-            stored: state,
-            pinned,
-        };
-        self.cells.insert(name, cell);
-        self.record_start(name, false);
-    }
-
-    /// Selects the node for the next attempt of a child that is given up.
-    fn place_again(&mut self, name: &str) {
-        let node = self.target(name, self.cells[name].pinned);
-        if let Some(cell) = self.cells.get_mut(name) {
-            cell.node = node;
-        }
-    }
-
-    /// Starts an instance with the stored state, on the same node.
-    fn record_start(&mut self, name: &str, was_interrupted: bool) {
-        if let Some(cell) = self.cells.get_mut(name) {
-            cell.state = cell.stored;
-            self.starts.entry(name.into()).or_default().push(Start {
-                node: cell.node,
-                state: cell.state,
-                was_interrupted,
-            });
-        }
-    }
-
-    /// Moves the children after the available nodes have changed.
-    fn rebalance(&mut self) {
-        for name in Vec::from_iter(self.cells.keys().copied()) {
-            let cell = &self.cells[name];
-            let may_move = self.rebalances && name != SINGLETON;
-            let is_misplaced = cell.node != self.target(name, cell.pinned);
-            if may_move && is_misplaced || !self.available().contains(&cell.node) {
-                self.start(name, cell.state, cell.pinned);
-            }
-        }
-    }
+    builder("cluster_model", description, WORKLOAD, run)
+        .checkers(checkers_without_membership)
+        .build()
 }
 
 struct Client {
@@ -233,6 +92,8 @@ struct Client {
     store: Store,
     nodes: SortedMap<NodeId, (Host, System)>,
     starts: Arc<Mutex<Starts>>,
+    /// Whether the nodes have a registry.
+    has_names: bool,
     model: Model,
 }
 
@@ -250,6 +111,10 @@ impl Client {
             let child_type = child_type.placement(place).intensity(3, PERIOD);
             builder = builder.child_type(child_type.backoff(ms(BACKOFFS[0]), ms(BACKOFFS[2])));
         }
+        if self.has_names {
+            builder = builder.names(SCOPE);
+        }
+        builder = builder.child_type(herd::child_type(&self.world));
         let host = Host::new(&self.world, id)?;
         let system = builder.id(id.0).nodes(1..=3).start_on(&host.node).await?;
         self.nodes.insert(id, (host, system));
@@ -450,6 +315,11 @@ impl Client {
             )?;
             let drained = Vec::from_iter(self.model.drained.iter().copied());
             expect_eq!("the drained nodes", system.cluster()?.drained(), drained)?;
+            for (name, cell) in cells.iter().filter(|_| self.has_names) {
+                let holder = system.registry()?.whereis(SCOPE, name)?;
+                let node = holder.map(|process| process.node);
+                expect_eq!("the holder of a child's name", node, Some(cell.node))?;
+            }
         }
         for (name, cell) in cells {
             let address = cluster.address(child_type(name), *name);
@@ -505,6 +375,8 @@ impl Client {
                 self.model.rebalance();
                 Ok(cluster.undrain(node, LIMIT).await?)
             }
+            Action::Herd => self.herd(&cluster, rng).await,
+            Action::InvalidRequest => invalid_requests(&cluster, existing).await,
             Action::ToggleNode => self.toggle_node(node).await,
             // An isolation takes as long as all other operations together, so a run has at most one.
             Action::Isolate if self.nodes.len() < 3 || self.world.time() > ISOLATION * 2 => Ok(()),
@@ -513,12 +385,29 @@ impl Client {
     }
 }
 
+/// Makes requests that must fail, and change no child.
+async fn invalid_requests(cluster: &Cluster, existing: &str) -> Checked {
+    let unknown = |name: &str| Err(ChildError::UnknownType(name.into()));
+    let started = cluster.start_child("unknown", "a", LIMIT, 0_u64).await;
+    expect_eq!("the start of an unknown type", started, unknown("unknown"))?;
+    let nested = format!("{}/{existing}", child_type(existing));
+    let stopped = cluster.stop_child(&nested, "", LIMIT).await;
+    expect_eq!("the stop of an invalid type", stopped, unknown(&nested))?;
+    let of_other_type = cluster.start_child(CELLS, "new", LIMIT, 0_u8).await;
+    let without_name = cluster.start_child(CELLS, "", LIMIT, 0_u64).await;
+    for started in [of_other_type, without_name] {
+        expect_matches!("an invalid start", started, Err(ChildError::Invalid(_)))?;
+    }
+    Ok(())
+}
+
 async fn run(world: World, context: Context) -> Checked {
     let mut rng = Rng::new(world.plan().seed, "cluster");
     let mut client = Client {
         store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
         nodes: SortedMap::new(),
         starts: Arc::default(),
+        has_names: Rng::new(world.plan().seed, "names").chance(0.3),
         model: Model {
             rebalances: rng.chance(0.7),
             ..Model::default()

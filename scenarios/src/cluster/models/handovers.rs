@@ -1,0 +1,461 @@
+//! Checks the handovers and starts of a cluster actor that is slow, hangs or fails, against the
+//! manual's lifecycle reference. Each operation has an actor of its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::System;
+use steadfast::actor::{ActorError, ActorRef, ActorType, ClusterActor as _, Resumed};
+use steadfast::cluster::{ChildError, ChildLocation, Cluster, Rejection};
+use steadfast::process::Context;
+use steadfast::registry::RegistryKey as Key;
+use steadfast::runtime::NodeId;
+use steadfast::store::{LocalOptions, LocalStore, Store};
+use steadfast_sim::{Scenario, World};
+
+use super::puppet::{Entry, Puppet, Stage, Step};
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
+    promptly,
+};
+use crate::common::{Mutex, Rng, actions};
+
+actions! {
+    enum Action {
+        HandOver = "hand_over",
+        Activate = "activate",
+        Arrive = "arrive",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
+    nodes: 3,
+    operations: 6,
+    actions: &[
+        Action::HandOver,
+        Action::HandOver,
+        Action::Activate,
+        Action::Arrive,
+    ],
+};
+
+const TYPE: &str = Puppet::NAME;
+const STOP_LIMIT: Duration = ms(2_000);
+/// The timeout of a request, which kills a hung actor after nine tenths of it.
+const TIMEOUT: Duration = ms(6_000);
+/// The time for which the mailbox of a busy actor stays open in a handover.
+const OPEN: Duration = ms(1_000);
+const INTENSITY: usize = 3;
+/// The time within which a request completes if the actor does not delay it.
+const PROMPT: Duration = ms(300);
+const HANG: Step = Step::Sleep(LONG.as_millis() as u64);
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let description = "cluster actors hang or fail while they start and hand over; their nodes, \
+        losses and time limits match a model";
+    builder("actor_handover_model", description, WORKLOAD, run).build()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Request {
+    Restart,
+    Move,
+    Passivate,
+    Drain,
+    StopNode,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trouble {
+    /// Each handler takes this long, which is within the limit.
+    Slow(u64),
+    /// A handler fails after this time.
+    HandlerFails(u64),
+    HandlerHangs,
+    HookFails,
+    HookHangs,
+}
+
+#[derive(Debug)]
+struct Case {
+    request: Request,
+    trouble: Trouble,
+    /// Whether the state has changed since its checkpoint.
+    is_unsaved: bool,
+    /// Whether a message waits behind the first.
+    has_backlog: bool,
+}
+
+impl Case {
+    fn generate(rng: &mut Rng) -> Self {
+        use Request::{Drain, Move, Passivate, Restart, StopNode};
+        use Trouble::{HandlerFails, HandlerHangs, HookFails, HookHangs, Slow};
+        let request = rng.one_of(&[Restart, Move, Passivate, Drain, Drain, StopNode, StopNode]);
+        let delay = rng.one_of(&[100, 1_800]);
+        let troubles = [
+            Slow(delay),
+            HandlerFails(delay),
+            HandlerFails(delay),
+            HookFails,
+            HandlerHangs,
+            HookHangs,
+        ];
+        Self {
+            request,
+            // A drain would wait for five minutes.
+            trouble: rng.one_of(&troubles[..if request == Drain { 4 } else { 6 }]),
+            is_unsaved: rng.chance(0.5),
+            has_backlog: rng.chance(0.6),
+        }
+    }
+
+    /// Returns the steps that precede the change in the first handler.
+    fn steps(&self) -> Vec<Step> {
+        match self.trouble {
+            Trouble::Slow(delay) => vec![Step::Sleep(delay)],
+            Trouble::HandlerFails(delay) => vec![Step::Sleep(delay), Step::Fail],
+            Trouble::HandlerHangs => vec![HANG],
+            Trouble::HookFails | Trouble::HookHangs => vec![Step::Sleep(100)],
+        }
+    }
+
+    const fn ends_handler(&self) -> bool {
+        matches!(
+            self.trouble,
+            Trouble::HandlerFails(_) | Trouble::HandlerHangs
+        )
+    }
+
+    /// Returns whether another instance on the same node handles the backlog of a failed one.
+    fn is_flushed(&self) -> bool {
+        self.has_backlog
+            && matches!(self.trouble, Trouble::HandlerFails(_))
+            && matches!(self.request, Request::Drain | Request::StopNode)
+    }
+
+    fn drops_backlog(&self) -> bool {
+        self.has_backlog && self.ends_handler() && !self.is_flushed()
+    }
+
+    const fn loses_state(&self) -> bool {
+        match self.trouble {
+            Trouble::HandlerFails(_) => self.is_unsaved,
+            Trouble::HandlerHangs => true,
+            Trouble::Slow(_) | Trouble::HookFails | Trouble::HookHangs => false,
+        }
+    }
+
+    /// Returns the start of the instance that follows the handover.
+    fn next_start(&self) -> Entry {
+        let mut state = vec![1];
+        if !self.ends_handler() {
+            state.extend(self.is_unsaved.then_some(2));
+            state.push(3);
+        }
+        state.extend((self.has_backlog && !self.drops_backlog()).then_some(4));
+        let is_complete = matches!(self.trouble, Trouble::Slow(_)) || self.is_flushed();
+        // A passive actor has no record that could note an interruption.
+        if is_complete || self.request == Request::Passivate {
+            Entry::Start(Resumed::Handover, state)
+        } else {
+            Entry::Start(Resumed::Checkpoint, state)
+        }
+    }
+
+    fn duration(&self) -> Duration {
+        match self.trouble {
+            Trouble::Slow(delay) => ms(delay) * (1 + u32::from(self.has_backlog)),
+            Trouble::HandlerFails(delay) => ms(delay),
+            Trouble::HookFails => ms(100),
+            // The kill follows one second after the limit.
+            _ if self.request == Request::StopNode => OPEN + STOP_LIMIT + ms(1_000),
+            Trouble::HandlerHangs | Trouble::HookHangs => TIMEOUT * 9 / 10,
+        }
+    }
+}
+
+struct Client {
+    world: World,
+    store: Store,
+    nodes: SortedMap<NodeId, (System, Arc<Mutex<Stage>>)>,
+    /// The key of the current actor.
+    key: String,
+}
+
+impl Client {
+    async fn start_node(&mut self, id: NodeId) -> Checked {
+        let stage = Arc::<Mutex<Stage>>::default();
+        let own = stage.clone();
+        let puppets = ActorType::<Puppet>::new().prepare(move |puppet| puppet.stage = own.clone());
+        let puppets = puppets.intensity(INTENSITY as u32, ms(5_000));
+        let store = self.store.clone();
+        let builder = System::builder().configure(|config| config.stop_limit = STOP_LIMIT);
+        let builder = builder
+            .store_from(move |_| store.clone())
+            .id(id.0)
+            .nodes(1..=3);
+        let builder = builder.actors_with(puppets.backoff(ms(10), ms(10)).rebalance(0));
+        let host = Host::new(&self.world, id)?.with_fault_points(&self.world);
+        self.nodes
+            .insert(id, (builder.start_on(&host.node).await?, stage));
+        Ok(())
+    }
+
+    fn cluster(&self, node: NodeId) -> Checked<&Cluster> {
+        Ok(self.nodes[&node].0.cluster()?)
+    }
+
+    fn address(&self, node: NodeId) -> Checked<ActorRef<Puppet>> {
+        Ok(self.nodes[&node].0.actor(&self.key)?.within(TIMEOUT))
+    }
+
+    async fn location(&self, through: NodeId) -> Checked<NodeId> {
+        let child = self.cluster(through)?.find_child(TYPE, &self.key, TIMEOUT);
+        match child.await?.map(|child| child.location) {
+            Some(ChildLocation::Node(node)) => Ok(node),
+            other => Err(format!("the actor is not running: {other:?}").into()),
+        }
+    }
+
+    /// Returns and forgets the starts on a node.
+    fn take_starts(&self, node: NodeId) -> Vec<Entry> {
+        let mut journal = std::mem::take(&mut self.nodes[&node].1.lock().journal);
+        journal.retain(|entry| matches!(entry, Entry::Start(..)));
+        journal
+    }
+
+    /// Activates the actor with a checkpoint, and returns its node, followed by the others.
+    async fn activate(&self, rng: &mut Rng) -> Checked<[NodeId; 3]> {
+        let caller = rng.one_of(&NODES);
+        let script = vec![Step::Push(1), Step::Checkpoint];
+        self.address(caller)?.call(script).await?;
+        let source = self.location(caller).await?;
+        self.take_starts(source);
+        let mut nodes = NODES;
+        nodes.rotate_left(source.0 as usize - 1);
+        nodes.swap(1, rng.one_of(&[1, 2]));
+        Ok(nodes)
+    }
+
+    async fn hand_over(&mut self, rng: &mut Rng) -> Checked {
+        let case = Case::generate(rng);
+        self.world.note(format!("{case:?}"));
+        let [source, target, other] = self.activate(rng).await?;
+        let address = self.address(rng.one_of(&NODES))?;
+        if case.is_unsaved {
+            address.call(vec![Step::Push(2)]).await?;
+        }
+        let hook = match case.trouble {
+            Trouble::HookFails => vec![Step::Push(9), Step::Fail],
+            Trouble::HookHangs => vec![Step::Push(9), HANG],
+            Trouble::Slow(_) | Trouble::HandlerFails(_) | Trouble::HandlerHangs => vec![],
+        };
+        self.nodes[&source].1.lock().stops.push_back(hook);
+        address
+            .send([case.steps(), vec![Step::Push(3)]].concat())
+            .await?;
+        if case.has_backlog {
+            let is_slow = matches!(case.trouble, Trouble::Slow(_));
+            let steps = if is_slow { case.steps() } else { vec![] };
+            address.send([steps, vec![Step::Push(4)]].concat()).await?;
+        }
+        let began_at = self.world.time();
+        self.request(&case, source, target, rng.one_of(&NODES))
+            .await?;
+        // The first handler began while the messages were sent.
+        let range = case.duration() - ms(50)..case.duration() + PROMPT;
+        let waited = (self.world.time() - began_at, range);
+        expect_matches!("the duration of a handover", waited, (time, range) if range.contains(time))?;
+        let address = self.address(other)?;
+        promptly(&self.world, "a call", PROMPT, address.call(vec![])).await??;
+        let node = self.location(other).await?;
+        let is_placed = match case.request {
+            Request::Restart | Request::Passivate => node == source,
+            Request::Move => node == target,
+            Request::Drain | Request::StopNode => node != source,
+        };
+        expect_matches!("the node after a handover", node, _ if is_placed)?;
+        let starts = self.take_starts(node);
+        expect_eq!(
+            "the start after a handover",
+            starts,
+            vec![case.next_start()]
+        )?;
+        let child = format!("reported the cluster child {TYPE}:{}", self.key);
+        let has_failed = !matches!(case.trouble, Trouble::Slow(_));
+        // While its mailbox is open, an actor has not begun to hand over its state.
+        let is_closed = case.duration() > OPEN;
+        let is_abandoned = is_closed && case.loses_state();
+        expect_emitted(
+            &self.world,
+            is_abandoned.into(),
+            &format!("{child} did not hand over"),
+        );
+        expect_emitted(
+            &self.world,
+            (has_failed && !is_abandoned).into(),
+            &format!("{child} failed"),
+        );
+        expect_emitted(
+            &self.world,
+            case.drops_backlog().into(),
+            "reported the actor ",
+        );
+        match case.request {
+            Request::StopNode => self.start_node(source).await,
+            Request::Drain => Ok(self.cluster(other)?.undrain(source, TIMEOUT).await?),
+            Request::Restart | Request::Move | Request::Passivate => Ok(()),
+        }
+    }
+
+    /// Requests the handover of a case, and compares the result.
+    async fn request(
+        &self,
+        case: &Case,
+        source: NodeId,
+        target: NodeId,
+        caller: NodeId,
+    ) -> Checked {
+        let (cluster, key) = (self.cluster(caller)?, &self.key);
+        match case.request {
+            Request::Restart => cluster.restart_child(TYPE, key, TIMEOUT).await?,
+            Request::Move => cluster.move_child(TYPE, key, target, TIMEOUT).await?,
+            Request::Passivate => cluster.stop_child(TYPE, key, TIMEOUT).await?,
+            Request::Drain => {
+                let has_lost = case.loses_state() || case.trouble == Trouble::HookFails;
+                let lost = has_lost.then(|| ChildError::HandoverFailed(Key::new(TYPE, key)));
+                // A loss also fails each later drain.
+                for _ in 0..2 {
+                    expect_eq!(
+                        "a drain",
+                        cluster.drain(source, TIMEOUT).await.err(),
+                        lost.clone()
+                    )?;
+                }
+            }
+            Request::StopNode => {
+                let is_clean = matches!(case.trouble, Trouble::Slow(_));
+                expect_eq!(
+                    "the result of a stop",
+                    self.nodes[&source].0.stop().await,
+                    is_clean
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes each start on these nodes fail, for as long as the operation lasts.
+    fn break_starts(&self, nodes: &[NodeId], script: &[Step]) {
+        self.world.note(format!("starts on {nodes:?}: {script:?}"));
+        for node in nodes {
+            self.nodes[node].1.lock().starts = vec![script.to_vec(); 20].into();
+        }
+    }
+
+    /// Activates an actor that cannot start on some nodes, and tries each of them at most once.
+    async fn activate_anywhere(&self, rng: &mut Rng) -> Checked {
+        let broken = Vec::from_iter(NODES.into_iter().filter(|_| rng.chance(0.6)));
+        self.break_starts(&broken, &[Step::Sleep(rng.one_of(&[0, 50])), Step::Fail]);
+        let caller = rng.one_of(&NODES);
+        let address = self.address(caller)?;
+        let call = address.call(vec![Step::Push(1)]);
+        let reply = promptly(&self.world, "a call", PROMPT * 2, call).await?;
+        let starts = NODES.map(|node| self.take_starts(node).len());
+        if broken == NODES {
+            let what = "a call of an actor that starts nowhere";
+            expect_matches!(
+                what,
+                reply,
+                Err(ActorError::NotDelivered(Rejection::GivenUp(_)))
+            )?;
+            let attempts = (starts.contains(&0), starts.iter().sum());
+            return expect_eq!("the attempts of an actor", attempts, (false, INTENSITY + 1));
+        }
+        expect_eq!("a reply", reply, Ok(vec![1]))?;
+        expect_matches!("the attempts of an actor", starts, [..=1, ..=1, ..=1])?;
+        let node = self.location(caller).await?;
+        expect_eq!(
+            "an actor runs where it can start",
+            broken.contains(&node),
+            false
+        )
+    }
+
+    /// Moves or drains an actor towards nodes on which it cannot start.
+    async fn arrive(&self, rng: &mut Rng) -> Checked {
+        let [source, target, other] = self.activate(rng).await?;
+        self.address(other)?.call(vec![Step::Push(2)]).await?;
+        let broken = &[target, other][..rng.one_of(&[1, 2])];
+        self.break_starts(broken, &[Step::Sleep(rng.one_of(&[0, 150])), Step::Fail]);
+        let cluster = self.cluster(rng.one_of(&NODES))?;
+        let is_drain = rng.chance(0.5);
+        if is_drain {
+            let kept = ChildError::NoOtherNode(Key::new(TYPE, &self.key));
+            // Each drain tries the other nodes again.
+            for _ in 0..broken.len() {
+                let drained = cluster.drain(source, TIMEOUT).await;
+                expect_eq!(
+                    "a drain",
+                    drained.err(),
+                    (broken.len() == 2).then(|| kept.clone())
+                )?;
+                let starts = [target, other].map(|node| self.take_starts(node).len());
+                expect_matches!(
+                    "the attempts of an actor",
+                    (starts, broken.len()),
+                    ([1, 1], _) | ([0, 1], 1)
+                )?;
+            }
+        } else {
+            let moved = cluster.move_child(TYPE, &self.key, target, TIMEOUT).await;
+            expect_matches!("a move", moved, Err(ChildError::CannotStart { node, .. }) if *node == target)?;
+        }
+        self.world.sleep(PROMPT).await;
+        let reply = self.address(other)?.call(vec![]).await;
+        expect_eq!("the state after failed starts", reply, Ok(vec![1, 2]))?;
+        let node = self.location(other).await?;
+        expect_eq!(
+            "an actor runs where it can start",
+            broken.contains(&node),
+            false
+        )?;
+        Ok(cluster.undrain(source, TIMEOUT).await?)
+    }
+
+    /// Removes the current actor, and repairs all nodes.
+    async fn reset(&self) -> Checked {
+        for (_, stage) in self.nodes.values() {
+            *stage.lock() = Stage::default();
+        }
+        self.cluster(NODES[0])?
+            .stop_child(TYPE, &self.key, TIMEOUT)
+            .await?;
+        self.world.sleep(PROMPT).await;
+        Ok(())
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let mut client = Client {
+        world: world.clone(),
+        store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
+        nodes: SortedMap::new(),
+        key: String::new(),
+    };
+    for id in NODES {
+        client.start_node(id).await?;
+    }
+    world.sleep(PROMPT).await;
+    for (number, (action, mut rng)) in WORKLOAD.steps(&world)?.enumerate() {
+        client.key = format!("{number}-{}", rng.between(0, 99));
+        match action {
+            Action::HandOver => client.hand_over(&mut rng).await?,
+            Action::Activate => client.activate_anywhere(&mut rng).await?,
+            Action::Arrive => client.arrive(&mut rng).await?,
+        }
+        client.reset().await?;
+    }
+    Ok(())
+}
