@@ -15,7 +15,7 @@ use steadfast::runtime::{Clock as _, Identity as _, Observer as _, Timestamp, ti
 
 use super::history::{self, Balances};
 use super::ledger::{ledger, member, simulator};
-use super::messages::{announce, check_handled, check_sent, next_id};
+use super::messages::{Ticket, announce, check_handled, check_sent, next_id};
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{Stamp, check_order, run_shape};
 use super::scripts::{Clerk, Script, Step, padding};
@@ -114,7 +114,7 @@ impl<'de> Deserialize<'de> for Wallet {
 #[derive(Serialize, Deserialize)]
 pub(super) enum Order {
     /// An order that has no caller.
-    Sent(MessageId, Box<Self>),
+    Sent(Ticket, Box<Self>),
     Read,
     /// Adds one to both balances, with a checkpoint.
     Deposit,
@@ -245,8 +245,9 @@ impl Wallet {
         (key, route): (&str, Route),
         order: Order,
     ) -> Result<(), ActorError> {
-        let id = announce(context, Self::key(key), route);
-        let result = ActorRef::send(address, Order::Sent(id, Box::new(order))).await;
+        let ticket = announce(context, Self::key(key), route);
+        let id = ticket.id;
+        let result = ActorRef::send(address, Order::Sent(ticket, Box::new(order))).await;
         check_sent(context, id, &result);
         result.inspect(|()| simulator(context).fact(Note::Accepted(id)))
     }
@@ -265,8 +266,9 @@ impl Wallet {
     }
 
     fn send_self(&self, context: &mut ActorContext<Self>, order: Order) -> ActorResult {
-        let id = announce(context, Self::key(self.name(context)), Route::Local);
-        context.send_self(Order::Sent(id, Box::new(order)))?;
+        let ticket = announce(context, Self::key(self.name(context)), Route::Local);
+        let id = ticket.id;
+        context.send_self(Order::Sent(ticket, Box::new(order)))?;
         simulator(context).fact(Note::Accepted(id));
         Ok(())
     }
@@ -283,7 +285,7 @@ impl Wallet {
 
     async fn perform(&mut self, order: Order, context: &mut ActorContext<Self>) -> ActorResult {
         match order {
-            Order::Sent(id, order) => {
+            Order::Sent(Ticket { id, .. }, order) => {
                 simulator(context).fact(Note::Handles(id));
                 check_handled(context, id);
                 Box::pin(self.perform(*order, context)).await?;

@@ -47,6 +47,8 @@ struct Message {
     from: ProcessId,
     route: Route,
     is_accepted: bool,
+    /// Whether the sender's node holds it, in its outbox or in a mailbox.
+    is_at_sender: bool,
     is_on_crashed_node: bool,
 }
 
@@ -126,6 +128,7 @@ impl Losses {
                     from: *from,
                     route: *route,
                     is_accepted: false,
+                    is_at_sender: *route != Route::Send,
                     is_on_crashed_node: false,
                 };
                 if *route == Route::Cast && self.impatient.contains(from) {
@@ -137,6 +140,11 @@ impl Losses {
             Note::Accepted(id) => {
                 if let Some(message) = self.messages.get_mut(id) {
                     message.is_accepted = true;
+                }
+            }
+            Note::Released(id) => {
+                if let Some(message) = self.messages.get_mut(id) {
+                    message.is_at_sender = false;
                 }
             }
             Note::Handles(id) => {
@@ -203,7 +211,7 @@ impl Losses {
             hosted.extend((!has_returned).then_some(name));
         }
         for message in self.messages.values_mut() {
-            let is_queued = message.route != Route::Send && member_of(message.from) == member;
+            let is_queued = message.is_at_sender && member_of(message.from) == member;
             message.is_on_crashed_node |= is_queued || hosted.contains(&message.to);
         }
     }

@@ -2,11 +2,13 @@
 
 use std::fmt::{self, Display};
 
+use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 use steadfast::Context;
 use steadfast::actor::ActorError;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
+use steadfast_sim::SimRuntime;
 
 use super::ledger::{ledger, simulator};
 use super::notes::{MessageId, Note, Route, Scope, Topic};
@@ -51,8 +53,27 @@ pub(super) fn next_id(context: &Context, to: RegistryKey, route: Route) -> Messa
     id
 }
 
+/// The ID that a message carries. An outbox keeps the original message until a mailbox has confirmed
+/// it, so the drop of the original shows that a crash of the sender's node can no longer lose it.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Ticket {
+    pub(super) id: MessageId,
+    /// Set in the original of a message that may be queued.
+    #[serde(skip)]
+    sender: Option<SimRuntime>,
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        if let Some(sender) = &self.sender {
+            sender.fact(Note::Released(self.id));
+        }
+    }
+}
+
 /// Like [`next_id`], for a message without a caller, whose loss must be reported.
-pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> MessageId {
+pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> Ticket {
     let id = next_id(context, to.clone(), route);
     simulator(context).fact(Note::Sends {
         id,
@@ -60,7 +81,9 @@ pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> Mess
         to,
         route,
     });
-    id
+    let may_be_queued = matches!(route, Route::Cast | Route::FromChild);
+    let sender = may_be_queued.then(|| simulator(context).clone());
+    Ticket { id, sender }
 }
 
 /// Checks a message that the process is about to handle.

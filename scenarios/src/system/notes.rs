@@ -213,6 +213,8 @@ pub(super) enum Note {
     /// That send has succeeded.
     Accepted(MessageId),
     Handles(MessageId),
+    /// The sender's node has dropped its copy of a message, so its outbox cannot send it again.
+    Released(MessageId),
 }
 
 impl Display for Note {

@@ -14,7 +14,8 @@ use steadfast_sim::TestError;
 use super::caller::AMPLE;
 use super::history::{NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, member, simulator};
-use super::notes::{MessageId, Note, Program, Scope, Topic};
+use super::messages::Ticket;
+use super::notes::{Note, Program, Scope, Topic};
 use crate::common::panics::PanicOnDrop;
 use crate::common::{Checks as _, Rng, invariants};
 
@@ -184,7 +185,7 @@ pub(super) enum Request {
     /// Adds one to the balance, and replies with it.
     Deposit(Reply<u64>),
     /// A message whose order is checked, with padding.
-    Stamped(MessageId, Stamp, Vec<u8>),
+    Stamped(Ticket, Stamp, Vec<u8>),
     /// Deposits in the named account, and replies whether that has succeeded.
     Forward(String, Reply<Result<u64, String>>),
     /// Makes the receiver send a message to itself.
@@ -356,7 +357,7 @@ pub(super) async fn account(
                 update_account(&context, &name, |account| account.balance = child.state);
                 reply.answer(child.state);
             }
-            Request::Stamped(id, stamp, _) => {
+            Request::Stamped(Ticket { id, .. }, stamp, _) => {
                 simulator(&context).fact(Note::Handles(id));
                 check_order(&context, stamp);
             }
@@ -429,7 +430,7 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
     while let Next::Message(request) = Context::next(&context, &mut requests).await {
         match request {
             Request::Deposit(reply) => reply.answer(0),
-            Request::Stamped(id, stamp, _) => {
+            Request::Stamped(Ticket { id, .. }, stamp, _) => {
                 simulator(&context).fact(Note::Handles(id));
                 check_order(&context, stamp);
             }

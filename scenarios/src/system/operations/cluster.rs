@@ -206,8 +206,9 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
             is_concurrent,
         };
         let route = if is_cast { Route::Cast } else { Route::Send };
-        let id = announce(context, receiver.clone(), route);
-        let message = Request::Stamped(id, stamp, vec![0; len]);
+        let ticket = announce(context, receiver.clone(), route);
+        let id = ticket.id;
+        let message = Request::Stamped(ticket, stamp, vec![0; len]);
         if is_cast {
             ClusterAddress::cast(&address, limit, message).await?;
         } else {

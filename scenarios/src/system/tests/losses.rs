@@ -124,6 +124,19 @@ fn crash_accounts_only_for_the_work_that_its_incarnation_holds() {
 }
 
 #[test]
+fn crash_of_the_sender_accounts_for_a_message_only_while_its_outbox_holds_it() {
+    let sender = member(2, 1);
+    let release = |run: Run, id| run.note(Note::Released(MessageId(id)));
+    for route in [Route::Cast, Route::FromChild] {
+        let queued = || Run::start().accept(1, "wallets/a", route);
+        release(queued(), 1).crash(sender).ends(UNREPORTED);
+        release(queued(), 1).crash(HOST).ends(OK);
+        release(queued(), 2).crash(sender).ends(OK);
+        release(queued().crash(sender), 1).ends(OK);
+    }
+}
+
+#[test]
 fn lost_state_needs_a_report_of_its_own_instance() {
     let killed = || {
         Run::hostile()
