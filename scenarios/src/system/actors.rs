@@ -24,6 +24,10 @@ use crate::common::{Handles, Mutex, invariants};
 
 invariants! {
     NO_TIMER_STARVES = "no_timer_starves": "a due timer is not starved by other messages";
+    CANCELLED_NEVER_FIRES = "a_cancelled_timer_never_fires":
+        "a cancelled timer returns its message once, and never delivers it";
+    STATE_IS_PREPARED = "a_state_is_prepared_once":
+        "each new or loaded state of a cluster actor is prepared once";
 }
 
 /// An actor whose balances only grow.
@@ -38,6 +42,8 @@ pub(super) struct Wallet {
     /// The number of its timers, and of its chains of messages to itself.
     chains: usize,
     has_begun: bool,
+    /// The number of calls of [`Self::prepare`] on this value.
+    preparations: u32,
 }
 
 /// The paddings that [`Order::Revert`] has used.
@@ -149,6 +155,8 @@ pub(super) enum Order {
         limit: Duration,
         has_checkpoint: bool,
     },
+    /// The message of a timer that was cancelled.
+    Cancelled,
 }
 
 impl Actor for Wallet {
@@ -173,6 +181,12 @@ impl Actor for Wallet {
         self.check_reverted(context);
         if let Some(name) = &self.name {
             simulator(context).fact(Note::Serves(context.id(), Self::key(name)));
+            let instance = (name.clone(), context.id());
+            ledger(context).lock().local_wallets.extend([instance]);
+        }
+        if self.preparations != u32::from(context.token().is_some()) {
+            let detail = format!("its state was prepared {} times", self.preparations);
+            complain(context, STATE_IS_PREPARED, &detail);
         }
         let script = self.script(context);
         if script.misbehaves {
@@ -216,6 +230,11 @@ impl ClusterActor for Wallet {
     const NAME: &str = "wallets";
 }
 
+fn complain(context: &Context, invariant: &str, detail: &str) {
+    let topic = Topic::Process(context.id());
+    simulator(context).fact(Scope::Always.complaint(invariant, &topic, detail));
+}
+
 /// Records that a local actor fails on purpose. A cluster actor is declared by its caller.
 fn misbehave(context: &ActorContext<Wallet>) {
     if context.token().is_none() {
@@ -232,6 +251,10 @@ impl Wallet {
             name: Some(name),
             ..Self::default()
         }
+    }
+
+    pub(super) const fn prepare(&mut self) {
+        self.preparations += 1;
     }
 
     pub(super) fn key(name: &str) -> RegistryKey {
@@ -313,8 +336,18 @@ impl Wallet {
             }
             Order::Remind(delay) => {
                 self.send_self(context, Order::Tip)?;
+                let cancelled = context.send_after(delay, Order::Cancelled)?;
                 context.send_after(delay, Order::Tip)?;
+                let returned = [(); 2].map(|()| context.cancel(cancelled));
+                if !matches!(returned, [Some(Order::Cancelled), None]) {
+                    complain(
+                        context,
+                        CANCELLED_NEVER_FIRES,
+                        "`cancel` has another result",
+                    );
+                }
             }
+            Order::Cancelled => complain(context, CANCELLED_NEVER_FIRES, "it has fired"),
             Order::Promise(time) => {
                 self.balances.deposit();
                 history::record(context, self.balances);
@@ -441,9 +474,8 @@ impl Wallet {
     fn check_timer(&self, context: &ActorContext<Self>, due_at: Timestamp) {
         let overtaken = self.begun.iter().filter(|begun| **begun > due_at).count();
         if overtaken > 2 * self.chains + 2 {
-            let topic = Topic::Process(context.id());
             let detail = format!("{overtaken} messages have overtaken a timer");
-            simulator(context).fact(Scope::Always.complaint(NO_TIMER_STARVES, &topic, detail));
+            complain(context, NO_TIMER_STARVES, &detail);
         }
     }
 }

@@ -88,6 +88,7 @@ pub(super) struct Disturbances {
     leaders: SortedMap<NodeId, NodeId>,
     first_write: FirstWrite,
     engine: Option<Engine>,
+    voters: Vec<NodeId>,
     pub(super) removed: Option<NodeId>,
 }
 
@@ -117,7 +118,10 @@ impl Disturbances {
 
     pub(super) fn note(&mut self, note: &Note) {
         match note {
-            Note::Store { engine, .. } => self.engine = Some(*engine),
+            Note::Store { engine, voters } => {
+                self.engine = Some(*engine);
+                self.voters.clone_from(voters);
+            }
             Note::Step(episode) => self.planned.extend([*episode]),
             Note::Disturbs(cause) => self.add(*cause, Vec::new()),
             Note::StartFails(member) => self.add(Cause::Restart, vec![member.node]),
@@ -230,12 +234,13 @@ impl<'a> Exposure<'a> {
         self.of(cause).any(|it| it.affects(node))
     }
 
-    /// Returns whether they affect this node or its store. One of three or more members must not
+    /// Returns whether they affect this node or its store. One of three or more voters must not
     /// matter unless it is needed, but a client of etcd may be connected to any.
     pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {
         let Disturbances { is_up, removed, .. } = self.0;
         let members = is_up.keys().filter(|it| Some(**it) != *removed);
-        let has_spare = self.0.engine == Some(Engine::Raft) && members.clone().count() > 2;
+        let voters = members.clone().filter(|it| self.0.voters.contains(it));
+        let has_spare = self.0.engine == Some(Engine::Raft) && voters.count() > 2;
         let affected = members.filter(|it| self.affects(**it, Cause::PlannedStop));
         let lacks_quorum = affected.count() > usize::from(has_spare);
         self.of(cause)

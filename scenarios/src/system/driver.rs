@@ -19,7 +19,8 @@ use super::node::{Main, NODE_STARTS};
 use super::notes::{Note, Scope, Topic};
 use super::plan::{BUSY_UNTIL, EVENTS, backlog_lead};
 use super::settings::{Deployment, Engine, Settings};
-use super::settle::{QUIET_MAX, await_calls, compare_views, settle};
+use super::settle::{QUIET_MAX, await_calls, check_roles, compare_views, settle};
+use super::variations::is_variation;
 use super::{calm, operations};
 use crate::common::cues::{self, Planned};
 use crate::common::{Handles, Mutex, Rng, invariants};
@@ -74,17 +75,17 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     let mut rng = Rng::new(plan.seed, "driver");
     let settings = Settings::generate(plan);
     let has_raft = settings.engine == Engine::Raft;
-    let voters = plan.topology.ids();
     world.fact(Note::Store {
         engine: settings.engine,
-        voters: voters.filter(|it| Some(*it) != settings.learner).collect(),
+        voters: settings.roles.eligible(),
     });
     let removes = has_raft && plan.topology.nodes > 2 && rng.chance(0.25);
     let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
     let removal_at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL);
-    // A learner would join again, and a node may be the only one that has the database.
-    let is_removable =
-        settings.learner.is_none() && settings.deployment != Deployment::AddsDatabase;
+    // A learner would join again, and a node may be the only one that has the database or may vote.
+    let is_removable = settings.roles.learner.is_none()
+        && settings.deployment != Deployment::AddsDatabase
+        && settings.roles.eligible() != [node];
     let mut steps_rng = Rng::new(plan.seed, "steps");
     let is_chaotic = settings.kind == Kind::Chaotic;
     if is_chaotic {
@@ -126,9 +127,11 @@ pub(super) fn are_ready(world: &World) -> bool {
 /// Takes the operator's steps, each once all nodes are ready.
 async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
     let mut stops = calm::steps(world.plan()).peekable();
+    let has_promotions = Settings::generate(world.plan()).roles.has_promotions();
+    let may_begin = || are_ready(world) && (!has_promotions || check_roles(world).is_ok());
     loop {
-        if !world.until(STEP_MAX, || are_ready(world)).await {
-            let detail = "a node is not ready after the operator's step";
+        if !world.until(STEP_MAX, may_begin).await {
+            let detail = "a node is not ready, or not promoted, after the operator's step";
             return world.fact(Scope::NoAccident.complaint(
                 NODE_RECOVERS,
                 &Topic::LastRound,
@@ -173,6 +176,7 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
         _ => (Duration::ZERO, Duration::ZERO),
     };
     let mut calls = cues::planned(plan);
+    calls.retain(|it| !is_variation(it.operation));
     calls.retain(|it| (kind != Kind::Chaotic || it.operation.at >= CALM_PHASE) == in_calm_phase);
     let make = async |planned: Planned<'_>| {
         let operation = planned.operation;

@@ -36,6 +36,8 @@ pub(super) struct Ledger {
     pub(super) accounts: SortedMap<String, Account>,
     /// The cluster actors, by key.
     pub(super) wallets: SortedMap<String, History>,
+    /// The latest instance of each local actor that has a key.
+    pub(super) local_wallets: SortedMap<String, ProcessId>,
     /// The node that the operator has removed.
     pub(super) removed: Option<NodeId>,
     /// The keys whose only write has failed with an error that rules out any effect.

@@ -7,6 +7,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
+//! | `variations.rs` | the options that only some plans use |
+//! | `roles.rs`, `placement.rs`, `failover.rs` | those for voters, children and the registry, with their checks |
 //! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
 //! | `caller.rs`, `cancellation.rs` | one call of an operation; its abandonment at an `await` |
 //! | `operations/` | the operations, by component |
@@ -34,6 +36,7 @@ mod database;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod disturbances;
 mod driver;
+mod failover;
 mod history;
 mod incidents;
 mod ledger;
@@ -46,8 +49,10 @@ mod notes;
 pub(crate) mod operations;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod oracle;
+mod placement;
 mod plan;
 mod programs;
+mod roles;
 mod scripts;
 mod settings;
 mod settle;
@@ -56,6 +61,7 @@ mod sources;
 mod stops;
 #[cfg(test)]
 mod tests;
+mod variations;
 mod views;
 
 use std::sync::Arc;
@@ -81,10 +87,12 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
         caller::INVARIANTS,
         calm::INVARIANTS,
         driver::INVARIANTS,
+        failover::INVARIANTS,
         incidents::INVARIANTS,
         history::INVARIANTS,
         losses::INVARIANTS,
         node::INVARIANTS,
+        placement::INVARIANTS,
         programs::INVARIANTS,
         sources::INVARIANTS,
         stops::INVARIANTS,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use steadfast::__private::system::run_on;
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Identity as _, Spawner as _, TaskHandle, timeout};
+use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::__private::stop_with;
@@ -37,6 +38,10 @@ pub(super) const START_FAILED: &str = "the program exits";
 
 /// The timeout of each step of the stop at the end of a run whose store may lack a quorum.
 pub(super) const LAST_STOP_LIMIT: Duration = Duration::from_secs(30);
+
+/// A client of etcd without the system's prefix.
+#[derive(Clone)]
+pub(super) struct WholeEtcd(pub(super) Store);
 
 /// A value that is set once, and the tasks that wait for it.
 #[derive(Default)]
@@ -125,6 +130,7 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
     // The signal must have its handler before the first `await`.
     if settings.engine == Engine::Etcd {
         let store = start_etcd(&node, plan.topology.nodes).await?;
+        Handles::publish(&runtime, WholeEtcd(store.clone()));
         builder = builder.store_from(move |_| store.clone());
     }
     Handles::publish(&runtime, main.clone());

@@ -143,6 +143,7 @@ pub(super) enum Note {
     Called(Topic, Option<String>),
     Store {
         engine: Engine,
+        /// The nodes that may vote.
         voters: Vec<NodeId>,
     },
     /// The operator is about to trigger the episode with this index, as a planned stop.
@@ -215,6 +216,8 @@ pub(super) enum Note {
     Handles(MessageId),
     /// The sender's node has dropped its copy of a message, so its outbox cannot send it again.
     Released(MessageId),
+    /// The registry of an incarnation is configured to fail over.
+    MayFailOver(Member),
 }
 
 impl Display for Note {

@@ -19,6 +19,7 @@ use super::caller::ERROR_EXPLAINED;
 use super::calm::Quorum;
 use super::disturbances::{Cause, Disturbances, Exposure, Mark};
 use super::driver::NODE_RECOVERS;
+use super::failover::Failovers;
 use super::incidents::Incidents;
 use super::ledger::member_of;
 use super::losses::{Losses, REPORT_IS_TRUE, Report};
@@ -74,6 +75,7 @@ struct Rules {
     draining: SortedMap<Topic, Vec<ProcessId>>,
     quorum: Quorum,
     revocations: Revocations,
+    failovers: Failovers,
     incidents: Incidents,
     losses: Losses,
     stops: Stops,
@@ -88,6 +90,7 @@ impl Rules {
 
     fn note(&mut self, note: &Note, case: &mut Case<'_>) {
         self.quorum.note(note);
+        self.failovers.note(note);
         self.incidents.note(note, case);
         self.losses.note(note, case);
         self.stops.note(note, case);
@@ -190,6 +193,8 @@ impl Rules {
         let revocations = &mut self.revocations;
         if let Event::Failure(event) = event {
             self.incidents.observe(on, event);
+        } else if let Event::Registry(event) = event {
+            self.failovers.observe(on, event, case);
         } else if let Event::Process(ProcessEvent::Spawned { process, path, .. }) = event
             && let Some(name) = path.strip_prefix(CHILDREN)
             && name.matches('/').count() == 1

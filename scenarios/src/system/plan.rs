@@ -11,7 +11,8 @@ use steadfast_sim::{Operation, Plan};
 
 use super::calm::{CALM_PHASE, Kind};
 use super::operations::{CALM, Needs};
-use super::settings::{Deployment, Engine, Settings};
+use super::settings::{Deployment, Engine, FAILOVER_TTL, Settings};
+use super::variations::Variation;
 use super::{calm, driver, node, operations};
 use crate::common::{Rng, cues, fault_profiles, generate_latency};
 
@@ -78,6 +79,14 @@ pub(super) fn generate(plan: &mut Plan) {
     }
     add_calm_phase(plan, count, &mut rng);
     cues::add_cues(plan, &EVENTS);
+    for variation in Variation::ALL {
+        if settings.allows(variation, plan.topology.nodes) {
+            variation.draw(plan);
+        }
+    }
+    if kind == Kind::Chaotic && Settings::generate(plan).has_failover {
+        add_long_pause(plan);
+    }
     plan.limits.safety = driver::length_max(plan);
     if rng.chance(0.5) {
         let fault = ExtendedFault::FaultPoints;
@@ -85,6 +94,14 @@ pub(super) fn generate(plan: &mut Plan) {
         let points = Episode::during(fault.into(), Target::All, time);
         plan.episodes.push(points);
     }
+}
+
+/// Adds a pause that ends the session of a registry, which then fails over.
+fn add_long_pause(plan: &mut Plan) {
+    let at = Rng::new(plan.seed, "long pause").time(BUSY_UNTIL / 8, BUSY_UNTIL / 2);
+    let time = at..at + FAILOVER_TTL * 3 / 2;
+    let pause = Episode::during(Fault::Pause, Target::Node(NodeId(1)), time);
+    plan.episodes.push(pause);
 }
 
 /// Returns whether a fault ends the program of a node.

@@ -171,6 +171,27 @@ pub(super) async fn look_up(context: Context, name: LookUp) -> Result<ProcessId,
     Ok(entry.process)
 }
 
+/// A task that kills a process of its node, and returns when that has exited.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Kill(pub(super) ProcessId);
+
+impl Message for Kill {
+    const NAME: &str = "kill";
+}
+
+impl Task for Kill {
+    type Output = ();
+}
+
+pub(super) async fn kill(context: Context, Kill(process): Kill) -> Result<(), TestError> {
+    context.node().kill(process);
+    // Awaiting the exit reason would count as handling the failure, which the library must report.
+    while context.node().is_alive(process) {
+        context.sleep(Duration::from_millis(1)).await;
+    }
+    Ok(())
+}
+
 /// Identifies a message among those of one call, which go to one receiver.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Stamp {

@@ -8,8 +8,7 @@ use steadfast::cluster::ChildType;
 use steadfast::membership::MembershipConfig;
 use steadfast::process::FullPolicy;
 use steadfast::registry::consistent::ConsistentConfig;
-use steadfast::registry::{BackendConfig, RegistryConfig};
-use steadfast::runtime::NodeId;
+use steadfast::registry::{BackendConfig, FailOver, MonitorConfig, RegistryConfig};
 use steadfast::{System, SystemBuilder, SystemConfig};
 use steadfast_sim::{Plan, SimRuntime};
 
@@ -17,13 +16,20 @@ use super::actors::Wallet;
 use super::calm::Kind;
 use super::database::Database;
 use super::ledger::{Ledger, member};
+use super::notes::Note;
+use super::placement;
 use super::plan::ends_program;
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
+use super::roles::Roles;
+use super::variations::Variation;
 use crate::common::{Mutex, Rng};
 use crate::registry::workload::exerciser::{Domain, options};
 
 /// The quota of a store that the run fills at its end.
 pub(super) const SMALL_QUOTA: usize = 1 << 20;
+
+/// The TTL of the session of a registry that fails over.
+pub(super) const FAILOVER_TTL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -79,6 +85,17 @@ fn registry(
     })
 }
 
+/// Returns a registry on a private store, whose session a long pause ends.
+fn with_failover(config: RegistryConfig, rng: &mut Rng) -> RegistryConfig {
+    let monitor = MonitorConfig::new()
+        .interval_ms(rng.one_of(&[50, 1_000]))
+        .threshold(rng.one_of(&[1, 1, 2]))
+        .fail_over(FailOver::to(options::local(rng)));
+    let session = ConsistentConfig::default().ttl(FAILOVER_TTL);
+    let backend = BackendConfig::consistent(session);
+    config.backend(backend).monitor(monitor)
+}
+
 /// The choices that all nodes share.
 pub(super) struct Settings {
     pub(super) kind: Kind,
@@ -92,8 +109,10 @@ pub(super) struct Settings {
     /// Whether some callers that misbehave have very short timeouts.
     pub(super) has_short_timeouts: bool,
     pub(super) deployment: Deployment,
-    /// The node that never votes.
-    pub(super) learner: Option<NodeId>,
+    pub(super) roles: Roles,
+    pub(super) has_failover: bool,
+    /// The seed of the function that places the accounts.
+    pub(super) placement: Option<u64>,
     /// The number of the start, among those of all nodes, at which the application fails.
     pub(super) failing_start: Option<u64>,
 }
@@ -121,7 +140,19 @@ impl Settings {
         let mut options = Rng::new(plan.seed, "options");
         config.cluster = options.one_of(&["steadfast", "shop"]).into();
         config.snapshot_bytes = options.one_of(&[None, None, None, Some(20_000)]);
-        config.registry = Some(registry(plan, &config, &registry_domain, is_consistent));
+        let mut registry = registry(plan, &config, &registry_domain, is_consistent);
+        // In a cluster, a failover hides the services from the other nodes.
+        let mut failover = Variation::FailOver.of(plan).filter(|_| nodes == 1);
+        if let Some(rng) = &mut failover {
+            registry = with_failover(registry, rng);
+        }
+        config.registry = Some(registry);
+        if let Some(mut rng) = Variation::EtcdPrefix.of(plan) {
+            // The second is also the beginning of keys that the library and the workload use.
+            rng.one_of(&["shop/", "s"])
+                .clone_into(&mut config.etcd_prefix);
+        }
+        let placement = Variation::Placement.of(plan);
         let mailbox_len = rng.one_of(&[1, 2, 1_024]);
         let idle_limit = Duration::from_millis(rng.one_of(&[5, 200, 120_000]));
         let has_database = rng.chance(0.3);
@@ -151,8 +182,22 @@ impl Settings {
             has_database,
             has_short_timeouts: plan.seed.is_multiple_of(3),
             deployment,
-            learner: has_learner.then_some(NodeId(nodes)),
+            roles: Roles::generate(plan, engine == Engine::Raft, has_learner),
+            has_failover: failover.is_some(),
+            placement: placement.map(|mut rng| rng.between(0, u32::MAX.into())),
             failing_start: (has_failing_start && kind == Kind::Chaotic).then_some(failing_start),
+        }
+    }
+
+    /// Returns whether a variation has an effect.
+    pub(super) fn allows(&self, variation: Variation, nodes: u32) -> bool {
+        match variation {
+            Variation::EtcdPrefix => self.engine == Engine::Etcd,
+            Variation::Voters | Variation::Join => self.engine == Engine::Raft && nodes > 1,
+            Variation::Election => self.engine == Engine::Raft,
+            Variation::FailOver => nodes == 1,
+            Variation::Placement => nodes > 1,
+            Variation::Restarts => true,
         }
     }
 
@@ -173,10 +218,30 @@ impl Settings {
                 Deployment::Mixed => Rng::new(plan.seed, &member.to_string()).chance(0.6),
                 Deployment::AddsDatabase => true,
             };
-        let mut wallets = ActorType::<Wallet>::new();
+        let mut wallets = ActorType::new().prepare(Wallet::prepare);
         let mut accounts = ChildType::new(ACCOUNTS, programs::account);
+        if let Some(seed) = self.placement {
+            accounts = accounts.placement(placement::function(runtime.clone(), seed));
+        }
+        if let Some(mut rng) = Variation::Restarts.of(plan) {
+            let (restarts, rate) = (rng.one_of(&[1, 3, 20]), rng.one_of(&[0, 20, 500]));
+            let period = Duration::from_millis(rng.one_of(&[500, 5_000]));
+            let first = Duration::from_millis(rng.one_of(&[1, 50]));
+            let longest = first * rng.one_of(&[1, 30]);
+            accounts = accounts
+                .intensity(restarts, period)
+                .backoff(first, longest)
+                .rebalance(rate);
+            wallets = wallets
+                .intensity(restarts, period)
+                .backoff(first, longest)
+                .rebalance(rate);
+        }
+        if self.has_failover {
+            runtime.fact(Note::MayFailOver(member));
+        }
+        let ledger = runtime.shared_state::<Mutex<Ledger>>();
         if is_upgraded {
-            let ledger = runtime.shared_state::<Mutex<Ledger>>();
             ledger.lock().upgraded.insert(member);
         } else {
             wallets = wallets.passivate_after(self.idle_limit);
@@ -187,12 +252,8 @@ impl Settings {
         }
         let mut builder = System::from_config(self.config.clone()).id(member.node.0);
         if plan.topology.nodes > 1 || self.engine == Engine::Raft {
-            // The others bootstrap without the learner.
-            let is_listed = |node: &u32| self.learner != Some(NodeId(*node));
-            builder = builder.nodes((1..=plan.topology.nodes).filter(is_listed));
-        }
-        if self.learner == Some(member.node) {
-            builder = builder.learner();
+            let has_data = ledger.lock().ready.iter().any(|it| it.node == member.node);
+            builder = self.roles.configure(builder, member.node, has_data);
         }
         builder
             .names(NAMES)
@@ -203,6 +264,7 @@ impl Settings {
             .singleton(SINGLETON, programs::account)
             .task(programs::run_shape)
             .task(programs::look_up)
+            .task(programs::kill)
             .worker("echo", programs::echo)
     }
 }

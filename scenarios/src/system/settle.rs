@@ -127,8 +127,24 @@ async fn probe(world: &World) -> Result<(), TestError> {
     }
 }
 
-/// Checks that all nodes see the same healthy children, and no other names than the services'.
+/// Checks that each node of a Raft store sees the configured voters and learners.
+pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
+    let roles = Settings::generate(world.plan()).roles;
+    let nodes = members(world);
+    for node in &nodes {
+        if let Ok(raft) = system(world, *node).ok_or("a node is down")?.raft() {
+            let status = raft.status().ok_or("a store is not running")?;
+            let checked = roles.check(&status, &nodes);
+            checked.map_err(|problem| format!("on {node}, {problem}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that all nodes see the same members and healthy children, and no other names than the
+/// services'.
 pub(super) fn compare_views(world: &World) -> Result<(), TestError> {
+    check_roles(world)?;
     let nodes = &members(world);
     let services = SortedSet::from_iter(nodes.iter().copied().map(echo_name));
     let mut first = None;

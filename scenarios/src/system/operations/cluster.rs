@@ -22,6 +22,7 @@ use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::simulator;
 use crate::system::messages::announce;
 use crate::system::notes::{Note, Route, Scope, Topic};
+use crate::system::placement::{PLACEMENT_APPLIES, was_selected};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
     Stamp, echo_name,
@@ -259,6 +260,14 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let limit = caller.limit;
     let address = healthy(caller, ACCOUNTS, &name).await?;
     let process = ClusterAddress::process(&address, limit).await?;
+    let runtime = simulator(&caller.context);
+    if caller.settings.placement.is_some() && !was_selected(runtime, &name, process.node) {
+        caller.complain(
+            Scope::Calm,
+            PLACEMENT_APPLIES,
+            format!("it runs as {process}"),
+        );
+    }
     let cluster = caller.system.cluster()?;
     let monitor = cluster.monitor(process);
     address.call(limit, Request::Deposit).await?;

@@ -7,6 +7,7 @@ use steadfast::coordination::{
     Mutex, Session,
 };
 use steadfast::process::ProcessSpec;
+use steadfast::status::{QueuePlace, Status};
 use steadfast::store::Operation;
 use steadfast_sim::TestError;
 
@@ -14,12 +15,14 @@ use super::Outcome;
 use crate::common::{Rng, invariants};
 use crate::coordination::calls::{Call, Client, NAMES};
 use crate::system::caller::Caller;
+use crate::system::driver::POLL_INTERVAL;
 use crate::system::ledger::simulator;
 use crate::system::notes::Scope;
 
 super::operations! {
     coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
         election, counter, consensus, barrier, double_barrier, revoke_session, retire_session,
+        overview,
 }
 
 invariants! {
@@ -139,6 +142,66 @@ pub(super) async fn lose_session(caller: &mut Caller) -> Outcome {
     }
     caller.within(Session::ended(&session)).await?;
     caller.within(losses).await
+}
+
+/// Waits until the status of a node, which is read from its own replica, satisfies `check`.
+async fn await_status(caller: &Caller, check: impl Fn(&Status) -> Result<(), String>) -> Outcome {
+    let mut problem = String::new();
+    let wait = async {
+        while let Err(latest) = check(&caller.system.status().await) {
+            problem = latest;
+            caller.context.sleep(POLL_INTERVAL / 4).await;
+        }
+    };
+    let result = caller.within(wait).await;
+    Ok(result.map_err(|error| format!("{error}: the status lists {problem}"))?)
+}
+
+/// Follows a lock and an election in the status: with a waiter, and after their sessions have ended.
+pub(super) async fn overview(caller: &mut Caller) -> Outcome {
+    let name = caller.own_name();
+    let first = caller.system.session().await?;
+    let second = caller.system.session().await?;
+    let guard = Mutex::new(&first, &*name).lock(caller.limit).await?;
+    let election = Election::new(&second, &*name);
+    let leadership = election.campaign(&*name, caller.limit).await?;
+    let node = Some(caller.context.id().node);
+    let is_of = |places: &[QueuePlace], session: &Session| matches!(places, [it] if it.session == Some(session.id()) && it.node == node);
+    let listed = |status: &Status| {
+        let lock = status.locks.iter().find(|it| it.name == *name);
+        let election = status.elections.iter().find(|it| it.name == *name);
+        let ids = status.sessions.iter().map(|it| it.session);
+        let sessions = ids.filter(|it| [first.id(), second.id()].contains(it));
+        (lock.cloned(), election.cloned(), sessions.count())
+    };
+    let is_held = |status: &Status| match listed(status) {
+        (Some(lock), Some(election), 2)
+            if lock.kind == "mutex"
+                && is_of(&lock.holders, &first)
+                && lock.holders[0].token == guard.token()
+                && is_of(&lock.waiting, &second)
+                && is_of(election.leader.as_slice(), &second)
+                && election.leader.as_slice()[0].token == leadership.term()
+                && election.value == *name
+                && election.candidates.is_empty() =>
+        {
+            Ok(())
+        }
+        other => Err(format!("{other:?}")),
+    };
+    let release = async {
+        await_status(caller, is_held).await?;
+        Ok::<_, TestError>(first.close().await?)
+    };
+    let waiter = Mutex::new(&second, &*name);
+    let wait = async { Ok(waiter.lock(caller.limit * 2).await?) };
+    let ((), _successor) = try_join(release, wait).await?;
+    second.close().await?;
+    await_status(caller, |status| match listed(status) {
+        (None, None, 0) => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await
 }
 
 pub(super) async fn retire_session(caller: &mut Caller) -> Outcome {

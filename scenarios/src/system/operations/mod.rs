@@ -56,12 +56,13 @@ pub(super) const CALM: [&str; 16] = [
 ];
 
 /// The operations that make actors and cluster children misbehave. A hostile plan has at least one.
-pub(super) const HOSTILE: [&str; 5] = [
+pub(super) const HOSTILE: [&str; 6] = [
     "cluster.flaky",
     "cluster.rogue",
     "actor.flaky",
     "scripted.local",
     "scripted.in_cluster",
+    "scripted.kill",
 ];
 
 /// The operations that leave work for a planned stop.

@@ -7,19 +7,22 @@ use steadfast::__private::system::delete_state;
 use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
 use steadfast::cluster::Cluster;
 use steadfast::runtime::{Clock as _, timeout};
+use steadfast_sim::TestError;
 
 use super::Outcome;
 use crate::common::{Checks as _, Rng, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::{CALL_MAX, Caller};
 use crate::system::disturbances::Cause;
-use crate::system::history::STATE_INTACT;
+use crate::system::history::{CHECKPOINT_DURABLE, STATE_INTACT};
 use crate::system::notes::{Note, Route, Scope};
+use crate::system::programs::Kill;
 use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
 use crate::system::settings::{Deployment, SMALL_QUOTA};
 
 super::operations! {
     scripted: local, in_cluster, broken_node, repair, convert, backlog, calls_later, fill_the_store,
+        kill,
 }
 
 invariants! {
@@ -27,6 +30,8 @@ invariants! {
         "a repaired state is not overwritten by an earlier instance";
     DELETE_WHEN_FULL = "a_full_store_can_be_emptied":
         "actors can delete their states while the store is full";
+    KILLED_IS_RESTARTED = "a_killed_actor_is_restarted":
+        "a new instance serves the address of a killed actor";
 }
 
 /// The time within which a healthy script ends, and the default timeout of an actor's address.
@@ -53,6 +58,22 @@ fn install(caller: &Caller, key: &str, mut script: Script) {
     scripts.insert(key.to_owned(), script);
 }
 
+/// Returns the address of a new local actor, or of a cluster actor.
+async fn address(
+    caller: &Caller,
+    key: &str,
+    is_local: bool,
+) -> Result<ActorRef<Wallet>, TestError> {
+    if !is_local {
+        return Ok(caller.system.actor(key)?);
+    }
+    let key = key.to_owned();
+    Ok(caller
+        .system
+        .spawn(move || Wallet::named(key.clone()))
+        .await?)
+}
+
 async fn play(
     caller: &mut Caller,
     is_local: bool,
@@ -69,13 +90,7 @@ async fn play(
     let script = draw(&mut caller.rng, bounds);
     let key = caller.own_name();
     install(caller, &key, script.clone());
-    let address: ActorRef<Wallet> = if is_local {
-        let key = key.clone();
-        let new = move || Wallet::named(key.clone());
-        caller.system.spawn(new).await?
-    } else {
-        caller.system.actor(&key)?
-    };
+    let address = address(caller, &key, is_local).await?;
     let must_stop = caller.rng.chance(0.7);
     let to = (&*key, if is_local { Route::Local } else { Route::Send });
     let run = async {
@@ -135,6 +150,53 @@ pub(super) async fn broken_node(caller: &mut Caller) -> Outcome {
     let may_lack_a_host = may_lack_a_host || !caller.system.cluster()?.drained().is_empty();
     if !may_lack_a_host && drains == caller.ledger.lock().drains {
         result?;
+    }
+    Ok(())
+}
+
+/// Kills an actor from outside: while it is idle, in a handler, in a save or in its `stop` hook. The
+/// oracle accounts for its messages and changes.
+pub(super) async fn kill(caller: &mut Caller) -> Outcome {
+    let key = caller.own_name();
+    let is_local = caller.rng.chance(0.4);
+    let work = Step::Work(Duration::from_millis(caller.rng.one_of(&[1, 10])));
+    let script = Script {
+        stop: vec![work],
+        misbehaves: true,
+        ..Script::default()
+    };
+    install(caller, &key, script);
+    let address = address(caller, &key, is_local).await?.within(caller.limit);
+    let to = (&*key, if is_local { Route::Local } else { Route::Send });
+    Wallet::call(&caller.context, &address, to, Order::Deposit).await?;
+    let instance = |caller: &Caller| {
+        let ledger = caller.ledger.lock();
+        let local = ledger.local_wallets.get(&key).copied();
+        let process = local.or_else(|| ledger.wallets.get(&key)?.process);
+        process.ok_or("no instance has started")
+    };
+    let killed = instance(caller)?;
+    for _ in 0..caller.rng.between(0, 3) {
+        let change = caller.rng.one_of(&[Step::Tip, Step::Deposit]);
+        Wallet::send(
+            &caller.context,
+            &address,
+            to,
+            Order::Run(vec![change, work]),
+        )
+        .await?;
+    }
+    if !is_local && caller.rng.chance(0.3) {
+        address.stop().await?;
+    }
+    caller.linger().await;
+    let cluster = caller.system.cluster()?;
+    cluster.run(killed.node, caller.limit, Kill(killed)).await?;
+    let state = Wallet::call(&caller.context, &address, to, Order::Read).await?;
+    caller.ensure(instance(caller)? != killed, KILLED_IS_RESTARTED, killed);
+    caller.ensure(is_local || state.saved > 0, CHECKPOINT_DURABLE, state);
+    if is_local {
+        address.stop().await?;
     }
     Ok(())
 }

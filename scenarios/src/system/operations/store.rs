@@ -13,14 +13,15 @@ use steadfast::store::{
 };
 
 use super::{Outcome, unless};
-use crate::common::{Checks as _, invariants};
+use crate::common::{Checks as _, Handles, invariants};
 use crate::store::workload::Sampler;
 use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::simulator;
+use crate::system::node::WholeEtcd;
 
 super::operations! {
     store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact,
-        transfer_leadership, back_up, probe, requests,
+        transfer_leadership, back_up, probe, requests, prefix,
 }
 
 invariants! {
@@ -32,6 +33,8 @@ invariants! {
     LEASE_LASTS_TTL = "a_lease_lasts_for_its_ttl": "a lease does not expire before its TTL";
     REJECTED_NOT_APPLIED = "a_rejected_write_has_no_effect":
         "a write that fails as unavailable is never applied";
+    PREFIX_ISOLATES = "a_prefix_isolates_its_keys":
+        "a system sees exactly the keys under its `etcd_prefix`, without it, and writes no others";
 }
 
 pub(super) async fn put(caller: &mut Caller) -> Outcome {
@@ -216,6 +219,57 @@ pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
     let differing = keys.find(|key| copy.get(*key) != stored.get(*key));
     let is_equal = first.more || last.more || differing.is_none();
     caller.ensure(is_equal, WATCH_COMPLETE, (end, differing));
+    Ok(())
+}
+
+/// Writes beside the system's prefix, as another client of etcd, and compares the two views.
+pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
+    const FOREIGN: &[u8] = b"foreign";
+    let prefix = caller.system.config().etcd_prefix.clone();
+    let whole = Handles::own(simulator(&caller.context)).filter(|_| !prefix.is_empty());
+    let Some(WholeEtcd(whole)) = whole else {
+        return Ok(());
+    };
+    let (store, whole) = (caller.store()?, whole.within(caller.limit));
+    let key = caller.own_name();
+    let mut watch = store.watch(KeyRange::all()).await?;
+    let range = KeyRange::prefix(&*prefix);
+    for neighbour in [
+        &key.as_str().into(),
+        range.end().ok_or("the range has no end")?,
+    ] {
+        whole.put(neighbour, FOREIGN).await?;
+    }
+    let revision = store.put(&*key, "").await?;
+    let mut own = Vec::new();
+    while own.is_empty() {
+        let changes = caller.within(watch.next()).await?;
+        let changes = unless!(changes, WatchError::Compacted { .. });
+        for change in changes.changes.iter() {
+            if let Change::Put { entry, .. } = change
+                && (entry.value.as_bytes() == FOREIGN || entry.mod_revision >= revision)
+            {
+                own.push((entry.key.clone(), entry.mod_revision));
+            }
+        }
+    }
+    caller.ensure(own == [(key.into(), revision)], PREFIX_ISOLATES, own);
+    let read = Read::new(KeyRange::all()).at(revision);
+    let mut stored = unless!(whole.read(read.clone()).await, ReadError::Compacted { .. });
+    let mut seen = unless!(store.read(read).await, ReadError::Compacted { .. });
+    stored.entries.retain(|it| it.value.as_bytes() != FOREIGN);
+    for entry in &mut seen.entries {
+        entry.key = [prefix.as_bytes(), &entry.key].concat().into();
+    }
+    let mut pairs = stored.entries.iter().zip(&seen.entries);
+    let differing = pairs.find(|(stored, seen)| stored != seen);
+    let is_complete = stored.more || seen.more || stored.entries.len() == seen.entries.len();
+    let counts = (stored.entries.len(), seen.entries.len());
+    caller.ensure(
+        differing.is_none() && is_complete,
+        PREFIX_ISOLATES,
+        (counts, differing),
+    );
     Ok(())
 }
 

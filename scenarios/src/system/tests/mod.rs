@@ -2,6 +2,7 @@
 
 mod causes;
 mod losses;
+mod variations;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,65 @@
+//! The failover of a registry, which must follow an unhealthy status and have no other cause.
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::event::{HealthStatus, RegistryEvent};
+use steadfast::membership::Member;
+use steadfast_sim::check::Subject;
+
+use super::disturbances::Cause;
+use super::notes::Note;
+use super::oracle::Case;
+
+crate::common::invariants! {
+    pub(super) FAILS_OVER = "an_unhealthy_backend_is_replaced":
+        "a registry fails over exactly if an accident has made its backend unhealthy";
+}
+
+/// The backend that is replaced. The workload never switches from it.
+const PRIMARY: &str = "consistent";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Usable,
+    Unhealthy,
+    /// It is unhealthy, and a switch has failed.
+    Refused,
+}
+
+/// The state of the first backend on each incarnation that has a failover.
+#[derive(Default)]
+pub(super) struct Failovers(SortedMap<Member, State>);
+
+impl Failovers {
+    pub(super) fn note(&mut self, note: &Note) {
+        if let Note::MayFailOver(member) = note {
+            self.0.insert(*member, State::Usable);
+        }
+    }
+
+    pub(super) fn observe(&mut self, on: Member, event: &RegistryEvent, case: &mut Case<'_>) {
+        let Some(state) = self.0.get_mut(&on) else {
+            return;
+        };
+        let is_affected = (case.disturbances.current()).affects(on.node, Cause::Accident);
+        let mut violated = |problem| {
+            let detail = format!("the registry of {on} {problem}");
+            case.violated(FAILS_OVER, detail, Some(Subject::Node(on.node)));
+        };
+        if let RegistryEvent::BackendHealthChanged { backend, to, .. } = event
+            && *backend == PRIMARY
+        {
+            if *state == State::Unhealthy {
+                violated("has kept an unhealthy backend without an attempt to replace it");
+            }
+            *state = [State::Usable, State::Unhealthy][usize::from(*to == HealthStatus::Unhealthy)];
+        } else if matches!(event, RegistryEvent::SwitchRefused { .. }) && *state != State::Usable {
+            *state = State::Refused;
+        } else if matches!(event, RegistryEvent::BackendSwitched { from, .. } if *from == PRIMARY) {
+            if *state == State::Usable {
+                violated("has replaced a backend that was not unhealthy");
+            } else if !is_affected {
+                violated("has failed over without an accident");
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The options that only some plans use.
+//!
+//! Each is an operation of the plan, such as `with.join`, whose value selects its details. Shrinking
+//! can therefore remove it, and a new one changes no stored plan.
+
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+use steadfast_sim::{Operation, Plan};
+
+use crate::common::Rng;
+
+const MARK: &str = "with.";
+
+#[derive(Clone, Copy)]
+pub(super) enum Variation {
+    EtcdPrefix,
+    /// Only some nodes may vote.
+    Voters,
+    /// Some nodes bootstrap the store, and the others join it.
+    Join,
+    /// Another election timeout.
+    Election,
+    /// The registry of a single node replaces its `consistent` backend once that is unhealthy.
+    FailOver,
+    /// A function places the accounts.
+    Placement,
+    /// Other restart limits, backoffs and rates of rebalancing for children and actors.
+    Restarts,
+}
+
+impl Variation {
+    pub(super) const ALL: [Self; 7] = [
+        Self::EtcdPrefix,
+        Self::Voters,
+        Self::Join,
+        Self::Election,
+        Self::FailOver,
+        Self::Placement,
+        Self::Restarts,
+    ];
+
+    /// Returns its name, and its share of the plans to which it applies.
+    const fn definition(self) -> (&'static str, f64) {
+        match self {
+            Self::EtcdPrefix => ("etcd_prefix", 0.5),
+            Self::Voters => ("voters", 0.2),
+            Self::Join => ("join", 0.3),
+            Self::Election => ("election", 0.2),
+            Self::FailOver => ("fail_over", 0.4),
+            Self::Placement => ("placement", 0.2),
+            Self::Restarts => ("restarts", 0.3),
+        }
+    }
+
+    /// Adds it to some plans.
+    pub(super) fn draw(self, plan: &mut Plan) {
+        let (name, share) = self.definition();
+        let action = format!("{MARK}{name}");
+        let mut rng = Rng::new(plan.seed, &action);
+        if rng.chance(share) {
+            let operation = Operation {
+                at: Duration::ZERO,
+                node: NodeId(1),
+                action: action.into(),
+                value: rng.between(0, u32::MAX.into()),
+            };
+            plan.operations.insert(0, operation);
+        }
+    }
+
+    /// Returns the source of its details, if the plan has it.
+    pub(super) fn of(self, plan: &Plan) -> Option<Rng> {
+        let (name, _) = self.definition();
+        let mut operations = plan.operations.iter();
+        let operation = operations.find(|it| it.action.strip_prefix(MARK) == Some(name))?;
+        Some(Rng::new(operation.value, name))
+    }
+}
+
+pub(super) fn is_variation(operation: &Operation) -> bool {
+    operation.action.starts_with(MARK)
+}
