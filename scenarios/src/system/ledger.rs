@@ -46,11 +46,10 @@ pub(super) struct Ledger {
     pub(super) scripts: SortedMap<String, Script>,
     /// The cluster children that may fail or hang.
     pub(super) misbehaving: SortedSet<RegistryKey>,
-    /// The number of calls that drain or undrain a node, and the drained nodes.
+    /// The number of calls that drain or undrain a node.
     pub(super) drains: u64,
-    pub(super) drained: SortedSet<NodeId>,
-    /// The number of drains that have begun, and whose undrain has not returned or been omitted.
-    pub(super) open_drains: u64,
+    /// The nodes that a call has drained.
+    pub(super) drained: SortedMap<NodeId, Drains>,
     /// The number of attempts to start a system.
     pub(super) starts: u64,
     /// The incarnations that run the second release, and those that have begun to stop.
@@ -60,6 +59,16 @@ pub(super) struct Ledger {
     pub(super) rolling_back: Option<Member>,
     /// Whether the workload has ended.
     pub(super) has_ended: bool,
+}
+
+/// The drains of one node.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Drains {
+    pub(super) begun: u64,
+    /// The number of those whose undrain has not returned or been omitted.
+    pub(super) open: u64,
+    /// Whether an undrain has succeeded that no drain has overlapped or followed.
+    pub(super) is_undone: bool,
 }
 
 /// The history of one cluster child, whose state is a balance that only grows.
@@ -81,6 +90,13 @@ impl Ledger {
     pub(super) fn record_handled(&mut self, stamp: Stamp) {
         let handled = self.handled.entry(stamp.call).or_default();
         handled.push(stamp.number);
+    }
+
+    /// Returns the nodes that are certainly not drained, with their drains so far.
+    pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
+        let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));
+        let undrained = all.filter(|(_, drains)| drains.is_none_or(|it| it.is_undone));
+        undrained.collect()
     }
 
     pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {

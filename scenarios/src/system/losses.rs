@@ -57,6 +57,8 @@ struct Instance {
     /// The `TYPE/NAME` under which it receives messages.
     name: String,
     exit: Option<ExitReason>,
+    /// Whether it is a local actor, which stores no state.
+    is_local: bool,
     has_work: bool,
     has_finished: bool,
     calls_others: bool,
@@ -152,7 +154,10 @@ impl Losses {
                     case.count(MESSAGE_RULE, !message.is_on_crashed_node);
                 }
             }
-            Note::Serves(process, name) => self.started(*process, name_of(name)),
+            Note::Serves(process, name) => {
+                self.started(*process, name_of(name));
+                self.update(*process, |it| it.is_local = true);
+            }
             Note::Works(process) => self.update(*process, |it| it.has_work = true),
             Note::Finishes(process) => self.update(*process, |it| it.has_finished = true),
             Note::CallsOthers(process) => self.update(*process, |it| it.calls_others = true),
@@ -354,7 +359,9 @@ impl Losses {
         }
         for instance in self.instances.values().filter(|it| it.has_work) {
             case.count(INSTANCE_RULE, !instance.has_crashed);
-            case.count("a successor compares the state", instance.is_compared);
+            if !instance.is_local {
+                case.count("a successor compares the state", instance.is_compared);
+            }
         }
         self.check_instances(case);
     }

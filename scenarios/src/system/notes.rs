@@ -183,10 +183,10 @@ pub(super) enum Note {
         result: StopResult,
         is_in_time: bool,
     },
-    /// A call has marked a node as the only drained one.
+    /// A call has marked a node as drained.
     Draining(Topic, NodeId),
-    /// That call has succeeded.
-    Drained(Topic),
+    /// That call has succeeded. No other call has changed its mark, or drained one of these nodes.
+    Drained(Topic, Vec<NodeId>),
     /// A drain of this node has failed with the loss of this child.
     DrainFailed(NodeId, RegistryKey),
     /// A process is an instance of the local actor that receives messages under this key.

@@ -71,8 +71,8 @@ struct Revocations {
 #[derive(Default)]
 struct Rules {
     began: SortedMap<Topic, Mark>,
-    /// The instances that each drain found on its node.
-    draining: SortedMap<Topic, Vec<ProcessId>>,
+    /// The node of each drain, and the instances that it found there.
+    draining: SortedMap<Topic, (NodeId, Vec<ProcessId>)>,
     quorum: Quorum,
     revocations: Revocations,
     failovers: Failovers,
@@ -122,7 +122,7 @@ impl Rules {
             }
             // The crash of all nodes would account for every earlier loss.
             Note::PowerMayFail => self.losses.check_instances(case),
-            Note::Draining(..) | Note::Drained(_) | Note::DrainFailed(..) => {
+            Note::Draining(..) | Note::Drained(..) | Note::DrainFailed(..) => {
                 self.check_drain(note, case);
             }
             _ => {}
@@ -165,13 +165,16 @@ impl Rules {
     fn check_drain(&mut self, note: &Note, case: &mut Case<'_>) {
         if let Note::Draining(call, node) = note {
             let running = self.losses.running_on(*node);
-            self.draining.insert(call.clone(), running);
-        } else if let Note::Drained(call) = note {
+            self.draining.insert(call.clone(), (*node, running));
+        } else if let Note::Drained(call, spare) = note {
+            let exposure = self.exposure(call, case);
+            let is_up = |node: &NodeId| !exposure.affects(*node, Cause::PlannedStop);
             // Otherwise the node may have been the last resort, whose losses fail no drain.
-            let is_calm = !self.exposure(call, case).has(Cause::PlannedStop);
-            let running = self.draining.remove(call).filter(|_| is_calm);
+            let has_spare = !exposure.has(Cause::Accident) && spare.iter().any(is_up);
+            let running = self.draining.remove(call);
+            let running = running.filter(|(node, _)| has_spare && is_up(node));
             case.count("a successful drain has lost nothing", running.is_some());
-            let mut running = running.into_iter().flatten();
+            let mut running = running.into_iter().flat_map(|(_, running)| running);
             if let Some(process) = running.find(|it| self.losses.is_state_reported(*it)) {
                 let detail = format!("{call} has succeeded, but the state of {process} is lost");
                 case.violated(CLEAN_STOP_LOSSLESS, detail, Some(Subject::Process(process)));

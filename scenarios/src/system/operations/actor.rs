@@ -9,7 +9,7 @@ use steadfast::cluster::{ChildError, Rejection};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::invariants;
+use crate::common::{Checks as _, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
 use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
@@ -118,13 +118,17 @@ pub(super) async fn call_all(caller: &Caller) -> Outcome {
     Ok(())
 }
 
-/// Starts each healthy wallet that has ever run, so that its stored state is checked.
+/// Starts each wallet that has ever run, so that its stored state is checked.
 pub(super) async fn audit(caller: &mut Caller) -> Outcome {
-    let mut keys = Vec::from_iter(caller.ledger.lock().wallets.keys().cloned());
-    keys.retain(|key| !caller.ledger.lock().misbehaving.contains(&Wallet::key(key)));
+    let keys = Vec::from_iter(caller.ledger.lock().wallets.keys().cloned());
     let reads = keys.iter().map(async |key| {
         let address = caller.system.actor::<Wallet>(key)?;
-        Ok::<_, TestError>(address.call(Order::Read).await?)
+        let result = address.call(Order::Read).await;
+        if caller.ledger.lock().misbehaving.contains(&Wallet::key(key)) {
+            caller.context.check_error("ActorRef", &result);
+            return Ok(());
+        }
+        Ok::<_, TestError>(result.map(drop)?)
     });
     try_join_all(reads).await.map(drop)
 }

@@ -324,14 +324,19 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
     let cluster = caller.system.cluster()?.clone();
-    let (drains, is_alone) = {
+    let (mut undrained, own) = {
         let mut ledger = caller.ledger.lock();
+        let mut undrained = ledger.undrained(&caller.nodes);
+        undrained.retain(|(other, _)| ledger.ready.iter().any(|it| it.node == *other));
         ledger.drains += 1;
-        ledger.open_drains += 1;
-        (ledger.drains, ledger.open_drains == 1)
+        let own = ledger.drained.entry(node).or_default();
+        own.begun += 1;
+        own.open += 1;
+        own.is_undone = false;
+        (undrained, *own)
     };
     // The loss of an earlier drain is returned again until the node is undrained.
-    let is_first = caller.ledger.lock().drained.insert(node);
+    let is_first = own.begun == 1;
     if is_first {
         caller.note(Note::Begins(Topic::Drain(node)));
     }
@@ -340,13 +345,15 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_scripted)
     };
     let had_slow_child = cluster.children().iter().any(may_take_long);
-    // A concurrent drain or undrain may erase the mark of a loss, or make this node the last resort.
-    let mut is_unmarked = is_alone && caller.nodes.len() > 1 && cluster.drained().is_empty();
+    // A concurrent drain or undrain of this node may erase the mark of a loss.
+    let is_alone = |caller: &Caller| own.open == 1 && caller.ledger.lock().drained[&node] == own;
+    let mut is_unmarked =
+        undrained.iter().any(|(it, _)| *it == node) && !cluster.drained().contains(&node);
     let drained = {
         let mut drain = pin!(Cluster::drain(&cluster, node, caller.limit));
         poll_fn(|task| {
             let polled = drain.as_mut().poll(task);
-            if is_unmarked && !cluster.drained().is_empty() {
+            if is_unmarked && cluster.drained().contains(&node) {
                 is_unmarked = false;
                 caller.note(Note::Draining(caller.topic.clone(), node));
             }
@@ -354,18 +361,31 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         })
         .await
     };
-    if drained.is_ok() && caller.ledger.lock().drains == drains {
-        caller.note(Note::Drained(caller.topic.clone()));
+    if drained.is_ok() {
+        let still = caller.ledger.lock().undrained(&caller.nodes);
+        undrained.retain(|it| still.contains(it) && is_alone(caller));
+        let spare = undrained.into_iter().map(|(node, _)| node).collect();
+        caller.note(Note::Drained(caller.topic.clone(), spare));
     } else if let Err(ChildError::HandoverFailed(child)) = &drained {
         caller.note(Note::DrainFailed(node, child.clone()));
     }
     let has_slow_child = had_slow_child || cluster.children().iter().any(may_take_long);
     caller.linger().await;
-    if caller.rng.chance(0.8) {
+    let undrains = caller.rng.chance(0.8);
+    if undrains {
         caller.ledger.lock().drains += 1;
         Cluster::undrain(&cluster, node, caller.limit).await?;
     }
-    caller.ledger.lock().open_drains -= 1;
+    // The write of a drain that has failed in another way may still arrive.
+    let is_written = matches!(
+        drained,
+        Ok(()) | Err(ChildError::HandoverFailed(_) | ChildError::NoOtherNode(_))
+    );
+    let is_undone = undrains && is_written && is_alone(caller);
+    if let Some(drains) = caller.ledger.lock().drained.get_mut(&node) {
+        drains.open -= 1;
+        drains.is_undone = is_undone;
+    }
     match drained {
         Ok(())
         | Err(

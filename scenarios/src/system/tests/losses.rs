@@ -262,8 +262,14 @@ fn drain_fails_exactly_after_a_loss() {
     let drain = |node| Run::hostile().note(Note::Draining(call(), NodeId(node)));
     let lose = |run: Run| run.report(HOST, "wallets/a", 1, 0);
     let fails = |child| Note::DrainFailed(NodeId(1), key(child));
-    lose(drain(1)).note(Note::Drained(call())).ends(HIDDEN);
-    lose(drain(3)).note(Note::Drained(call())).ends(OK);
+    let drained =
+        |spare: &[u32]| Note::Drained(call(), spare.iter().copied().map(NodeId).collect());
+    lose(drain(1)).note(drained(&[2])).ends(HIDDEN);
+    lose(drain(1)).note(drained(&[])).ends(OK);
+    lose(drain(3)).note(drained(&[2])).ends(OK);
+    let stopping = || lose(drain(1).note(Note::Stops(member(3, 1))));
+    stopping().note(drained(&[2, 3])).ends(HIDDEN);
+    stopping().note(drained(&[3])).ends(OK);
     lose(drain(1)).note(fails("wallets/a")).ends(OK);
     lose(drain(1)).note(fails("wallets/b")).ends(FALSE_REPORT);
 }
