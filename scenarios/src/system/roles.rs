@@ -1,9 +1,9 @@
 //! The way in which each node enters a Raft store, and the members that must result.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
-use steadfast::store::RaftStatus;
 use steadfast::{StoreSettings, SystemBuilder};
 use steadfast_sim::Plan;
 
@@ -89,10 +89,12 @@ impl Roles {
     }
 
     /// Checks that the store consists of these nodes, and that the right ones vote.
-    pub(super) fn check(&self, status: &RaftStatus, nodes: &[NodeId]) -> Result<(), String> {
-        let RaftStatus {
-            voters, learners, ..
-        } = status;
+    pub(super) fn check(
+        &self,
+        voters: &BTreeSet<NodeId>,
+        learners: &BTreeSet<NodeId>,
+        nodes: &[NodeId],
+    ) -> Result<(), String> {
         let mut eligible = self.eligible();
         eligible.retain(|node| nodes.contains(node));
         // A node that joins is promoted only if the number of voters stays odd. A removal demotes none.
@@ -102,7 +104,6 @@ impl Roles {
         if voters.union(learners).eq(nodes)
             && voters.iter().all(|voter| eligible.contains(voter))
             && (eligible.len() - waiting..=most).contains(&voters.len())
-            && status.changing_to.is_none()
         {
             return Ok(());
         }

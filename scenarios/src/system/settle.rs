@@ -133,8 +133,9 @@ pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
     let nodes = members(world);
     for node in &nodes {
         if let Ok(raft) = system(world, *node).ok_or("a node is down")?.raft() {
-            let status = raft.status().ok_or("a store is not running")?;
-            let checked = roles.check(&status, &nodes);
+            let status = raft.status().filter(|it| it.changing_to.is_none());
+            let status = status.ok_or("a store is not running, or is changing its voters")?;
+            let checked = roles.check(&status.voters, &status.learners, &nodes);
             checked.map_err(|problem| format!("on {node}, {problem}"))?;
         }
     }

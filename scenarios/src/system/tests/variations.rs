@@ -1,9 +1,11 @@
 //! Tests of the options that only some plans use.
 
 use steadfast::event::{HealthStatus, RegistryEvent};
+use steadfast_sim::{Operation, Plan};
 
 use super::*;
 use crate::system::failover::FAILS_OVER;
+use crate::system::roles::Roles;
 use crate::system::variations::Variation;
 
 #[test]
@@ -14,6 +16,30 @@ fn plans_have_each_variation() {
         let count = plans.iter().filter(|it| variation.of(it).is_some()).count();
         assert!((3..100).contains(&count), "{count} of variation {index}");
     }
+}
+
+#[test]
+fn voters_are_eligible_and_their_number_is_odd_after_joins() {
+    let accepts = |action: &str, nodes, voters: &[u32], learners: &[u32]| {
+        let mut plan = Plan::new("whole_system", 0, nodes);
+        plan.operations.push(Operation {
+            at: Duration::ZERO,
+            node: NodeId(1),
+            action: action.into(),
+            value: 0,
+        });
+        let set = |ids: &[u32]| ids.iter().copied().map(NodeId).collect();
+        let nodes = Vec::from_iter(plan.topology.ids());
+        let roles = Roles::generate(&plan, true, false);
+        roles.check(&set(voters), &set(learners), &nodes).is_ok()
+    };
+    assert!(accepts("with.voters", 3, &[1], &[2, 3]));
+    assert!(!accepts("with.voters", 3, &[2], &[1, 3]));
+    assert!(!accepts("with.voters", 3, &[1], &[2]));
+    assert!(accepts("with.join", 4, &[1, 2, 4], &[3]));
+    assert!(!accepts("with.join", 4, &[1, 2, 3, 4], &[]));
+    assert!(!accepts("with.join", 5, &[1, 2, 3], &[4, 5]));
+    assert!(!accepts("store.put", 4, &[1, 2, 4], &[3]));
 }
 
 #[test]
