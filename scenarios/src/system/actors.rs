@@ -334,19 +334,7 @@ impl Wallet {
                 // Discarded: `call` has checked the result.
                 drop(Self::call(context, &other, (&key, Route::Send), Order::Read).await);
             }
-            Order::Remind(delay) => {
-                self.send_self(context, Order::Tip)?;
-                let cancelled = context.send_after(delay, Order::Cancelled)?;
-                context.send_after(delay, Order::Tip)?;
-                let returned = [(); 2].map(|()| context.cancel(cancelled));
-                if !matches!(returned, [Some(Order::Cancelled), None]) {
-                    complain(
-                        context,
-                        CANCELLED_NEVER_FIRES,
-                        "`cancel` has another result",
-                    );
-                }
-            }
+            Order::Remind(delay) => self.remind(context, delay)?,
             Order::Cancelled => complain(context, CANCELLED_NEVER_FIRES, "it has fired"),
             Order::Promise(time) => {
                 self.balances.deposit();
@@ -426,6 +414,21 @@ impl Wallet {
                 Step::FailOn(node) if node != context.runtime().node() => {}
                 Step::Fail | Step::FailOn(_) => return Err("injected failure of the wallet".into()),
             }
+        }
+        Ok(())
+    }
+
+    fn remind(&self, context: &mut ActorContext<Self>, delay: Duration) -> ActorResult {
+        self.send_self(context, Order::Tip)?;
+        let cancelled = context.send_after(delay, Order::Cancelled)?;
+        context.send_after(delay, Order::Tip)?;
+        let returned = [(); 2].map(|()| context.cancel(cancelled));
+        if !matches!(returned, [Some(Order::Cancelled), None]) {
+            complain(
+                context,
+                CANCELLED_NEVER_FIRES,
+                "`cancel` has another result",
+            );
         }
         Ok(())
     }

@@ -92,11 +92,24 @@ impl Ledger {
         handled.push(stamp.number);
     }
 
-    /// Returns the nodes that are certainly not drained, with their drains so far.
+    /// Returns the nodes that have been ready and are certainly not drained, with their drains so far.
     pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
         let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));
         let undrained = all.filter(|(_, drains)| drains.is_none_or(|it| it.is_undone));
-        undrained.collect()
+        let has_been_ready = |node| self.ready.iter().any(|it| it.node == node);
+        undrained
+            .filter(|(node, _)| has_been_ready(*node))
+            .collect()
+    }
+
+    /// Records a drain, and returns those of its node.
+    pub(super) fn begin_drain(&mut self, node: NodeId) -> Drains {
+        self.drains += 1;
+        let drains = self.drained.entry(node).or_default();
+        drains.begun += 1;
+        drains.open += 1;
+        drains.is_undone = false;
+        *drains
     }
 
     pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {

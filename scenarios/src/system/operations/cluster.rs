@@ -324,17 +324,8 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
     let cluster = caller.system.cluster()?.clone();
-    let (mut undrained, own) = {
-        let mut ledger = caller.ledger.lock();
-        let mut undrained = ledger.undrained(&caller.nodes);
-        undrained.retain(|(other, _)| ledger.ready.iter().any(|it| it.node == *other));
-        ledger.drains += 1;
-        let own = ledger.drained.entry(node).or_default();
-        own.begun += 1;
-        own.open += 1;
-        own.is_undone = false;
-        (undrained, *own)
-    };
+    let mut undrained = caller.ledger.lock().undrained(&caller.nodes);
+    let own = caller.ledger.lock().begin_drain(node);
     // The loss of an earlier drain is returned again until the node is undrained.
     let is_first = own.begun == 1;
     if is_first {
