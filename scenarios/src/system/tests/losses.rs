@@ -30,7 +30,7 @@ impl Run {
     }
 
     fn report(self, by: Member, subject: &str, states: usize, messages: usize) -> Self {
-        self.extended(ExtendedEvidence::Lost {
+        self.extended(&ExtendedEvidence::Lost {
             by,
             subject: Concern::Child(key(subject)),
             states,
@@ -39,7 +39,7 @@ impl Run {
     }
 
     fn report_exit(self) -> Self {
-        self.extended(ExtendedEvidence::Lost {
+        self.extended(&ExtendedEvidence::Lost {
             by: HOST,
             subject: Concern::Process(A),
             states: 0,

@@ -91,13 +91,13 @@ impl Run {
         self
     }
 
-    fn extended(mut self, evidence: ExtendedEvidence) -> Self {
-        self.0.audit_extended(0, &evidence);
+    fn extended(mut self, evidence: &ExtendedEvidence) -> Self {
+        self.0.audit_extended(0, evidence);
         self
     }
 
     fn about(self, concern: Concern) -> Self {
-        self.extended(ExtendedEvidence::About(concern))
+        self.extended(&ExtendedEvidence::About(concern))
     }
 
     fn lead(self, node: u32) -> Self {
