@@ -108,6 +108,7 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         cluster::models::handovers::scenario(),
         cluster::models::children::scenario(),
         cluster::models::remote::scenario(),
+        system::model::scenario(),
     ]
 }
 

@@ -20,7 +20,7 @@ const DOMAINS: [(&str, &str); 7] = [
          panic_at_boot processes restart shutdown storm supervision supervisor supervisors task \
          tasks wait_without_limit error_accounting ownership",
     ),
-    ("cluster", "actor cluster remote whole"),
+    ("cluster", "actor cluster remote system whole"),
     ("membership", "membership"),
     (
         "registry",

@@ -44,6 +44,7 @@ mod ledger;
 mod losses;
 mod messages;
 mod misbehaviour;
+pub(crate) mod model;
 mod node;
 mod notes;
 pub(crate) mod operations;
