@@ -497,6 +497,14 @@ async fn run(world: World, context: Context) -> Checked {
         context,
     };
     model.connect(true);
+    let mut rng = Rng::new(world.plan().seed, "large registry");
+    if rng.chance(0.01) {
+        // Enough entries to split the inner nodes of the tables' B-trees.
+        let scope = rng.one_of(&[NAMES, GROUPS]);
+        for _ in 0..3 {
+            model.register(scope, 400, &mut rng).await?;
+        }
+    }
     for (action, mut rng) in WORKLOAD.steps(&world)? {
         promptly(
             &world,

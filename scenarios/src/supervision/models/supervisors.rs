@@ -18,8 +18,8 @@ use steadfast::supervision::{
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, idle, kill, ms, promptly,
-    supervise,
+    Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, idle,
+    kill, ms, promptly, supervise,
 };
 use crate::common::{Rng, actions};
 
@@ -282,10 +282,22 @@ async fn call_parent(world: &World, context: &Context, rng: &mut Rng) -> Checked
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
+/// Returns a number of additional children: usually none, and rarely enough for a bulk stop.
+fn crowd(rng: &mut Rng) -> usize {
+    if rng.chance(0.02) {
+        rng.one_of(&[257, 600])
+    } else {
+        0
+    }
+}
+
 /// Checks that a dynamic supervisor enforces its child limit and stops its children
-/// concurrently.
+/// concurrently. A bulk stop kills only the children that ignore it, and reports one warning for
+/// those that have yet to be polled.
 async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
-    let limit = rng.between(1, 4) as usize;
+    let stubborn = rng.between(1, 4) as usize;
+    let crowd = crowd(rng);
+    let limit = stubborn + crowd;
     let spec = DynamicSupervisorSpec::new().max_children(limit);
     let pool = DynamicSupervisor::start(context.node(), "pool", spec).await?;
     for tied in [
@@ -304,8 +316,12 @@ async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
             .trap_exit(true)
             .shutdown(ShutdownPolicy::Timeout(ms(50)))
     };
+    for _ in 0..crowd {
+        let child = idle("crowd").shutdown(ShutdownPolicy::Timeout(ms(0)));
+        pool.start_child(child).await?;
+    }
     let mut last = None;
-    for _ in 0..limit {
+    for _ in 0..stubborn {
         last = Some(pool.start_child(ignore_exit()).await?.process);
     }
     let rejected = pool.start_child(ignore_exit()).await.err();
@@ -319,6 +335,8 @@ async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let mut starting = Polled::start(pool.start_child(ignore_exit().acknowledged(ms(20))));
     context.sleep(ms(5)).await;
     drop(promptly(world, "the end of a pool", ms(80), pool.stop(LONG)).await??);
+    expect_emitted(world, stubborn + 1, "child.killed");
+    expect_emitted(world, (crowd > 0).into(), "reported pool is stopping");
     expect_matches!("a start that is cut short", starting.output(), Some(Err(_)))
 }
 
@@ -398,10 +416,18 @@ async fn task_shutdown(world: &World, context: &Context, rng: &mut Rng) -> Check
     let options = TaskSupervisorOptions::default().shutdown(policy);
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
     let task = tasks.spawn_async_nolink(context, "deaf", ignore_exit)?;
+    let variant = rng.between(0, 2);
+    let crowd = crowd(rng);
+    for index in 0..crowd {
+        tasks.start_child(context, "crowd", move |task: Context| async move {
+            task.trap_exit(index < crowd / 2);
+            pending::<()>().await;
+        })?;
+    }
     context.sleep(ms(5)).await;
     let process = task.id();
     let started_at = world.time();
-    match rng.between(0, 2) {
+    match variant {
         0 => expect_matches!(
             "the result of a killed task",
             task.shutdown(policy).await,
@@ -425,6 +451,7 @@ async fn task_shutdown(world: &World, context: &Context, rng: &mut Rng) -> Check
         50..55
     )?;
     tasks.stop().await;
+    expect_emitted(world, crowd / 2 + 1, "child.killed");
     Ok(())
 }
 
