@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
+use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -164,7 +165,7 @@ impl Disturbances {
                 episode,
                 fault,
                 target,
-            } if *fault != ExtendedFault::FaultPoints.into() && !self.planned.contains(episode) => {
+            } if is_disruptive(*fault) && !self.planned.contains(episode) => {
                 // A pause counts as effective too late, and a crash also keeps a stopped node down.
                 if *fault == Fault::Pause || ends_program(*fault) {
                     let is_stop = *fault == ExtendedFault::Stop.into();

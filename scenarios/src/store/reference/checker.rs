@@ -5,8 +5,8 @@
 )]
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::fault::ExtendedFault;
 use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
@@ -688,7 +688,7 @@ impl Checker for StoreResponses {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
         if let TraceEvent::Fault(FaultEvent::Fired { fault, .. }) = record.event {
-            self.has_faults |= fault != ExtendedFault::FaultPoints.into();
+            self.has_faults |= is_disruptive(fault);
         }
         self.has_faults |= record.note() == Some(RESTARTS);
         let Some(note) = findings.fact(record) else {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Episode, ExtendedFault};
+use steadfast_sim::__private::is_disruptive;
+use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -90,7 +91,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let script = Script::new(world.plan());
     let episodes = world.plan().episodes.iter();
-    let faults = episodes.filter(|it| it.fault != ExtendedFault::FaultPoints.into());
+    let faults = episodes.filter(|it| is_disruptive(it.fault));
     // With other faults, the empty voters may have no evidence that a cluster exists.
     if script.loses_quorum && !faults.eq(&script.episodes) {
         return Ok(());
