@@ -17,6 +17,8 @@ use crate::registry::consistent::Consistent;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Registry, RegistryConfig};
 use crate::runtime::Clock as _;
+#[cfg(feature = "raft")]
+use crate::runtime::Identity as _;
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
 use crate::status::{Sources, certificate_monitor};
@@ -270,7 +272,9 @@ impl Components {
                     node.failure(repaired)
                         .report(crate::failure::Severity::Warning);
                 }
-                let mut options = if config.joins() {
+                // The voters bootstrap a cluster of which no other peer is a member.
+                let is_outside = !voters.is_empty() && !voters.contains(&node.runtime().node());
+                let mut options = if config.joins() || is_outside {
                     RaftOptions::join(cluster.iter().copied())
                 } else {
                     RaftOptions::new(cluster.iter().copied())
