@@ -564,11 +564,6 @@ impl Cluster {
             .is_some_and(Directory::is_isolated)
     }
 
-    /// Returns `true` if this node has child types.
-    pub(crate) fn runs_children(&self) -> bool {
-        !self.0.child_types.is_empty()
-    }
-
     /// Lets this node receive children from others, because its application has started.
     pub(crate) fn set_started(&self) {
         if let Some(directory) = &self.0.directory {

@@ -8,8 +8,8 @@ use super::table::Watcher;
 use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::runtime::audit::{Concern, ExtendedEvidence};
-use crate::runtime::{BoxFuture, Identity as _, timeout};
-use crate::sync::Mutex;
+use crate::runtime::{BoxFuture, Clock as _, Identity as _, Timestamp, timeout};
+use crate::sync::{Latch, Mutex};
 use crate::types::{ExitReason, Member, ProcessId};
 
 /// The number of processes that the incident of a timeout names.
@@ -138,18 +138,30 @@ struct State {
     hook: Option<Weak<dyn StopHook>>,
 }
 
+/// The stop of one top-level process.
+#[derive(Clone, Copy)]
+struct Step {
+    root: ProcessId,
+    began: Timestamp,
+    limit: Duration,
+}
+
 /// The stop of one node.
 #[derive(Default)]
-pub(crate) struct Stop(Arc<Mutex<State>>);
+pub(crate) struct Stop {
+    state: Arc<Mutex<State>>,
+    /// The step that stops the caller itself, which therefore cannot enforce its limit.
+    unattended: Latch<Step>,
+}
 
 impl Stop {
     pub(crate) fn set_hook(&self, hook: Weak<dyn StopHook>) {
-        self.0.lock().hook = Some(hook);
+        self.state.lock().hook = Some(hook);
     }
 
     /// Starts to count losses, and returns the hook.
     fn begin(&self, extent: &Extent, limit: Duration) -> Option<Arc<dyn StopHook>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if matches!(state.stage, Stage::Running) {
             // An extension that ended before this stop must not prolong it.
             state.extensions.has_ended = false;
@@ -164,22 +176,27 @@ impl Stop {
 
     /// Returns the timeout of each step, if the stop has begun.
     pub(crate) fn limit(&self) -> Option<Duration> {
-        self.0.lock().stage.limit()
+        self.state.lock().stage.limit()
     }
 
     /// Returns `true` once the supervision trees are stopping, so that they restart no process.
     pub(crate) fn is_final(&self) -> bool {
-        self.0.lock().progress.is_final
+        self.state.lock().progress.is_final
+    }
+
+    /// Returns `true` if the stop has had to kill a top-level process.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.state.lock().progress.has_timed_out
     }
 
     /// Returns the top-level processes that were killed since the last call.
     pub(crate) fn take_overdue(&self) -> Vec<Overdue> {
-        std::mem::take(&mut self.0.lock().overdue)
+        std::mem::take(&mut self.state.lock().overdue)
     }
 
     /// Adds to the result of the stop, if that has begun.
     fn count(&self, subject: Concern, loss: Loss) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if matches!(state.stage, Stage::Running) {
             return;
         }
@@ -193,21 +210,23 @@ impl Stop {
 
     /// Suspends the timeout of the current step, for work that bounds its own duration.
     pub(crate) fn extend(&self) -> StopExtension {
-        self.0.lock().extensions.active += 1;
-        StopExtension(self.0.clone())
+        self.state.lock().extensions.active += 1;
+        StopExtension(self.state.clone())
     }
 
     /// Returns `true` if an extension restarts the timeout that has just elapsed. One that has ended
     /// does so only once.
     fn take_extension(&self) -> bool {
-        let extensions = &mut self.0.lock().extensions;
+        let extensions = &mut self.state.lock().extensions;
         let has_ended = std::mem::take(&mut extensions.has_ended);
         has_ended || extensions.active > 0
     }
 
     fn record_timeout(&self, overdue: Option<Overdue>) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.progress.has_timed_out = true;
+        // Overlapping callers time out together.
+        let overdue = overdue.filter(|new| state.overdue.iter().all(|it| it.path != new.path));
         state.overdue.extend(overdue);
     }
 }
@@ -257,23 +276,30 @@ impl Node {
                     let mut guard = ExitOnDrop {
                         node: &self,
                         root: self.current_process().map(|_| root),
+                        limit,
                     };
                     limit = hook.before_stop(root, limit).await;
                     guard.root = None;
                 }
-                stop.0.lock().progress.is_final = true;
+                stop.state.lock().progress.is_final = true;
                 // The exit signal ends a caller that does not trap it. Any other would wait for itself.
                 let caller = self.calling_descendant(root);
-                if caller.is_some_and(|caller| caller.traps_exits) {
-                    self.exit(root, &ExitReason::SHUTDOWN);
-                    return (Completion::Deferred, stop.0.lock().progress.loss);
+                let step = self.step(root, limit);
+                if let Some(caller) = caller {
+                    stop.unattended.set(step);
+                    if caller.traps_exits {
+                        self.exit(root, &ExitReason::SHUTDOWN);
+                        return (Completion::Deferred, stop.state.lock().progress.loss);
+                    }
                 }
-                self.stop_root(root, limit).await;
+                let exited = self.watch(root, Watcher::Stop);
+                self.exit(root, &ExitReason::SHUTDOWN);
+                self.enforce(step, exited).await;
             }
             if is_permanent {
                 self.set_stopped();
             }
-            let state = stop.0.lock();
+            let state = stop.state.lock();
             let completion = if state.progress.has_timed_out {
                 Completion::TimedOut
             } else {
@@ -283,11 +309,22 @@ impl Node {
         })
     }
 
-    /// Stops a top-level process. Kills it if it exceeds `limit`, unless the stop is extended.
-    async fn stop_root(&self, root: ProcessId, limit: Duration) {
-        let mut exited = self.watch(root, Watcher::Stop);
-        self.exit(root, &ExitReason::SHUTDOWN);
-        let mut wait = limit;
+    /// Enforces the limit of a stop that a process has begun from inside a tree, once there is one.
+    pub(crate) async fn attend_stop(&self) {
+        let step = self.stopping().unattended.wait().await;
+        let exited = self.watch(step.root, Watcher::Stop);
+        self.enforce(step, exited).await;
+    }
+
+    fn step(&self, root: ProcessId, limit: Duration) -> Step {
+        let began = self.runtime().now();
+        Step { root, began, limit }
+    }
+
+    /// Waits for the exit of a top-level process. Kills it at its limit, unless the stop is extended.
+    async fn enforce(&self, step: Step, mut exited: impl Future + Unpin) {
+        let Step { root, began, limit } = step;
+        let mut wait = limit.saturating_sub(self.runtime().now().since(began));
         while timeout(self.runtime(), wait, &mut exited).await.is_err() {
             let is_extended = self.stopping().take_extension();
             if !is_extended {
@@ -312,7 +349,7 @@ struct Resume<'a>(&'a Stop);
 
 impl Drop for Resume<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.0.lock();
+        let mut state = self.0.state.lock();
         if !matches!(state.stage, Stage::StoppingNode { .. }) {
             state.stage = Stage::Running;
             state.progress = Progress::default();
@@ -326,11 +363,14 @@ struct ExitOnDrop<'a> {
     node: &'a Node,
     /// `None` if the guard is disarmed.
     root: Option<ProcessId>,
+    limit: Duration,
 }
 
 impl Drop for ExitOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(root) = self.root {
+            let step = self.node.step(root, self.limit);
+            self.node.stopping().unattended.set(step);
             self.node.exit(root, &ExitReason::SHUTDOWN);
         }
     }

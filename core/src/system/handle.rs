@@ -1,6 +1,7 @@
 //! The handle to a running node and its components.
 
 use std::fmt;
+use std::future::pending;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
@@ -16,7 +17,7 @@ use crate::cluster::{Cluster, ClusterSpec, Message, SharedVoter};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Address, Context, Extent, Node, ProcessId, StopHook};
+use crate::process::{Address, Context, ExitReason, Extent, Node, ProcessId, StopHook};
 use crate::registry::{Registration, Registry};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
 #[cfg(feature = "raft")]
@@ -25,7 +26,7 @@ use crate::store::Store;
 use crate::supervision::{
     ChildSpec, DynamicSupervisorRef, Listener, StartChildError, StartError, SupervisorRef,
 };
-use crate::sync::{Either, Latch, either};
+use crate::sync::{Either, Latch, either, first};
 use crate::types::Key;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
@@ -46,6 +47,8 @@ pub(super) struct Shared {
     application: OnceLock<SupervisorRef>,
     /// Set if its start fails while the workers that have started keep running.
     failed_start: Latch<StartError>,
+    /// The reason for which it has begun to stop.
+    stopping_for: OnceLock<ExitReason>,
     /// The supervisor of spawned actors, once there is one.
     actors: OnceLock<DynamicSupervisorRef>,
     spawned: Arc<Spawned>,
@@ -135,6 +138,7 @@ impl System {
             cluster,
             application: OnceLock::new(),
             failed_start: Latch::default(),
+            stopping_for: OnceLock::new(),
             actors: OnceLock::new(),
             spawned: Arc::default(),
         });
@@ -169,6 +173,16 @@ impl System {
 
     pub(super) async fn failed_start(&self) -> StartError {
         self.0.failed_start.wait().await
+    }
+
+    /// Returns the reason why the application's tree has ended. A stop that has killed the tree is
+    /// not that reason, and must not hide that the tree had given up.
+    pub(super) fn application_reason(&self, exit: ExitReason) -> ExitReason {
+        if lifecycle::is_killed(&exit) && self.0.node.stopping().has_timed_out() {
+            let original = self.0.stopping_for.get().cloned();
+            return original.unwrap_or(ExitReason::SHUTDOWN);
+        }
+        exit
     }
 
     /// Returns the system that started a node.
@@ -407,8 +421,12 @@ impl System {
         let Some(application) = self.0.application.get() else {
             return tree_result(SYSTEM, system_ended.await);
         };
-        match either(application.ended(), system_ended).await {
-            Either::Left(reason) => tree_result(APPLICATION, reason),
+        let attend = async {
+            self.0.node.attend_stop().await;
+            pending().await
+        };
+        match either(first(application.ended(), attend), system_ended).await {
+            Either::Left(exit) => tree_result(APPLICATION, self.application_reason(exit)),
             Either::Right(reason) => tree_result(SYSTEM, reason),
         }
     }
@@ -452,11 +470,16 @@ impl Listener for System {
         self.0.components.sources.set_application(supervisor);
     }
 
-    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, event: &SupervisionEvent) {
+        if let SupervisionEvent::SupervisorStopping { reason, .. } = event {
+            self.0.stopping_for.get_or_init(|| reason.clone());
+        }
+    }
 
-    /// Cluster children may need the workers until they have handed over.
+    /// The workers stop as in any other stop: within its limit, and after the handover of the cluster
+    /// children, which may need them.
     fn outlasts_failed_start(&self) -> bool {
-        self.0.cluster.as_ref().is_some_and(Cluster::runs_children)
+        true
     }
 
     fn on_failed_start(&self, error: StartError) {

@@ -157,16 +157,21 @@ impl Parts {
     async fn stop(&mut self, extent: Extent, limit: Duration) -> Ending {
         let starting = self.application.take();
         let start = pin!(async {
-            let error = starting?
-                .await
-                .err()
-                .filter(|error| !is_interruption(error))?;
-            Some(SystemError::start("application", error))
+            let error = starting?.await.err()?;
+            let is_overdue = matches!(&error, StartError::Exited(exit) if is_killed(exit))
+                && self.node.stopping().has_timed_out();
+            let has_failed = !is_interruption(&error) && !is_overdue;
+            has_failed.then(|| SystemError::start("application", error))
         });
         let (start, mut ending) = join(start, stop(&self.node, extent, limit)).await;
         ending.start = start;
         for (name, tree) in self.supervisors().into_iter().rev() {
-            ending.trees.push((name, tree.ended().await));
+            let exit = tree.ended().await;
+            let reason = match &self.system {
+                Some(system) if name == APPLICATION => system.application_reason(exit),
+                Some(_) | None => exit,
+            };
+            ending.trees.push((name, reason));
         }
         ending
     }
@@ -183,6 +188,12 @@ impl Drop for Parts {
 /// Returns `true` if a start has ended only because of a stop.
 const fn is_interruption(error: &StartError) -> bool {
     matches!(error, StartError::Exited(ExitReason::Shutdown(None)))
+}
+
+/// Returns `true` if a tree was killed. It leaves that reason only to callers that were already
+/// waiting for it.
+pub(super) const fn is_killed(exit: &ExitReason) -> bool {
+    matches!(exit, ExitReason::Killed | ExitReason::NoProcess)
 }
 
 /// Stops a node, or the trees of a system whose start has failed.
@@ -250,10 +261,8 @@ impl Ending {
     pub(super) fn result(mut self) -> Result<(), SystemError> {
         self.start.take().map_or(Ok(()), Err)?;
         for (tree, reason) in &self.trees {
-            // A tree that the stop has killed has not given up. It leaves its reason only to callers
-            // that were already waiting for it.
-            let is_killed = matches!(reason, ExitReason::Killed | ExitReason::NoProcess);
-            if self.is_in_time() || !is_killed {
+            // A tree that the stop has killed has not given up.
+            if self.is_in_time() || !is_killed(reason) {
                 tree_result(tree, reason.clone())?;
             }
         }
