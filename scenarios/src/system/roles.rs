@@ -66,8 +66,6 @@ impl Roles {
         match self.founders {
             Some(founders) if node.0 <= founders && !has_data => voters = Some(founders),
             Some(_) => builder = builder.join(),
-            // A node that is not among the initial voters becomes a member only by joining.
-            None if voters.is_some_and(|count| node.0 > count) => builder = builder.join(),
             None => {}
         }
         if self.learner == Some(node) {
