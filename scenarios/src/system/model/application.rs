@@ -194,16 +194,7 @@ impl Script {
         let limit = intensity.unwrap_or(3);
         let starts = !matches!(ending, Ending::EarlySignal | Ending::FailedStart);
         let failures = rng.one_of(&[0, limit, limit + 1]) * usize::from(starts);
-        let mut stop_limit = ms(rng.one_of(&[1_000, 7_500]));
-        // In these cases, a tree that exceeds the limit is not killed, or its kill hides the result
-        // that the manual specifies. All workers stop within 10 s.
-        let has_remote = parts.iter().any(|(part, _)| *part == Part::Remote);
-        if matches!(ending, Ending::EarlySignal | Ending::WorkerStops { .. })
-            || ending == Ending::FailedStart && !has_remote
-            || failures > limit
-        {
-            stop_limit = ms(10_000);
-        }
+        let stop_limit = ms(rng.one_of(&[1_000, 7_500]));
         Self {
             began,
             stop_limit,
