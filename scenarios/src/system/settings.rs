@@ -128,9 +128,7 @@ impl Settings {
             engine = Engine::Raft;
         }
         let mut config = SystemConfig::default();
-        // A lease must outlast one election for each voter that stops while the others still run.
-        let ttl_min = if nodes > 3 { 3 } else { 2 };
-        config.session_ttl = Duration::from_secs(rng.between(2, 4).max(ttl_min));
+        config.session_ttl = Duration::from_secs(rng.between(2, 4));
         config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
         config.start_limit = Duration::from_secs(3_600);
         config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
