@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
 //! | `variations.rs` | the options that only some plans use |
-//! | `roles.rs`, `placement.rs`, `failover.rs` | those for voters, children and the registry, with their checks |
+//! | `roles.rs`, `placement.rs`, `failover.rs` | the options for voters, children and the registry, with their checks |
 //! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
 //! | `caller.rs`, `cancellation.rs` | one call of an operation; its abandonment at an `await` |
 //! | `operations/` | the operations, by component |
@@ -22,6 +22,7 @@
 //! | `losses.rs`, `stops.rs`, `incidents.rs` | its rules for accepted work, the results of stops, and incidents |
 //! | `disturbances.rs`, `misbehaviour.rs` | those causes: faults and programs |
 //! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
+//! | `model/` | the separate scenario `system_model` |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
 //! reason why there is none. It has no type information, so write `Type::method(value)`, not

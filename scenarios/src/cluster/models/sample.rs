@@ -38,7 +38,7 @@ pub(super) struct Pair {
     second: u8,
 }
 
-/// A string that does not fill reports.
+/// A string whose `Debug` output is only its length, to keep reports short.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Text(String);
 

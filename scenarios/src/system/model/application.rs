@@ -34,7 +34,7 @@ pub(super) enum Part {
     Remote,
 }
 
-/// The behaviour of a part when it is asked to stop.
+/// The behaviour of a part after a stop request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Conduct {
     Prompt,

@@ -128,7 +128,7 @@ impl Stop {
     }
 }
 
-/// Does with `start_on`, `ended` and two concurrent stops what `run` does.
+/// Emulates `run` with `start_on`, `ended` and two concurrent stops.
 async fn start_and_stop(
     builder: SystemBuilder,
     node: &Node,

@@ -1,5 +1,5 @@
-//! Checks local actors in trouble: their `stops`, their `overload`, and the `samples` of their
-//! status. Each operation has a system of its own.
+//! Checks the `stops` of local actors that fail or hang, their `overload`, and the `samples` of
+//! their status. Each operation has a system of its own.
 
 mod overload;
 mod samples;

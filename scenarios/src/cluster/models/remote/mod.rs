@@ -64,7 +64,7 @@ const CAST_REPORTS: Duration = ms(1_000);
 /// The time within which a link to a silent node is lost, and within which its tasks are killed.
 const LINK_LIMIT: Duration = ms(3_500);
 const TASK_LIMIT: Duration = ms(7_000);
-/// The end of a run. A type's undecodable messages are reported once until then.
+/// The interval in which a type's undecodable messages are reported once. A run ends within it.
 const UNDECODABLE_REPORTS: Duration = ms(60_000);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -81,7 +81,7 @@ struct Client {
     cluster: Cluster,
     receiver: System,
     received: Arc<Mutex<Received>>,
-    /// The samples that the receivers must have got since the last comparison.
+    /// The samples that the receivers must have received since the last comparison.
     expected: Vec<Sample>,
     has_reported_undecodable: bool,
 }
@@ -410,7 +410,7 @@ async fn run(world: World, _: Context) -> Checked {
         has_reported_undecodable: false,
         world: world.clone(),
     };
-    // The sender's registry must know the name.
+    // The name must replicate to the sender's registry.
     world.sleep(LIMIT).await;
     let mut steps = WORKLOAD.steps(&world)?;
     let mut cut = None;
@@ -423,7 +423,7 @@ async fn run(world: World, _: Context) -> Checked {
             Action::Backlog => client.backlog(&mut rng).await?,
             Action::Abandon => client.abandon(&mut rng).await?,
             Action::Kill => client.kill(&mut rng).await?,
-            // The nodes would take long to find each other again, so this ends the run.
+            // A reconnection is slow, so the cut is deferred to the end of the run.
             Action::Cut => cut = Some(rng),
         }
         let samples = std::mem::take(&mut client.received.lock().samples);
