@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use super::transfer::{Attempt, attempt};
-use crate::runtime::{Clock as _, NodeId, RequestError};
+use crate::runtime::{Clock as _, NodeId, RequestError, Timestamp};
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::transport::{Request, Response};
@@ -58,13 +58,16 @@ pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option
 
 /// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need not
 /// wait for an election timeout. After a failure, the other voters elect a leader as after a crash.
-pub(crate) async fn step_down(replica: &Replica) {
+///
+/// The stop of the store `began` at the given time, from which the first phase counts.
+pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
     replica.shared.lock().is_departing = true;
-    if !replica.is_leader() {
+    let limit = replica.timeouts.election.min(PHASE_MAX);
+    let remaining = (began + limit).since(replica.runtime().now());
+    if !replica.is_leader() || remaining.is_zero() {
         return;
     }
-    let limit = replica.timeouts.election.min(PHASE_MAX);
-    let Some(staying) = lasting_quorum(replica, limit).await else {
+    let Some(staying) = lasting_quorum(replica, remaining).await else {
         return;
     };
     let deadline = replica.runtime().now() + limit;

@@ -359,11 +359,12 @@ async fn supervise(
 /// Takes the steps of a graceful stop.
 async fn stop(engine: &RaftEngine, replica: &Replica) {
     let runtime = replica.runtime();
-    engine.readiness.stopping(runtime.now());
+    let began = runtime.now();
+    engine.readiness.stopping(began);
     change::finish_before_stop(replica).await;
     // On a node that keeps running, the store may be restarted at once.
     if replica.node.stopping().limit().is_some() {
-        replica.enter(Box::pin(step_down(replica))).await;
+        replica.enter(Box::pin(step_down(replica, began))).await;
     }
     // A lagging mark only narrows the detection of damage, so this may fail.
     let marked = replica.peers.marks.flush();
