@@ -310,10 +310,12 @@ impl Node {
     }
 
     /// Enforces the limit of a stop that a process has begun from inside a tree, once there is one.
-    pub(crate) async fn attend_stop(&self) {
+    /// Never returns.
+    pub(crate) async fn attend_stop<T>(&self) -> T {
         let step = self.stopping().unattended.wait().await;
         let exited = self.watch(step.root, Watcher::Stop);
         self.enforce(step, exited).await;
+        std::future::pending().await
     }
 
     fn step(&self, root: ProcessId, limit: Duration) -> Step {

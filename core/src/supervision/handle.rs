@@ -274,6 +274,11 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.ended().await
     }
 
+    /// Returns the details if the supervisor has exceeded its restart limit.
+    pub(crate) fn limit_exceeded(&self) -> Option<Label> {
+        self.client.limit_exceeded()
+    }
+
     /// Returns the path of the supervisor's process, or `None` if it has exited.
     pub(crate) fn path(&self) -> Option<Label> {
         self.client.node.path(self.client.process)

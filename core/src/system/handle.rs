@@ -1,7 +1,6 @@
 //! The handle to a running node and its components.
 
 use std::fmt;
-use std::future::pending;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
@@ -11,13 +10,13 @@ use super::builder::{APPLICATION, SystemBuilder};
 use super::components::{Components, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
-use super::lifecycle::{self, tree_result};
+use super::lifecycle::{self, tree_ended, tree_result};
 use crate::actor::{self, Actor, ActorRef, ClusterActor, Spawned};
 use crate::cluster::{Cluster, ClusterSpec, Message, SharedVoter};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Address, Context, ExitReason, Extent, Node, ProcessId, StopHook};
+use crate::process::{Address, Context, Extent, Node, ProcessId, StopHook};
 use crate::registry::{Registration, Registry};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
 #[cfg(feature = "raft")]
@@ -26,7 +25,7 @@ use crate::store::Store;
 use crate::supervision::{
     ChildSpec, DynamicSupervisorRef, Listener, StartChildError, StartError, SupervisorRef,
 };
-use crate::sync::{Either, Latch, either, first};
+use crate::sync::{Latch, first};
 use crate::types::Key;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
@@ -47,8 +46,6 @@ pub(super) struct Shared {
     application: OnceLock<SupervisorRef>,
     /// Set if its start fails while the workers that have started keep running.
     failed_start: Latch<StartError>,
-    /// The reason for which it has begun to stop.
-    stopping_for: OnceLock<ExitReason>,
     /// The supervisor of spawned actors, once there is one.
     actors: OnceLock<DynamicSupervisorRef>,
     spawned: Arc<Spawned>,
@@ -138,7 +135,6 @@ impl System {
             cluster,
             application: OnceLock::new(),
             failed_start: Latch::default(),
-            stopping_for: OnceLock::new(),
             actors: OnceLock::new(),
             spawned: Arc::default(),
         });
@@ -175,14 +171,9 @@ impl System {
         self.0.failed_start.wait().await
     }
 
-    /// Returns the reason why the application's tree has ended. A stop that has killed the tree is
-    /// not that reason, and must not hide that the tree had given up.
-    pub(super) fn application_reason(&self, exit: ExitReason) -> ExitReason {
-        if lifecycle::is_killed(&exit) && self.0.node.stopping().has_timed_out() {
-            let original = self.0.stopping_for.get().cloned();
-            return original.unwrap_or(ExitReason::SHUTDOWN);
-        }
-        exit
+    /// Returns the error of the application's start, if that has failed.
+    pub(super) fn start_error(&self) -> Option<StartError> {
+        self.0.failed_start.get()
     }
 
     /// Returns the system that started a node.
@@ -415,20 +406,23 @@ impl System {
     ///
     /// # Errors
     ///
-    /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally.
+    /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally, and
+    /// [`SystemError::UncleanStop`] if a stop has killed it at its limit.
     pub async fn ended(&self) -> Result<(), SystemError> {
-        let system_ended = self.0.components.supervisor.ended();
-        let Some(application) = self.0.application.get() else {
-            return tree_result(SYSTEM, system_ended.await);
+        let node = &self.0.node;
+        let application = async {
+            let Some(application) = self.0.application.get() else {
+                return node.attend_stop().await;
+            };
+            let reason = first(tree_ended(application), node.attend_stop()).await;
+            (APPLICATION, reason)
         };
-        let attend = async {
-            self.0.node.attend_stop().await;
-            pending().await
-        };
-        match either(first(application.ended(), attend), system_ended).await {
-            Either::Left(exit) => tree_result(APPLICATION, self.application_reason(exit)),
-            Either::Right(reason) => tree_result(SYSTEM, reason),
+        let system = async { (SYSTEM, tree_ended(&self.0.components.supervisor).await) };
+        let (tree, reason) = first(application, system).await;
+        if lifecycle::is_overdue(node, &reason) {
+            return Err(SystemError::UncleanStop);
         }
+        tree_result(tree, reason)
     }
 
     /// Stops the node in four steps: it hands over its cluster children and actors, and then stops
@@ -470,11 +464,7 @@ impl Listener for System {
         self.0.components.sources.set_application(supervisor);
     }
 
-    fn on_event(&self, _context: &Context, event: &SupervisionEvent) {
-        if let SupervisionEvent::SupervisorStopping { reason, .. } = event {
-            self.0.stopping_for.get_or_init(|| reason.clone());
-        }
-    }
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 
     /// The workers stop as in any other stop: within its limit, and after the handover of the cluster
     /// children, which may need them.

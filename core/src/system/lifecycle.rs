@@ -11,7 +11,7 @@ use crate::failure::Severity;
 use crate::process::{Completion, ExitReason, Extent, Loss, Node};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
 use crate::supervision::{StartError, Supervisor, SupervisorRef};
-use crate::sync::{Either, either, join};
+use crate::sync::{Either, either, first, join};
 use crate::telemetry;
 
 impl SystemBuilder {
@@ -117,16 +117,17 @@ impl Parts {
         let own = node.clone();
         let starting = Box::pin(async move { Supervisor::start(&own, APPLICATION, tree).await });
         let starting = self.application.insert(starting);
-        let started = match either(starting, system.failed_start()).await {
+        let started = match either(first(starting, node.attend_stop()), system.failed_start()).await
+        {
             Either::Left(started) => {
                 self.application = None;
                 // A worker has stopped the system before the last one had started.
-                let is_stopped =
-                    |error: &_| is_interruption(error) && node.stopping().limit().is_some();
-                started
-                    .err()
-                    .filter(|error| !is_stopped(error))
-                    .map_or(Ok(()), Err)
+                match started {
+                    Err(error) if node.stopping().limit().is_some() => {
+                        own_failure(&system, error).map_or(Ok(()), Err)
+                    }
+                    started => started.map(drop),
+                }
             }
             Either::Right(error) => Err(error),
         };
@@ -157,21 +158,13 @@ impl Parts {
     async fn stop(&mut self, extent: Extent, limit: Duration) -> Ending {
         let starting = self.application.take();
         let start = pin!(async {
-            let error = starting?.await.err()?;
-            let is_overdue = matches!(&error, StartError::Exited(exit) if is_killed(exit))
-                && self.node.stopping().has_timed_out();
-            let has_failed = !is_interruption(&error) && !is_overdue;
-            has_failed.then(|| SystemError::start("application", error))
+            let error = own_failure(self.system.as_ref()?, starting?.await.err()?)?;
+            Some(SystemError::start("application", error))
         });
         let (start, mut ending) = join(start, stop(&self.node, extent, limit)).await;
         ending.start = start;
         for (name, tree) in self.supervisors().into_iter().rev() {
-            let exit = tree.ended().await;
-            let reason = match &self.system {
-                Some(system) if name == APPLICATION => system.application_reason(exit),
-                Some(_) | None => exit,
-            };
-            ending.trees.push((name, reason));
+            ending.trees.push((name, tree_ended(&tree).await));
         }
         ending
     }
@@ -185,14 +178,31 @@ impl Drop for Parts {
     }
 }
 
-/// Returns `true` if a start has ended only because of a stop.
-const fn is_interruption(error: &StartError) -> bool {
-    matches!(error, StartError::Exited(ExitReason::Shutdown(None)))
+/// Returns the error with which the application's start has failed, unless only a stop has ended it.
+fn own_failure(system: &System, error: StartError) -> Option<StartError> {
+    if let StartError::Exited(exit) = &error
+        && (*exit == ExitReason::SHUTDOWN || is_overdue(system.node(), exit))
+    {
+        return system.start_error();
+    }
+    Some(error)
+}
+
+/// Waits for a tree to exit, and returns the reason. A kill does not hide that it had given up.
+pub(super) async fn tree_ended(tree: &SupervisorRef) -> ExitReason {
+    let exit = tree.ended().await;
+    let details = tree.limit_exceeded().filter(|_| is_killed(&exit));
+    details.map_or(exit, |details| ExitReason::Shutdown(Some(details)))
+}
+
+/// Returns `true` if a stop has killed a tree at its limit.
+pub(super) fn is_overdue(node: &Node, exit: &ExitReason) -> bool {
+    is_killed(exit) && node.stopping().has_timed_out()
 }
 
 /// Returns `true` if a tree was killed. It leaves that reason only to callers that were already
 /// waiting for it.
-pub(super) const fn is_killed(exit: &ExitReason) -> bool {
+const fn is_killed(exit: &ExitReason) -> bool {
     matches!(exit, ExitReason::Killed | ExitReason::NoProcess)
 }
 

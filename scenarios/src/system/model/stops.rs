@@ -9,7 +9,7 @@ use futures_util::future::{Either, join, select};
 use steadfast::__private::system::{run_on, stop_within};
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{BoxFuture, Clock as _, NodeId};
-use steadfast::{System, SystemBuilder};
+use steadfast::{System, SystemBuilder, SystemError};
 use steadfast_sim::World;
 
 use super::application::{
@@ -161,6 +161,10 @@ async fn start_and_stop(
         Outcome::of(&late),
         Outcome::Start("actor")
     )?;
+    // The stop has more to report about a tree that it has killed.
+    if matches!(ended, Err(SystemError::UncleanStop)) {
+        return Ok(Outcome::of(&losses));
+    }
     Ok(Outcome::of(&ended.and(losses)))
 }
 
