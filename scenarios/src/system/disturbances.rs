@@ -239,10 +239,12 @@ impl<'a> Exposure<'a> {
     /// matter unless it is needed, but a client of etcd may be connected to any.
     pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {
         let Disturbances { is_up, removed, .. } = self.0;
+        let is_raft = self.0.engine == Some(Engine::Raft);
         let members = is_up.keys().filter(|it| Some(**it) != *removed);
-        let voters = members.clone().filter(|it| self.0.voters.contains(it));
-        let has_spare = self.0.engine == Some(Engine::Raft) && voters.count() > 2;
-        let affected = members.filter(|it| self.affects(**it, Cause::PlannedStop));
+        // The quorum of Raft does not include its learners.
+        let voters = members.filter(|it| !is_raft || self.0.voters.contains(it));
+        let has_spare = is_raft && voters.clone().count() > 2;
+        let affected = voters.filter(|it| self.affects(**it, Cause::PlannedStop));
         let lacks_quorum = affected.count() > usize::from(has_spare);
         self.of(cause)
             .any(|it| lacks_quorum || it.is_needed || it.affects(node))

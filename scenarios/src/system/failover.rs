@@ -16,11 +16,14 @@ crate::common::invariants! {
 
 /// The backend that is replaced. The workload never switches from it.
 const PRIMARY: &str = "consistent";
+const NO_ATTEMPT: &str = "has kept an unhealthy backend without an attempt to replace it";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Usable,
     Unhealthy,
+    /// It was still unhealthy when the system had settled, so no fault can excuse a missing attempt.
+    Overdue,
     /// It is unhealthy, and a switch has failed.
     Refused,
 }
@@ -30,9 +33,22 @@ enum State {
 pub(super) struct Failovers(SortedMap<Member, State>);
 
 impl Failovers {
-    pub(super) fn note(&mut self, note: &Note) {
+    pub(super) fn note(&mut self, note: &Note, case: &Case<'_>) {
         if let Note::MayFailOver(member) = note {
+            // The end of an earlier incarnation may have interrupted its attempt.
+            (self.0).retain(|it, state| it.node != member.node || *state == State::Overdue);
             self.0.insert(*member, State::Usable);
+        } else if matches!(note, Note::Settled) && case.disturbances.can_settle() {
+            for state in self.0.values_mut().filter(|it| **it == State::Unhealthy) {
+                *state = State::Overdue;
+            }
+        }
+    }
+
+    pub(super) fn finish(&self, case: &mut Case<'_>) {
+        for (on, _) in self.0.iter().filter(|(_, it)| **it == State::Overdue) {
+            let detail = format!("the registry of {on} {NO_ATTEMPT}");
+            case.violated(FAILS_OVER, detail, Some(Subject::Node(on.node)));
         }
     }
 
@@ -48,8 +64,8 @@ impl Failovers {
         if let RegistryEvent::BackendHealthChanged { backend, to, .. } = event
             && *backend == PRIMARY
         {
-            if *state == State::Unhealthy {
-                violated("has kept an unhealthy backend without an attempt to replace it");
+            if matches!(state, State::Unhealthy | State::Overdue) {
+                violated(NO_ATTEMPT);
             }
             *state = [State::Usable, State::Unhealthy][usize::from(*to == HealthStatus::Unhealthy)];
         } else if matches!(event, RegistryEvent::SwitchRefused { .. }) && *state != State::Usable {
@@ -60,6 +76,7 @@ impl Failovers {
             } else if !is_affected {
                 violated("has failed over without an accident");
             }
+            *state = State::Usable;
         }
     }
 }

@@ -90,7 +90,7 @@ impl Rules {
 
     fn note(&mut self, note: &Note, case: &mut Case<'_>) {
         self.quorum.note(note);
-        self.failovers.note(note);
+        self.failovers.note(note, case);
         self.incidents.note(note, case);
         self.losses.note(note, case);
         self.stops.note(note, case);
@@ -336,6 +336,7 @@ impl Checker for Oracle {
         let (rules, mut case) = self.split();
         rules.incidents.check(None, &mut case);
         rules.losses.finish(&mut case);
+        rules.failovers.finish(&mut case);
         self.flush(findings);
         let mut total = self.total.lock();
         for (rule, (strict, all)) in &self.verdicts.shares {

@@ -58,6 +58,8 @@ struct State {
     down_until: Duration,
     rejected: u32,
     late: Vec<Transaction>,
+    /// The delayed transactions whose conditions held when they arrived.
+    succeeded_late: Vec<Transaction>,
 }
 
 #[derive(Debug)]
@@ -161,12 +163,24 @@ impl FaultyStore {
         !self.state.lock().late.is_empty()
     }
 
+    /// Returns the latest of the transactions that are delayed.
+    pub(crate) fn last_late(&self) -> Option<Transaction> {
+        self.state.lock().late.last().cloned()
+    }
+
+    /// Returns whether a delayed transaction has arrived, and its conditions held.
+    pub(crate) fn has_succeeded_late(&self, transaction: &Transaction) -> bool {
+        self.state.lock().succeeded_late.contains(transaction)
+    }
+
     /// Applies the delayed transactions.
     pub(crate) async fn deliver_late(&self) {
         let late = std::mem::take(&mut self.state.lock().late);
         for transaction in late {
-            // Discarded: the caller has stopped waiting for the response.
-            drop(self.inner.transact(transaction).await);
+            let result = self.inner.transact(transaction.clone()).await;
+            if result.is_ok_and(|done| done.succeeded) {
+                self.state.lock().succeeded_late.push(transaction);
+            }
         }
     }
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use steadfast::__private::collections::SortedMap;
 use steadfast::coordination::{
     Barrier, BarrierError, Consensus, Coordinator, Counter, CounterError, DoubleBarrier,
-    DoubleBarrierGuard, Session, SessionOptions,
+    DoubleBarrierGuard, Session, SessionError, SessionOptions,
 };
 use steadfast::process::Context;
-use steadfast::store::Value;
+use steadfast::store::{TransactError, Value};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
@@ -268,22 +268,27 @@ impl Model {
 
     /// Checks that a session opens despite a lost response, and closes when it is dropped.
     async fn open_session(&self) -> Checked {
-        if self
-            .coordinator
-            .session(SessionOptions::ttl(LONG))
-            .await
-            .is_err()
-        {
-            // Only a rejection, or three attempts with unknown outcomes, may cause this failure.
-            let is_unknown = |fault: &_| matches!(fault, Fault::LostAnswer | Fault::LateRequest);
+        let opened = self.coordinator.session(SessionOptions::ttl(LONG)).await;
+        let faults = self.store.occurred();
+        // The write of its key has three attempts, and only an unknown outcome is retried.
+        let is_unknown = |fault: &&_| matches!(fault, Fault::LostAnswer | Fault::LateRequest);
+        let unknown = faults.iter().take_while(is_unknown).count();
+        let is_rejected = matches!(faults.get(unknown), Some(Fault::Outage | Fault::Rejected));
+        let what = "the opening of a session";
+        if unknown == 3 {
             return expect_matches!(
-                "the faults of a session that does not open",
-                self.store.occurred(),
-                faults if faults.contains(&Fault::Outage)
-                    || faults.contains(&Fault::Rejected)
-                    || faults.len() == 3 && faults.iter().all(is_unknown)
+                what,
+                opened,
+                Err(SessionError::Key(TransactError::Unknown(_)))
+            );
+        } else if is_rejected {
+            return expect_matches!(
+                what,
+                opened,
+                Err(SessionError::Key(TransactError::Unavailable(_)))
             );
         }
+        drop(opened?);
         let before = self.store.inner.leases().await?.len();
         self.world.sleep(SETTLED).await;
         expect_eq!("leases", self.store.inner.leases().await?.len(), before - 1)

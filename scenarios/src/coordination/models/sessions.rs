@@ -473,40 +473,49 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// Checks that a cancelled `resume` neither acquires leadership later nor removes the
-    /// leadership that a second `resume` acquired.
+    /// Checks that a cancelled `resume` ends the leadership exactly if its request has moved it, and
+    /// neither acquires leadership later nor removes the leadership that a second `resume` acquired.
     async fn abandon_resume(&self, rng: &mut Rng) -> Checked {
         let [own, other] = [&self.own, &self.other].map(|session| Election::new(session, NAME));
         let leadership = own.campaign("", LONG).await?;
         let record = leadership.record().ok_or("a leader has no record")?;
         self.store.fail_next(Fault::LateRequest);
         drop(Polled::start(other.resume(&record, "")));
+        let request = self.store.last_late().ok_or("a resume sent no request")?;
         self.store.arm_random_fault(rng);
         let mut resumed = None;
         if rng.chance(0.5) {
             resumed = Some(other.resume(&record, "").await);
         }
         self.world.sleep(SETTLED).await;
-        // If the abandoned request overtakes its withdrawal, the two together end the leadership.
-        let may_have_ended = self.store.occurred().contains(&Fault::Overtaken);
         self.store.heal()?;
-        let is_lost = self
-            .world
-            .within(SETTLED, leadership.lost())
-            .await
-            .is_some();
+        // The request can succeed only before its withdrawal, which then removes the leadership.
+        let has_moved = self.store.has_succeeded_late(&request);
+        let is_lost = self.world.within(SETTLED, leadership.lost()).await;
+        expect_eq!(
+            "the former leader has lost its leadership",
+            is_lost.is_some(),
+            has_moved || resumed.is_some()
+        )?;
         let leader = match resumed {
-            None if may_have_ended && is_lost => None,
-            Some(Err(ElectionError::NotLeader { .. })) if may_have_ended => None,
-            None => Some(leadership),
+            Some(resumed) if has_moved => {
+                expect_matches!(
+                    "a resume of a removed leadership",
+                    resumed,
+                    Err(ElectionError::NotLeader { .. })
+                )?;
+                None
+            }
             Some(resumed) => Some(resumed?),
+            None => (!has_moved).then_some(leadership),
         };
         self.store.deliver_late().await;
-        expect_eq!(
-            "the leader after an abandoned resume",
-            own.leader().await.ok().and_then(|leader| leader.session),
-            leader.as_ref().map(|leader| leader.session().id()),
-        )
+        let what = "the leader after an abandoned resume";
+        let found = own.leader().await;
+        match leader {
+            Some(leader) => expect_eq!(what, found?.session, Some(leader.session().id())),
+            None => expect_matches!(what, found, Err(ElectionError::NoLeader { .. })),
+        }
     }
 
     /// Checks that concurrent calls on a slow store all complete within the store's

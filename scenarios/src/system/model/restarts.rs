@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use steadfast::membership::MembershipConfig;
 use steadfast::process::{Context, Node};
+use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, Registry};
 use steadfast::runtime::{FileName, NodeId, Storage as _};
 use steadfast::store::{Store, Value};
@@ -235,7 +237,10 @@ async fn check_components(system: &System, settings: &Settings) -> Checked {
     let mut expected = config.registry.clone().unwrap_or_default();
     expected.scopes.extend(config.scopes.clone());
     if let Some(registry) = registry {
-        expected.backend = registry.config().backend.clone();
+        if expected.backend == BackendConfig::memory() && is_shared(settings) {
+            let members = MembershipConfig::lan(config.cluster.clone()).seeds(settings.cluster());
+            expected.backend = BackendConfig::replicated(members, ReplicatedConfig::default());
+        }
         expect_eq!("the registry's settings", registry.config(), &expected)?;
     }
     let status = system.status().await;

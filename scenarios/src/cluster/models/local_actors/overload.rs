@@ -139,9 +139,8 @@ impl Load {
     }
 
     /// Checks that calls are rejected only after others were late, and as late as possible.
-    fn check_rejections(self, sent: &[Sent]) -> Checked {
+    fn check_rejections(self, sent: &[Sent], journal: &Journal) -> Checked {
         let may_fill = self.timeout + self.pace * 4 > self.gap * MAILBOX_LEN;
-        let handlers = 2 + u32::from(may_fill) * MAILBOX_LEN;
         let mut throttled = Vec::new();
         for rejected in sent.iter().filter(|it| it.is_rejected()) {
             let at = rejected.returned_at;
@@ -154,6 +153,13 @@ impl Load {
                 (2.., _)
             )?;
             let reply_by = rejected.deadline.unwrap_or_default() - self.timeout / 8;
+            // Only a full mailbox is cleared of the calls that those ahead of them would make late.
+            let is_pending = |it: &&Sent| match journal.iter().find(|entry| entry.0 == it.number) {
+                Some((_, began_at)) => *began_at + self.pace > at,
+                None => it.returned_at > at,
+            };
+            let ahead = sent[..rejected.number as usize].iter().filter(is_pending);
+            let handlers = 2 + u32::from(may_fill) * MAILBOX_LEN.min(ahead.count() as u32);
             let is_due = at + (self.pace + TICK) * handlers >= reply_by;
             expect_matches!("a call is rejected as late as possible", rejected, _ if is_due)?;
             throttled.extend((at < reply_by).then_some(at));
@@ -195,8 +201,9 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
     };
     for (load, must_reject) in [(overload, true), (tight, false)] {
         let sent = load.apply(world, &address).await;
-        load.check_results(&sent, &std::mem::take(&mut journal.lock()))?;
-        load.check_rejections(&sent)?;
+        let journal = std::mem::take(&mut *journal.lock());
+        load.check_results(&sent, &journal)?;
+        load.check_rejections(&sent, &journal)?;
         let has_rejected = sent.iter().any(Sent::is_rejected);
         expect_eq!(
             "only an overloaded actor rejects calls",

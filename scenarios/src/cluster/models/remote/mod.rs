@@ -273,6 +273,12 @@ impl Client {
         Ok(())
     }
 
+    fn compare_received(&mut self) -> Checked {
+        let samples = std::mem::take(&mut self.received.lock().samples);
+        let expected = std::mem::take(&mut self.expected);
+        expect_eq!("the received messages", samples, expected)
+    }
+
     fn running_tasks(&self) -> usize {
         Arc::strong_count(&self.received.lock().tasks) - 1
     }
@@ -426,15 +432,10 @@ async fn run(world: World, _: Context) -> Checked {
             // A reconnection is slow, so the cut is deferred to the end of the run.
             Action::Cut => cut = Some(rng),
         }
-        let samples = std::mem::take(&mut client.received.lock().samples);
-        expect_eq!(
-            "the received messages",
-            samples,
-            std::mem::take(&mut client.expected)
-        )?;
+        client.compare_received()?;
     }
-    match cut {
-        Some(mut rng) => client.cut(&mut rng).await,
-        None => Ok(()),
+    if let Some(mut rng) = cut {
+        client.cut(&mut rng).await?;
     }
+    client.compare_received()
 }
