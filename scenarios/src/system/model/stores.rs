@@ -91,6 +91,13 @@ impl Etcd {
     }
 }
 
+const OUTAGES: [Outage; 4] = [
+    Outage::Partition,
+    Outage::LostResponses,
+    Outage::Quota,
+    Outage::Alarm,
+];
+
 /// Starts a system on an etcd that may be unreachable, lose responses, be full, or belong to
 /// another cluster.
 pub(super) async fn etcd(world: &World, rng: &mut Rng) -> Checked {
@@ -105,18 +112,13 @@ pub(super) async fn etcd(world: &World, rng: &mut Rng) -> Checked {
     let limit = ms(rng.one_of(&[4_000, 9_000]));
     let mut builder = System::builder()
         .store_from(move |_| store.clone())
-        .etcd_prefix(prefix);
+        .etcd_prefix(prefix)
+        .messaging();
     let has_actors = rng.chance(0.7);
-    builder = builder.messaging();
     if has_actors {
         builder = builder.actors::<Remote>();
     }
-    let outage = rng.one_of(&[
-        Outage::Partition,
-        Outage::LostResponses,
-        Outage::Quota,
-        Outage::Alarm,
-    ]);
+    let outage = rng.one_of(&OUTAGES);
     let duration = ms(rng.one_of(&[0, 1_000, 6_000, 10_000]));
     let outage = (!duration.is_zero()).then_some(outage);
     world.note(format!(
