@@ -51,7 +51,7 @@ fn failing_real_run_writes_a_readable_trace() {
     let trace = files.iter().find(|name| name.ends_with(".trace")).unwrap();
     let shown = steadfast.run(&format!("trace {trace}"));
     assert_eq!(shown.code, 0, "{shown:?}");
-    shown.assert_stdout_contains("n1.1");
+    shown.assert_stdout_contains("node started, incarnation 1");
 }
 
 #[test]
