@@ -166,8 +166,8 @@ pub enum StoreSettings {
     /// A store replicated across the cluster with Raft. Requires the `raft` feature.
     Raft {
         /// The voters. Must be the same on every node at its first start. Defaults to all
-        /// `peers`; the others join as learners. If `start` is `join`, the nodes eligible to
-        /// become voters, by default all.
+        /// `peers`. A peer that is not listed joins as a learner. If `start` is `join`, the
+        /// nodes eligible to become voters, by default all.
         #[serde(default)]
         voters: BTreeSet<NodeId>,
         /// The election timeout: the minimum time without a leader after one fails. Must

@@ -54,7 +54,7 @@ pub(super) fn next_id(context: &Context, to: RegistryKey, route: Route) -> Messa
 }
 
 /// The ID that a message carries. An outbox keeps the original message until a mailbox has confirmed
-/// it, so the drop of the original shows that a crash of the sender's node can no longer lose it.
+/// it, so a crash of the sender's node can lose the message only until the original is dropped.
 #[derive(Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Ticket {

@@ -59,7 +59,7 @@ pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option
 /// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need not
 /// wait for an election timeout. After a failure, the other voters elect a leader as after a crash.
 ///
-/// The stop of the store `began` at the given time, from which the first phase counts.
+/// The timeout for finding that voter counts from `began`, the start of the store's stop.
 pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
     replica.shared.lock().is_departing = true;
     let limit = replica.timeouts.election.min(PHASE_MAX);
