@@ -196,19 +196,15 @@ impl Grant {
             .then(self.revocations().map(Operation::delete))
             .otherwise(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {
-            // If an operator has deleted one entry instead, `removal` deletes the others.
-            Ok(UpdateOutcome::NotHeld { in_doubt: true }) if self.entries.len() > 1 => Ok(()),
-            // An earlier attempt may have deleted the missing entries.
-            Ok(
-                UpdateOutcome::Done
-                | UpdateOutcome::NotHeld { in_doubt: true }
-                | UpdateOutcome::SessionEnded(SessionEnd::Gone),
-            ) => {
+            Ok(UpdateOutcome::Done | UpdateOutcome::SessionEnded(SessionEnd::Gone)) => {
                 drop(removal.cancel());
                 let resource = self.hold.resource();
                 session.emit_all(resource.removed(session.id(), Some(self.token())));
                 Ok(())
             }
+            // An earlier attempt may have deleted the missing entries. If it was an operator instead,
+            // `removal` deletes the others.
+            Ok(UpdateOutcome::NotHeld { in_doubt: true }) => Ok(()),
             Ok(UpdateOutcome::NotHeld { in_doubt: false }) => Err(ReleaseError::Lost {
                 cause: LossCause::Removed,
             }),
