@@ -22,6 +22,11 @@ use crate::common::{Mutex, Rng};
 /// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
 const REJECTED_MAX: u32 = 100;
 
+/// The first and the longest backoff of a coordination call, as in `steadfast::coordination::retry`.
+/// It doubles with each failed request of the call, and a successful one does not reset it.
+const BACKOFF_MIN: Duration = ms(10);
+const BACKOFF_MAX: Duration = ms(500);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// Requests are rejected for a short time.
@@ -57,9 +62,20 @@ struct State {
     watchers: Vec<Waker>,
     down_until: Duration,
     rejected: u32,
+    /// The backoff of a call that has had every failed request so far, and the time when it ends.
+    /// No call backs off for longer.
+    backoff: Duration,
+    backoff_until: Duration,
     late: Vec<Transaction>,
     /// The delayed transactions whose conditions held when they arrived.
     succeeded_late: Vec<Transaction>,
+}
+
+impl State {
+    fn record_failure(&mut self, now: Duration) {
+        self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        self.backoff_until = now + self.backoff;
+    }
 }
 
 #[derive(Debug)]
@@ -98,6 +114,9 @@ impl FaultyStore {
 
     /// Schedules a random fault for one of the next requests, with probability 0.7. Up to two more
     /// follow it, and so hit the requests that recover from it.
+    ///
+    /// A new call backs off for at most 310 ms in total: three times during an outage, and once for
+    /// each other fault. An older call may take longer, so wait for it with [`Self::settle`].
     pub(crate) fn arm_random_fault(&self, rng: &mut Rng) {
         use Fault::{Compaction, LateRequest, LostAnswer, Outage, Overtaken, Rejected};
         let fault = rng.one_of(&[Outage, LostAnswer, LateRequest]);
@@ -109,12 +128,7 @@ impl FaultyStore {
         let label = format!("fault sequence {}", state.sequences);
         let rng = &mut Rng::new(self.world.plan().seed, &label);
         state.next = first.into_iter().collect();
-        // A longer sequence after an outage would outlast the backoffs that the models allow for.
-        let count = match first {
-            None => 0,
-            Some((Outage, _)) => rng.between(0, 1),
-            Some(_) => rng.between(0, 2),
-        };
+        let count = first.map_or(0, |_| rng.between(0, 2));
         for _ in 0..count {
             let fault = rng.one_of(&[Rejected, LostAnswer, LateRequest, Compaction, Overtaken]);
             state.next.push_back((fault, rng.one_of(&[0, 0, 0, 1])));
@@ -151,6 +165,17 @@ impl FaultyStore {
             std::mem::take(&mut state.rejected),
             ..REJECTED_MAX
         )
+    }
+
+    /// Waits for `time`, which starts again when the backoff from a failed request must have ended.
+    /// Calls `poll` after each tenth of it, and finally heals the store.
+    pub(crate) async fn settle(&self, time: Duration, mut poll: impl FnMut()) -> Checked {
+        let start = self.world.time();
+        while self.world.time() < start.max(self.state.lock().backoff_until) + time {
+            self.world.sleep(time / 10).await;
+            poll();
+        }
+        self.heal()
     }
 
     /// Returns the scheduled faults that have occurred since the store was last healed.
@@ -216,6 +241,7 @@ impl FaultyStore {
         let is_down = self.world.time() < state.down_until;
         if (is_down || fault == Some(Fault::Rejected)) && state.rejected < REJECTED_MAX {
             state.rejected += 1;
+            state.record_failure(self.world.time());
             return Err(Unavailable::NotRunning);
         }
         Ok(fault)
@@ -274,6 +300,7 @@ impl Engine for FaultyStore {
                 Some(Fault::LostAnswer) => drop(self.inner.transact(transaction).await),
                 Some(Fault::LateRequest) => self.state.lock().late.push(transaction),
             }
+            self.state.lock().record_failure(self.world.time());
             Err(Unknown::LeaderChanged.into())
         })
     }

@@ -20,7 +20,7 @@ use crate::common::model::{
 use crate::common::{Rng, actions};
 
 const NAME: &str = "resource";
-/// Time within which all effects of a call are complete, including retries.
+/// Time within which all effects of a call are complete, and the timeout of a new call.
 const SETTLED: Duration = ms(500);
 
 actions! {
@@ -70,14 +70,11 @@ impl Model {
         expect_counts(&self.world, "coordination.barrier", counts);
     }
 
-    /// Returns the results of the calls that complete within [`SETTLED`].
+    /// Returns the results of the calls that complete before the store has settled.
     async fn settle<T>(&self, calls: &mut [Polled<'_, T>]) -> Checked<Vec<T>> {
         let mut ended = Vec::new();
-        for _ in 0..10 {
-            self.world.sleep(SETTLED / 10).await;
-            ended.extend(calls.iter_mut().filter_map(Polled::output));
-        }
-        self.store.heal()?;
+        let poll = || ended.extend(calls.iter_mut().filter_map(Polled::output));
+        self.store.settle(SETTLED, poll).await?;
         Ok(ended)
     }
 
@@ -290,7 +287,7 @@ impl Model {
         }
         drop(opened?);
         let before = self.store.inner.leases().await?.len();
-        self.world.sleep(SETTLED).await;
+        self.store.settle(SETTLED, || ()).await?;
         expect_eq!("leases", self.store.inner.leases().await?.len(), before - 1)
     }
 }
@@ -320,8 +317,7 @@ async fn run(world: World, context: Context) -> Checked {
             Action::OpenSession => model.open_session().await?,
             Action::DeliverLate => model.store.deliver_late().await,
         }
-        world.sleep(SETTLED).await;
-        model.store.heal()?;
+        model.store.settle(SETTLED, || ()).await?;
     }
     Ok(())
 }

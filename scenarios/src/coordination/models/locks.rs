@@ -22,7 +22,7 @@ const CLIENTS: usize = 4;
 /// A writer takes all permits, a reader one.
 const CAPACITY: u64 = CLIENTS as u64;
 const TTL: Duration = Duration::from_secs(3);
-/// Time within which all effects of an operation are complete, including retries.
+/// Time within which all effects of an operation are complete, and the timeout of a new call.
 const SETTLED: Duration = ms(500);
 
 actions! {
@@ -403,15 +403,18 @@ impl Model {
     }
 
     async fn settle_and_compare(&mut self) -> Checked {
-        for _ in 0..10 {
-            self.world.sleep(SETTLED / 10).await;
+        let mut errors = Vec::new();
+        let poll = || {
             for entry in &mut self.queue {
-                if let Some(guard) = entry.request.output() {
-                    entry.guard = Some(guard?);
+                match entry.request.output() {
+                    Some(Ok(guard)) => entry.guard = Some(guard),
+                    Some(Err(error)) => errors.push(error),
+                    None => {}
                 }
             }
-        }
-        self.store.heal()?;
+        };
+        self.store.settle(SETTLED, poll).await?;
+        errors.into_iter().try_for_each(Err)?;
         let mut taken = 0;
         for entry in &self.queue {
             taken += entry.permits;

@@ -487,8 +487,7 @@ impl Model<'_> {
         if rng.chance(0.5) {
             resumed = Some(other.resume(&record, "").await);
         }
-        self.world.sleep(SETTLED).await;
-        self.store.heal()?;
+        self.store.settle(SETTLED, || ()).await?;
         // The request can succeed only before its withdrawal, which then removes the leadership.
         let has_moved = self.store.has_succeeded_late(&request);
         let is_lost = self.world.within(SETTLED, leadership.lost()).await;
