@@ -9,13 +9,15 @@ use steadfast::coordination::{
     MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, Session, SessionOptions, WriteGuard,
 };
 use steadfast::process::Context;
-use steadfast::store::{LeaseId, Operation, Value};
+use steadfast::store::{Key, KeyRange, LeaseId, Operation, Read, Store, Value};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms, promptly,
+    Checked, Fault, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms,
+    promptly,
 };
 use crate::common::{Rng, actions};
+use crate::coordination::calls::{NOTHING_REMAINS, is_request};
 
 const NAME: &str = "resource";
 const CLIENTS: usize = 4;
@@ -37,6 +39,7 @@ actions! {
         Resume = "resume",
         Inspect = "inspect",
         DeliverLate = "deliver_late",
+        DeleteEntry = "delete_entry",
     }
 }
 
@@ -56,6 +59,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Resume,
         Action::Inspect,
         Action::DeliverLate,
+        Action::DeleteEntry,
     ],
 };
 
@@ -205,6 +209,7 @@ impl Model {
             (Action::Resume, None) => self.resume(client, rng).await?,
             (Action::Inspect, _) => self.inspect(rng).await?,
             (Action::DeliverLate, _) => self.store.deliver_late().await,
+            (Action::DeleteEntry, _) => self.delete_entry(rng).await?,
             (Action::Release | Action::DropGuard | Action::Resume, _) => {}
         }
         Ok(())
@@ -293,6 +298,39 @@ impl Model {
             result,
             None | Some(Some(Err(_)))
         )
+    }
+
+    /// Deletes one entry of a holder, as an operator would. The holder then releases or drops its
+    /// guard, with or without having detected the loss.
+    async fn delete_entry(&mut self, rng: &mut Rng) -> Checked {
+        let holders = self.queue.iter().filter(|entry| entry.guard.is_some());
+        let Some(last) = holders.count().checked_sub(1) else {
+            return Ok(());
+        };
+        let holder = self.queue.remove(rng.between(0, last as u64) as usize);
+        let guard = holder.guard.ok_or("a waiter is ahead of a holder")?;
+        let (entries, _) = stored_keys(&self.store.inner, &self.sessions[holder.client]).await?;
+        let key = &entries[rng.between(0, entries.len() as u64 - 1) as usize];
+        self.store.inner.delete(KeyRange::key(key)).await?;
+        let is_detected = rng.chance(0.3);
+        if is_detected {
+            let cause = promptly(&self.world, "the news of a loss", SETTLED, guard.lost()).await?;
+            expect_eq!("the cause of a loss", cause, LossCause::Removed)?;
+        }
+        self.store.arm_random_fault(rng);
+        if rng.chance(0.3) {
+            return Ok(());
+        }
+        let released = guard.release().await;
+        // After an unknown outcome, the release itself may have deleted the entry.
+        let is_unknown = |fault: &Fault| matches!(fault, Fault::LostAnswer | Fault::LateRequest);
+        let is_in_doubt = !is_detected && self.store.occurred().iter().any(is_unknown);
+        if !(is_in_doubt && released.is_ok()) {
+            let cause = LossCause::Removed;
+            let lost = Err(ReleaseError::Lost { cause });
+            expect_eq!("the release of a deleted entry", released, lost)?;
+        }
+        guard.expect_ended().await
     }
 
     /// Downgrades a writer to a reader, or makes a leader proclaim a value.
@@ -450,12 +488,32 @@ impl Model {
                 self.leader(),
             )?;
         }
+        let names = 1 + usize::from(self.recipe == Recipe::MultiLock);
+        for (client, session) in self.sessions.iter().enumerate() {
+            let (entries, revocations) = stored_keys(&self.store.inner, session).await?;
+            match self.queue.iter().find(|entry| entry.client == client) {
+                Some(entry) => expect_eq!(
+                    "the keys of a request",
+                    (entries.len(), revocations.len()),
+                    (names, entry.is_revocation_requested.into()),
+                )?,
+                None => expect_eq!(NOTHING_REMAINS, (entries, revocations), (vec![], vec![]))?,
+            }
+        }
         expect_eq!(
             "leases",
             self.store.inner.leases().await?.len(),
             CLIENTS + 1,
         )
     }
+}
+
+/// Returns the keys of a session's queue entries, and its revocation keys.
+async fn stored_keys(store: &Store, session: &Session) -> Checked<(Vec<Key>, Vec<Key>)> {
+    let mut entries = store.read(Read::new(KeyRange::all())).await?.entries;
+    entries.retain(|entry| entry.lease == Some(session.id()) && is_request(&entry.key));
+    let keys = entries.into_iter().map(|entry| entry.key);
+    Ok(keys.partition(|key| !key.to_string().contains("-wanted/")))
 }
 
 async fn run(world: World, context: Context) -> Checked {
