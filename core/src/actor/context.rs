@@ -27,8 +27,8 @@ pub enum Resumed {
     New,
     /// The previous instance stored its final state when it moved or was passivated.
     Handover,
-    /// The previous instance failed or lost its node. Changes after its last checkpoint are lost.
-    /// An instance that fails to start does not count.
+    /// The previous instance failed, was killed or lost its node. Changes after its last checkpoint
+    /// are lost. An instance that fails to start does not count.
     Checkpoint,
 }
 

@@ -353,7 +353,8 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        self.request(limit, |requests| requests.stop_child(&key))
+        let child_type = self.0.child_types.get(&key.scope);
+        self.request(limit, |requests| requests.stop_child(child_type, &key))
             .await
     }
 

@@ -67,6 +67,7 @@ impl Instance {
                 Box::new(move || directory.change(|view| view.review(&key)))
             });
         let activity = Activity::new(messages, on_start, parent.final_saves.clone());
+        let hosts = settings.directory.view.lock().newest_hosts().1.clone();
         let args = StartArgs {
             activity: activity.clone(),
             cluster: settings.cluster.clone(),
@@ -74,7 +75,8 @@ impl Instance {
             token: FencingToken(stored.modified),
             directory: settings.directory.clone(),
             fence: Fence::of_instance(key, stored),
-            was_interrupted: stored.record.extension.was_interrupted,
+            was_interrupted: stored.record.extension.was_interrupted
+                || hosts.interrupted.contains(key),
             state: stored.record.state.clone(),
             mailbox: child_type.mailbox,
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::record::{HostRecord, Record};
 use crate::cluster::messaging::hash;
-use crate::collections::{CompactSort, SortedMap};
+use crate::collections::{CompactSort, SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{LeaseId, Revision};
@@ -33,12 +33,15 @@ pub(super) struct StoredHost {
     pub(super) record: Option<HostRecord>,
 }
 
-/// The hosts and the drained nodes in a view of the store.
+/// The hosts, the drained nodes and the interrupted actors in a view of the store.
 #[derive(Clone, Default)]
 pub(super) struct Hosts {
     records: SortedMap<LeaseId, StoredHost>,
     /// The drained nodes, each with the revision of its latest drain.
     drained: SortedMap<NodeId, Revision>,
+    /// The actors that have an [`interrupted_key`](super::record::interrupted_key). A start needs
+    /// them as of its record, as it does the hosts.
+    pub(super) interrupted: SortedSet<Key>,
     offers: SortedMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
 }

@@ -26,6 +26,9 @@ const DRAINED: &str = "steadfast-cluster/drained/";
 /// The prefix of the ID of a node that has lost a state or a message since its last drain began.
 /// The value is the key of the child's record, or empty for a queued message.
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
+/// The prefix of `TYPE/NAME` of an actor whose record was deleted after an interruption. It stands in
+/// for [`RecordExtension::was_interrupted`] until an instance hands over. The value is empty.
+const INTERRUPTED: &str = "steadfast-cluster/interrupted/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";
 /// The prefix of an actor type that has states in a `CheckpointStore`. The value is empty.
@@ -249,7 +252,19 @@ pub(super) fn child_key(key: &Key) -> store::Key {
 }
 
 pub(super) fn parse_child_key(key: &[u8]) -> Option<Key> {
-    let key = str::from_utf8(key).ok()?.strip_prefix(CHILDREN)?;
+    parse_key(CHILDREN, key)
+}
+
+pub(super) fn interrupted_key(key: &Key) -> store::Key {
+    format!("{INTERRUPTED}{}/{}", key.scope, key.name).into()
+}
+
+pub(super) fn parse_interrupted_key(key: &[u8]) -> Option<Key> {
+    parse_key(INTERRUPTED, key)
+}
+
+fn parse_key(prefix: &str, key: &[u8]) -> Option<Key> {
+    let key = str::from_utf8(key).ok()?.strip_prefix(prefix)?;
     let (child_type, name) = key.split_once('/')?;
     Some(Key::new(child_type, name))
 }

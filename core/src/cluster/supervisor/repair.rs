@@ -214,14 +214,17 @@ impl Directory {
         states: Option<KeyRange>,
         limit: Duration,
     ) -> Result<(usize, usize), RetireError> {
-        let records = KeyRange::prefix(record::child_key(&Key::new(actor_type, "")));
+        let all = Key::new(actor_type, "");
+        let records = KeyRange::prefix(record::child_key(&all));
+        let marks = KeyRange::prefix(record::interrupted_key(&all));
+        let states = states.map(|states| [states, marks]);
         let mut deadline = Deadline::new(self.runtime(), limit);
         loop {
             let (_, seen) = self.count_retired(actor_type)?;
             let unchanged =
                 |range| Compare::new(range, Relation::Less, Operand::ModRevision(seen.next()));
             let checked = [KeyRange::prefix(record::HOSTS), records.clone()];
-            let deleted = std::iter::once(records.clone()).chain(states.clone());
+            let deleted = std::iter::once(records.clone()).chain(states.iter().flatten().cloned());
             let delete =
                 Transaction::when(checked.map(unchanged)).then(deleted.map(Operation::Delete));
             let store = self.store().within(deadline.remaining());

@@ -105,15 +105,25 @@ impl<'a> Requests<'a> {
         stored: &StoredRecord,
         record: Option<&Record>,
     ) -> Result<Option<Revision>, ChildError> {
-        let key = record::child_key(key);
         let operation = match record {
-            Some(record) => Operation::put(&key, record.encode()),
-            None => Operation::delete(&key),
+            Some(record) => Operation::put(record::child_key(key), record.encode()),
+            None => Operation::delete(record::child_key(key)),
         };
-        let replace = Transaction::when([Compare::mod_revision(&key, stored.modified)]);
+        self.if_unchanged(key, stored, vec![operation]).await
+    }
+
+    /// Performs operations unless a record has changed, and returns the new revision.
+    async fn if_unchanged(
+        &self,
+        key: &Key,
+        stored: &StoredRecord,
+        operations: Vec<Operation>,
+    ) -> Result<Option<Revision>, ChildError> {
+        let unchanged = Compare::mod_revision(record::child_key(key), stored.modified);
+        let transaction = Transaction::when([unchanged]).then(operations);
         let done = self
             .store
-            .transact_with_reserve(Reserve::Records, replace.then([operation]))
+            .transact_with_reserve(Reserve::Records, transaction)
             .await?;
         Ok(done.succeeded.then_some(done.revision))
     }
@@ -161,7 +171,12 @@ impl<'a> Requests<'a> {
         Ok(())
     }
 
-    pub(crate) async fn stop_child(self, key: &Key) -> Result<(), ChildError> {
+    /// `child_type` is `None` if this node lacks the type.
+    pub(crate) async fn stop_child(
+        self,
+        child_type: Option<&ChildType>,
+        key: &Key,
+    ) -> Result<(), ChildError> {
         let limit = self.store.limit();
         let mut deadline = Deadline::new(self.directory.runtime(), limit);
         // A child that is started under the same name after the deletion must not be stopped too.
@@ -183,7 +198,15 @@ impl<'a> Requests<'a> {
                 // The evidence comes first, because the deletion may take effect without a
                 // response.
                 self.directory.attest(key, stored.modified, false);
-                self.replace(key, &stored, None).await?;
+                let found = &stored.record;
+                let is_actor =
+                    child_type.map_or(found.state.is_empty(), |it| it.kind().is_on_demand);
+                let mut operations = vec![Operation::delete(record::child_key(key))];
+                // An owner has lost its lease.
+                if is_actor && (found.extension.was_interrupted || found.owner.is_some()) {
+                    operations.push(Operation::put(record::interrupted_key(key), ""));
+                }
+                self.if_unchanged(key, &stored, operations).await?;
             } else if must_ask || stored.record.phase != Phase::Stopping {
                 let mut record = stored.record.clone();
                 record.phase = Phase::Stopping;

@@ -296,6 +296,13 @@ fn apply_to_hosts(hosts: &mut Hosts, key: &[u8], entry: Option<&Entry>) -> bool 
         hosts.set(lease, host)
     } else if let Some(node) = record::parse_drained_key(key) {
         hosts.set_drained(node, entry.map(|entry| entry.mod_revision))
+    } else if let Some(actor) = record::parse_interrupted_key(key) {
+        if entry.is_some() {
+            hosts.interrupted.insert(actor);
+        } else {
+            hosts.interrupted.remove(&actor);
+        }
+        false
     } else {
         false
     }

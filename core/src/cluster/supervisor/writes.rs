@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::directory::{Directory, batch_len_max};
 use super::record::{self, HostRecord, StoredRecord};
-use super::slot::{Input, Write};
+use super::slot::{Input, Interruption, Write};
 use crate::cluster::jobs::Jobs;
 use crate::failure::Severity;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, Timestamp};
@@ -101,11 +101,9 @@ impl<'a> Writes<'a> {
     }
 
     pub(super) fn write(&mut self, key: Key, write: Write) {
-        // A batch leaves room for the mark of one node.
-        let is_alone = write
-            .marks
-            .iter()
-            .any(|node| *node != self.directory.runtime().node());
+        // A batch leaves room only for the mark of one node.
+        let own = self.directory.runtime().node();
+        let is_alone = write.interruption.is_some() || write.marks.iter().any(|node| *node != own);
         if is_alone {
             self.flush();
         }
@@ -128,6 +126,12 @@ impl<'a> Writes<'a> {
         let mut transaction = Transaction::default();
         let mut reserve = Reserve::Records;
         for (key, write) in &batch {
+            let mark = || record::interrupted_key(key);
+            let change = write.interruption.map(|change| match change {
+                Interruption::Mark => Operation::put(mark(), ""),
+                Interruption::Clear => Operation::delete(mark()),
+            });
+            transaction.success.extend(change);
             let key = record::child_key(key);
             let record = write.record.as_ref();
             if write.is_exit && record.is_some_and(|record| !record.state.is_empty()) {

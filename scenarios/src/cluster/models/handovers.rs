@@ -155,8 +155,7 @@ impl Case {
         }
         state.extend((self.has_backlog && !self.drops_backlog()).then_some(4));
         let is_complete = matches!(self.trouble, Trouble::Slow(_)) || self.is_flushed();
-        // A passive actor has no record that could note an interruption.
-        if is_complete || self.request == Request::Passivate {
+        if is_complete {
             Entry::Start(Resumed::Handover, state)
         } else {
             Entry::Start(Resumed::Checkpoint, state)
@@ -305,8 +304,33 @@ impl Client {
         match case.request {
             Request::StopNode => self.start_node(source).await,
             Request::Drain => Ok(self.cluster(other)?.undrain(source, TIMEOUT).await?),
-            Request::Restart | Request::Move | Request::Passivate => Ok(()),
+            Request::Passivate => self.passivate_again(rng).await,
+            Request::Restart | Request::Move => Ok(()),
         }
+    }
+
+    /// Passivates the actor, possibly while it has no instance, and then once more without trouble.
+    async fn passivate_again(&self, rng: &mut Rng) -> Checked {
+        let address = self.address(rng.one_of(&NODES))?;
+        let state = address.call(vec![]).await?;
+        let is_given_up = rng.chance(0.5);
+        if is_given_up {
+            self.break_starts(&NODES, &[Step::Fail]);
+            let reply = address.call(vec![Step::Push(5), Step::Fail]).await;
+            expect_matches!("a failed call", reply, Err(ActorError::Failed(_)))?;
+            self.world.sleep(PROMPT).await;
+        }
+        let first = is_given_up.then_some(Resumed::Checkpoint);
+        for resumed in first.into_iter().chain([Resumed::Handover]) {
+            self.reset().await?;
+            address.call(vec![]).await?;
+            expect_eq!(
+                "the start after a passivation",
+                NODES.map(|node| self.take_starts(node)).concat(),
+                vec![Entry::Start(resumed, state.clone())]
+            )?;
+        }
+        Ok(())
     }
 
     /// Requests the handover of a case, and compares the result.

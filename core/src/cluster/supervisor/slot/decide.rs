@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::mode::Mode;
 use super::super::plan::{self, Conditions, Run, Step, Termination};
 use super::super::record::{Phase, Record, StoredRecord};
-use super::{Effect, Env, Instance, LastWrite, Lost, Slot, State, Wait, Write};
+use super::{Effect, Env, Instance, Interruption, LastWrite, Lost, Slot, State, Wait, Write};
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::Revision;
 
@@ -213,6 +213,23 @@ impl Slot {
         self.write(Some(claimed), env, fx)
     }
 
+    /// Keeps an actor's interruption beyond the deletion of its record, until an instance hands over.
+    fn interruption(&self, is_deletion: bool, env: &Env<'_>) -> Option<Interruption> {
+        let record = &env.stored?.record;
+        let is_interrupted = match self.exit().map(|it| (&it.termination, it.run.has_run)) {
+            Some((Termination::Finished | Termination::Stopped(_), _)) => {
+                let is_marked = env.hosts.interrupted.contains(env.key);
+                return is_marked.then_some(Interruption::Clear);
+            }
+            Some((Termination::Interrupted, _) | (Termination::Failed(_), true)) => true,
+            Some((Termination::Failed(_) | Termination::Undecodable(_), _)) | None => {
+                // A host deletes the record of another one only if that has lost its lease.
+                record.extension.was_interrupted || record.owner.is_some_and(|it| it != env.own)
+            }
+        };
+        (is_interrupted && is_deletion && env.kind.is_on_demand).then_some(Interruption::Mark)
+    }
+
     /// Replaces or deletes the record, unless an earlier write must return or back off first.
     fn write(
         &mut self,
@@ -259,6 +276,7 @@ impl Slot {
         fx.push(Effect::Write(Box::new(Write {
             over: env.revision(),
             created: env.stored.map_or(Revision::NONE, |stored| stored.created),
+            interruption: self.interruption(record.is_none(), env),
             record,
             marks,
             is_exit: matches!(self.state, State::Exited(..)),

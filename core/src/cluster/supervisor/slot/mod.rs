@@ -108,8 +108,16 @@ pub(super) struct Write {
     pub(super) record: Option<Record>,
     /// The nodes whose drains it also marks as having lost work.
     pub(super) marks: Vec<NodeId>,
+    /// The change of the actor's [`interrupted_key`](super::record::interrupted_key).
+    pub(super) interruption: Option<Interruption>,
     /// Whether it records the exit of an instance.
     pub(super) is_exit: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Interruption {
+    Mark,
+    Clear,
 }
 
 /// A running instance at the time of a step.
