@@ -23,7 +23,8 @@ pub struct Checkpoint {
     pub key: Label,
     /// The token of the instance.
     pub token: FencingToken,
-    /// The number of this save among those of the instance, from 1.
+    /// A number that increases with each attempt of the instance to save. A conversion repeats the
+    /// row's number, which can be 0.
     pub sequence: u64,
     /// The encoded state, or `None` if it is deleted.
     pub state: Option<Vec<u8>>,

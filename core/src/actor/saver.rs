@@ -25,7 +25,7 @@ use crate::store::{
 };
 use crate::supervision::ChildSpec;
 use crate::sync::{Semaphore, first, join};
-use crate::types::ErrorCause;
+use crate::types::{ErrorCause, FencingToken};
 
 const QUEUED_MAX: usize = 4_096;
 const BATCH_LEN_MAX: usize = 126;
@@ -71,7 +71,7 @@ type Request = (Save, ReplySender<Outcome>);
 pub(super) struct Saver {
     pub(super) actor_type: Label,
     pub(super) database: Option<Arc<dyn Database>>,
-    pub(super) loads: Semaphore,
+    loads: Semaphore,
     single_saves: Semaphore,
     requests: Address<Request>,
 }
@@ -100,6 +100,17 @@ impl Saver {
 
     pub(super) fn store_key(&self, key: &str) -> store::Key {
         (survey::prefix(&self.actor_type) + key).into()
+    }
+
+    /// Returns the state in a row of the database, which rejects all earlier tokens from then on.
+    pub(super) async fn load(
+        &self,
+        runtime: &AnyRuntime,
+        key: &str,
+        token: FencingToken,
+    ) -> Result<Option<Vec<u8>>, Label> {
+        let _permit = self.loads.acquire().await;
+        guarded(runtime, self.database()?.load(key, token)).await
     }
 
     /// Makes one attempt. Each batch ahead of it ends within a timeout.

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::checkpoint::{Checkpoint, Database, LIMIT, guarded};
+use super::checkpoint::{Checkpoint, LIMIT};
 use super::saver::{Outcome, Put, Save, Saver};
 use crate::cluster::{Deployment, Directory, Fence};
 use crate::failure::Severity;
@@ -83,7 +83,8 @@ pub(super) struct Slot {
     token: FencingToken,
     fence: Fence,
     destination: Destination,
-    /// The number of saves, which orders this instance's rows in the database.
+    /// The number of attempts to save, which orders this instance's rows in the database. A retry has
+    /// a new one, so that an attempt that arrives late cannot undo a conversion of the row.
     sequence: u64,
     /// The revision of the key in the system's store.
     revision: Revision,
@@ -119,7 +120,7 @@ impl Slot {
     /// Returns the stored state, if there is one.
     pub(super) async fn load(&mut self) -> Result<Option<Value>, SlotError> {
         let row = match &self.saver.database {
-            Some(database) => Some(self.read_row(&**database).await?),
+            Some(_) => Some(self.read_row().await?),
             None => None,
         };
         let value = self.read_key().await?;
@@ -137,19 +138,12 @@ impl Slot {
 
     /// Returns `true` unless the next instance is known to be unable to load the state.
     pub(super) async fn is_available(&self) -> bool {
-        match &self.saver.database {
-            Some(database) => self.read_row(&**database).await.is_ok(),
-            None => true,
-        }
+        self.saver.database.is_none() || self.read_row().await.is_ok()
     }
 
-    async fn read_row(&self, database: &dyn Database) -> Result<Option<Value>, SlotError> {
-        let _permit = self.saver.loads.acquire().await;
-        let row = guarded(
-            self.directory.runtime(),
-            database.load(&self.key, self.token),
-        )
-        .await;
+    async fn read_row(&self) -> Result<Option<Value>, SlotError> {
+        let runtime = self.directory.runtime();
+        let row = self.saver.load(runtime, &self.key, self.token).await;
         Ok(row.map_err(SlotError::Load)?.map(Value::from))
     }
 
@@ -258,7 +252,6 @@ impl Slot {
         urgency: Urgency,
     ) -> Result<(), SlotError> {
         let runtime = self.directory.runtime();
-        self.sequence += 1;
         let deadline = runtime.now()
             + match urgency {
                 Urgency::Optional => RETRY_DELAY_MAX,
@@ -275,6 +268,7 @@ impl Slot {
             if value.is_some() && self.revision == Revision::NONE {
                 self.may_be_created = true;
             }
+            self.sequence += 1;
             let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
             self.may_be_created = may_be_created;
             is_retry = true;

@@ -259,9 +259,7 @@ impl Surveyor {
         let (entry, mut transaction) = match (item, converted) {
             (Item::Row(_), None) => return Ok(()),
             (Item::Row(row), Some(value)) => {
-                // The row accepts its own numbers only until an instance loads or saves it.
-                let row = Checkpoint::new(&row.key, row.token, row.sequence, Some(value.to_vec()));
-                return self.saver.save_alone(self.directory.runtime(), row).await;
+                return Box::pin(self.convert_row(row, value, fence)).await;
             }
             (Item::Entry(_, entry), _)
                 if entry.value.starts_with(&[MOVING]) && !self.must_move(item) =>
@@ -283,6 +281,31 @@ impl Surveyor {
         let done = self.directory.store().transact(transaction).await;
         done.map(drop)
             .map_err(|error| ErrorCause::new(&error).to_string().into())
+    }
+
+    /// Replaces the state of a row with `value`, which is its conversion.
+    async fn convert_row(&self, row: &Checkpoint, value: Value, fence: Fence) -> Result<(), Label> {
+        let runtime = self.directory.runtime();
+        let record = Read::new(KeyRange::key(&fence.key));
+        let record = self.directory.store().read(record).await;
+        let record = record.map_err(|error| ErrorCause::new(&error).to_string())?;
+        // For an inactive actor, this lies between the tokens of all earlier and all later instances.
+        let token = FencingToken(record.revision);
+        // A row accepts its own numbers only until an instance loads or saves it.
+        let (token, sequence, value) = if record.entries.is_empty() && token > row.token {
+            // The load rejects the delayed writes of earlier instances and conversions, which could
+            // restore their layout. That of an active actor has already done so.
+            let state = self.saver.load(runtime, &row.key, token).await?;
+            let converted = state.map(|state| (self.convert)(&state, self.readers()));
+            let Some(value) = converted.transpose()?.flatten() else {
+                return Ok(());
+            };
+            (token, 0, value)
+        } else {
+            (row.token, row.sequence, value)
+        };
+        let row = Checkpoint::new(&row.key, token, sequence, Some(value.to_vec()));
+        self.saver.save_alone(runtime, row).await
     }
 
     async fn move_to_database(&self, key: &Label, fence: Fence) -> ActorResult {

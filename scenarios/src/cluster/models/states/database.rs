@@ -17,6 +17,8 @@ pub(super) enum SaveFault {
     Partial,
     /// The save fails, and its rows arrive after those of the next one.
     Late,
+    /// The save succeeds, and its rows arrive again, as after a retry inside the database's client.
+    Repeated,
     /// The save takes so long that the next batch does not wait for it.
     Slow,
 }
@@ -82,7 +84,10 @@ impl CheckpointStore for Database {
             Some(SaveFault::Rejected) => {}
             Some(SaveFault::Partial) => table.write(&checkpoints[0])?,
             Some(SaveFault::Late) => table.late.extend_from_slice(checkpoints),
-            Some(SaveFault::Slow) | None => {
+            Some(SaveFault::Repeated | SaveFault::Slow) | None => {
+                if fault == Some(SaveFault::Repeated) {
+                    table.late.extend_from_slice(checkpoints);
+                }
                 checkpoints.iter().try_for_each(|row| table.write(row))?;
                 for row in table.late.clone() {
                     // Discarded: its caller has stopped waiting.

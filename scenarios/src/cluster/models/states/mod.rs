@@ -201,10 +201,10 @@ impl Client {
 
     /// Sends random commands, while the store and the database fail in ways that retries hide.
     async fn call_with_faults(&mut self, mut keys: Vec<String>, rng: &mut Rng) -> Checked {
-        use SaveFault::{Late, Partial, Rejected, Slow};
+        use SaveFault::{Late, Partial, Rejected, Repeated, Slow};
         keys.retain(|key| self.model.is_readable(key, self.model.release));
         let faults =
-            (0..rng.between(0, 3)).map(|_| rng.one_of(&[Rejected, Partial, Late, Late, Slow]));
+            (0..rng.between(0, 3)).map(|_| rng.one_of(&[Rejected, Partial, Late, Repeated, Slow]));
         self.database.table.lock().faults = faults.collect();
         self.link.conditions.lock().faults = rng.one_of(&[0, 3]);
         let commands = keys
@@ -361,8 +361,6 @@ impl Client {
             Err(ChildError::States(_))
         )?;
         let report = if converts {
-            // A converted row keeps its numbers, so a late copy of it would be outdated again.
-            self.database.table.lock().late.clear();
             let report = cluster.convert_states(NAME, LIMIT).await;
             if self.model.adoption == Adoption::FirstNode && index == 0 {
                 let what = "a conversion while a node lacks the database";
