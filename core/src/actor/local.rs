@@ -19,7 +19,7 @@ use crate::label::Label;
 use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Loss, Node, ProcessId};
 use crate::runtime::audit::Concern;
 use crate::supervision::{
-    Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit, Served,
+    Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartHints, RestartLimit,
 };
 use crate::sync::Mutex;
 
@@ -97,14 +97,14 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         // A spawned actor's backoff is reset once it has handled a message. Otherwise, one client's
         // bad messages would cause growing delays for all the others.
         let is_spawned = registration.is_some();
-        let backoff_reset = is_spawned.then(Served::default);
-        let served = backoff_reset.clone();
+        let hints = is_spawned.then(RestartHints::default);
+        let own_hints = hints.clone();
         let spec = ChildSpec::worker(id, move |context| {
             // The closure owns the guard, so the actor is registered until its spec is dropped.
             let _registration = &registration;
-            run(self.clone(), context, served.clone())
+            run(self.clone(), context, own_hints.clone())
         });
-        let spec = spec.reset_backoff_by(backoff_reset);
+        let spec = spec.restart_hints(hints);
         (spec.restart(Restart::Transient).trap_exit(true), address)
     }
 
@@ -186,7 +186,7 @@ pub(crate) fn supervisor_spec() -> DynamicSupervisorSpec {
 async fn run<A: Actor>(
     shared: Arc<Shared<A, impl Fn() -> A + Send + Sync + 'static>>,
     context: Context,
-    mut served: Option<Served>,
+    mut hints: Option<RestartHints>,
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
         shared.set_node(context.node());
@@ -209,17 +209,16 @@ async fn run<A: Actor>(
             shared.local.actor_type,
             context,
             mailbox,
-            Keeper::Mailbox(None),
+            Keeper::Mailbox(hints.clone()),
         )
     };
+    runner.context.require_finish();
     let path = runner.context.path().clone();
     Box::pin(runner.watch(path, shared.mailbox.address())).await;
     let mut actor = (shared.new)();
     actor.start(&mut runner.context).await?;
     shared.instances.lock().unstarted = 0;
     drop(shared);
-    runner.context.require_finish();
-    runner.keeper = Keeper::Mailbox(served.clone());
     loop {
         let Some(mut request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;
@@ -237,8 +236,8 @@ async fn run<A: Actor>(
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
         request.reply.respond(&runner.context, result)?;
-        if let Some(served) = served.take_if(|_| request.origin != Origin::Own) {
-            served.set();
+        if let Some(hints) = hints.take_if(|_| request.origin != Origin::Own) {
+            hints.set_served();
         }
     }
     actor.stop(&mut runner.context).await?;

@@ -18,13 +18,12 @@ use crate::cluster::{Activity, Caller, Remains};
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Mailbox, Reply};
 use crate::runtime::{Clock as _, Observer as _, Timestamp};
-use crate::supervision::Served;
+use crate::supervision::RestartHints;
 
 /// The owner of the messages that an instance leaves.
 pub(super) enum Keeper {
-    /// The mailbox of a local actor outlives it. Contains the flag that resets the backoff of a spawned
-    /// one, once it has started.
-    Mailbox(Option<Served>),
+    /// The mailbox of a local actor outlives it. Only a spawned one has hints.
+    Mailbox(Option<RestartHints>),
     /// The node is stopping, so a local actor has no next instance.
     None,
     Host(Arc<Activity>),
@@ -312,9 +311,14 @@ impl<A: Actor> Drop for Runner<A> {
                 let envelopes = self.drain();
                 self.reject(envelopes);
             }
-            Keeper::Mailbox(served) => {
-                let resets = |_: &_| self.intake.resets_backoff(|| self.has_waiting_caller());
-                served.filter(resets).inspect(Served::set);
+            Keeper::Mailbox(hints) => {
+                match hints {
+                    Some(hints) if self.mailbox.is_exhausted() => hints.set_finished(),
+                    Some(hints) if self.intake.resets_backoff(|| self.has_waiting_caller()) => {
+                        hints.set_served();
+                    }
+                    _ => {}
+                }
                 self.reject(Vec::new());
             }
         }

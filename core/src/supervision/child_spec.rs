@@ -66,9 +66,8 @@ pub struct ChildSpec<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> ChildSpec<R> {
-    /// Resets the backoff at each failure before which the child has set the flag.
-    pub(crate) fn reset_backoff_by(mut self, served: Option<super::Served>) -> Self {
-        self.policy.served = served;
+    pub(crate) fn restart_hints(mut self, hints: Option<super::RestartHints>) -> Self {
+        self.policy.hints = hints;
         self
     }
 

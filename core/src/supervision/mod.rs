@@ -107,7 +107,7 @@ pub use error::{
 };
 pub(crate) use handle::NestedRef;
 pub use handle::{DynamicSupervisorRef, SupervisorRef};
-pub(crate) use policy::Served;
+pub(crate) use policy::RestartHints;
 pub use policy::{
     Backoff, ChildKind, DynamicSupervisorFlags, RestartLimit, SpecError, SupervisorFlags,
 };

@@ -139,6 +139,11 @@ impl<M> Mailbox<M> {
         self.queue.len()
     }
 
+    /// Returns `true` if no message is queued, and none will be accepted.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        !self.queue.is_accepting() && self.is_empty()
+    }
+
     /// Returns `true` if no message is queued.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -11,6 +11,7 @@ use super::table::{ChildKey, State};
 use super::{CAPACITY, Effect, Env, Handling, Input, Machine, Reply, Response};
 use crate::collections::SortedMap;
 use crate::event::SupervisionEvent;
+use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
@@ -18,7 +19,7 @@ use crate::supervision::child_info::{ChildCount, ChildInfo, StartedChild};
 use crate::supervision::error::{
     CallError, ChildFailed, ReconfigureError, StartChildError, TerminateChildError,
 };
-use crate::supervision::policy::{ChildPolicy, DynamicSupervisorFlags, validation};
+use crate::supervision::policy::{ChildPolicy, DynamicSupervisorFlags, RestartHints, validation};
 use crate::types::{AutoShutdown, Strategy};
 
 type StartReply = Reply<Result<StartedChild, StartChildError>>;
@@ -294,12 +295,18 @@ impl<F: Clone> DynamicMachine<F> {
         };
         let abnormal = reason.is_abnormal();
         let action = decision::exit_action(child.policy.restart, &reason);
+        let hints = child.policy.hints.as_ref();
+        let is_finished = hints.is_some_and(RestartHints::is_finished);
         let failure = ChildFailed::Ended {
             child: child.label.clone(),
             process,
             reason,
         };
         match action {
+            ExitAction::Restart if is_finished => {
+                fx.push(Effect::Settle(failure, Handling::Report(Severity::Warning)));
+                self.remove_child(key, fx);
+            }
             ExitAction::Restart => {
                 self.restart(key, failure, env.now.since(since), false, env, fx);
             }

@@ -541,8 +541,10 @@ fn restart_delay<F>(
     let Some(backoff) = child.policy.backoff.or(backoff) else {
         return Duration::ZERO;
     };
-    let served = child.policy.served.as_ref();
-    if served.is_some_and(crate::supervision::Served::take) || uptime >= backoff.reset_after {
+    let hints = child.policy.hints.as_ref();
+    if hints.is_some_and(crate::supervision::RestartHints::take_served)
+        || uptime >= backoff.reset_after
+    {
         child.attempts = 0;
     }
     child.attempts = child.attempts.saturating_add(1);

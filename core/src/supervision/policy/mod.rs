@@ -14,7 +14,7 @@ pub(super) mod validation;
 pub use backoff::Backoff;
 pub use intensity::RestartLimit;
 pub(super) use intensity::Window;
-pub(crate) use settings::Served;
+pub(crate) use settings::RestartHints;
 pub(super) use settings::{Acknowledgement, ChildPolicy};
 pub use settings::{ChildKind, DynamicSupervisorFlags, SupervisorFlags};
 pub use validation::SpecError;

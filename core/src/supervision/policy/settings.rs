@@ -43,27 +43,42 @@ pub(crate) struct ChildPolicy {
     pub(crate) acknowledgement: Acknowledgement,
     pub(crate) limit: Option<RestartLimit>,
     pub(crate) backoff: Option<Backoff>,
-    /// A flag with which an instance resets its backoff.
-    pub(crate) served: Option<Served>,
+    pub(crate) hints: Option<RestartHints>,
     pub(crate) peers: Vec<Label>,
     pub(crate) dependencies: Vec<Label>,
 }
 
-/// Whether a child has done useful work since its last restart.
+/// The flags with which the instances of a child influence its restarts.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Served(Arc<AtomicBool>);
+pub(crate) struct RestartHints(Arc<HintFlags>);
 
-impl Served {
-    pub(crate) fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
+#[derive(Debug, Default)]
+struct HintFlags {
+    has_served: AtomicBool,
+    is_finished: AtomicBool,
+}
+
+impl RestartHints {
+    /// Records useful work, which resets the backoff at the next failure.
+    pub(crate) fn set_served(&self) {
+        self.0.has_served.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn take(&self) -> bool {
-        self.0.swap(false, Ordering::Relaxed)
+    pub(crate) fn take_served(&self) -> bool {
+        self.0.has_served.swap(false, Ordering::Relaxed)
+    }
+
+    /// Records that no work remains, so that a dynamic supervisor removes the child when it exits.
+    pub(crate) fn set_finished(&self) {
+        self.0.is_finished.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.0.is_finished.load(Ordering::Relaxed)
     }
 }
 
-impl PartialEq for Served {
+impl PartialEq for RestartHints {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -91,7 +106,7 @@ impl ChildPolicy {
             },
             limit: None,
             backoff: None,
-            served: None,
+            hints: None,
             peers: Vec::new(),
             dependencies: Vec::new(),
         }

@@ -61,7 +61,7 @@ struct Outcome {
     delay: Duration,
     /// The number of consecutive restarts.
     restarts: u32,
-    /// Whether a handler or the `stop` hook has failed. An incomplete start loses no work.
+    /// Whether a handler or a hook has failed since the request.
     has_failed: bool,
     is_killed: bool,
 }
@@ -108,6 +108,10 @@ impl Case {
     /// Starts instances until one's hook succeeds. Returns `false` if the actor stops instead.
     fn restart(&mut self, outcome: &mut Outcome, mut failed_starts: usize) -> bool {
         let is_empty = outcome.replies.len() == self.messages.len();
+        // The actor is removed at once if it fails after its mailbox has closed and run empty.
+        if self.request == Request::System && is_empty && failed_starts == 0 {
+            return false;
+        }
         while self.request != Request::Tree {
             outcome.back_off();
             // The request of an address is a message, but no reason to retry a start.
@@ -119,6 +123,7 @@ impl Case {
             if self.starts.pop_front() != Some(true) {
                 return true;
             }
+            outcome.has_failed = true;
             failed_starts += 1;
         }
         false
@@ -152,12 +157,7 @@ impl Case {
         }
         outcome.journal.push(Entry::Stop(state));
         outcome.is_killed = self.hook == HANG;
-        if !matches!(self.hook, Step::Push(_)) {
-            outcome.has_failed = true;
-            if self.request != Request::Tree {
-                outcome.back_off();
-            }
-        }
+        outcome.has_failed |= !matches!(self.hook, Step::Push(_));
         outcome
     }
 }
