@@ -1,15 +1,18 @@
 //! The stop of a node, and the account of the work that it loses.
 
+use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::node::Node;
+use super::context::ProcessSpec;
+use super::node::{Node, SpawnError};
 use super::table::Watcher;
 use crate::collections::SortedSet;
+use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::audit::{Concern, ExtendedEvidence};
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Timestamp, timeout};
-use crate::sync::{Latch, Mutex};
+use crate::sync::Mutex;
 use crate::types::{ExitReason, Member, ProcessId};
 
 /// The number of processes that the incident of a timeout names.
@@ -126,6 +129,8 @@ struct Extensions {
     /// Whether one has ended since the last timeout. The step then gets another full timeout, since
     /// the extension may have used up most of this one.
     has_ended: bool,
+    /// The end of the last extended timeout, which overlapping callers share.
+    deadline: Option<Timestamp>,
 }
 
 #[derive(Default)]
@@ -136,22 +141,14 @@ struct State {
     /// The killed top-level processes that have yet to be reported.
     overdue: Vec<Overdue>,
     hook: Option<Weak<dyn StopHook>>,
-}
-
-/// The stop of one top-level process.
-#[derive(Clone, Copy)]
-struct Step {
-    root: ProcessId,
-    began: Timestamp,
-    limit: Duration,
+    /// The process that [`Node::stop_with_timer`] has last spawned.
+    timer: Option<ProcessId>,
 }
 
 /// The stop of one node.
 #[derive(Default)]
 pub(crate) struct Stop {
     state: Arc<Mutex<State>>,
-    /// The step that stops the caller itself, which therefore cannot enforce its limit.
-    unattended: Latch<Step>,
 }
 
 impl Stop {
@@ -165,6 +162,7 @@ impl Stop {
         if matches!(state.stage, Stage::Running) {
             // An extension that ended before this stop must not prolong it.
             state.extensions.has_ended = false;
+            state.extensions.deadline = None;
         }
         state.stage = match (extent, state.stage) {
             (Extent::Node, _) => Stage::StoppingNode { limit },
@@ -214,12 +212,14 @@ impl Stop {
         StopExtension(self.state.clone())
     }
 
-    /// Returns `true` if an extension restarts the timeout that has just elapsed. One that has ended
-    /// does so only once.
-    fn take_extension(&self) -> bool {
+    /// Returns the time by which extensions prolong a step whose `limit` has elapsed, if they do.
+    fn extension(&self, now: Timestamp, limit: Duration) -> Option<Duration> {
         let extensions = &mut self.state.lock().extensions;
-        let has_ended = std::mem::take(&mut extensions.has_ended);
-        has_ended || extensions.active > 0
+        if std::mem::take(&mut extensions.has_ended) || extensions.active > 0 {
+            extensions.deadline = Some(now + limit.max(EXTENSION_MIN));
+        }
+        let deadline = extensions.deadline.filter(|deadline| *deadline > now)?;
+        Some(deadline.since(now))
     }
 
     fn record_timeout(&self, overdue: Option<Overdue>) {
@@ -282,19 +282,17 @@ impl Node {
                     guard.root = None;
                 }
                 stop.state.lock().progress.is_final = true;
-                // The exit signal ends a caller that does not trap it. Any other would wait for itself.
-                let caller = self.calling_descendant(root);
-                let step = self.step(root, limit);
-                if let Some(caller) = caller {
-                    stop.unattended.set(step);
+                let exited = self.watch(root, Watcher::Stop);
+                if let Some(caller) = self.calling_descendant(root) {
+                    self.stop_with_timer(root, limit);
+                    // The exit signal ends any other caller. This one would wait for itself.
                     if caller.traps_exits {
-                        self.exit(root, &ExitReason::SHUTDOWN);
                         return (Completion::Deferred, stop.state.lock().progress.loss);
                     }
+                } else {
+                    self.exit(root, &ExitReason::SHUTDOWN);
                 }
-                let exited = self.watch(root, Watcher::Stop);
-                self.exit(root, &ExitReason::SHUTDOWN);
-                self.enforce(step, exited).await;
+                self.enforce(root, limit, exited).await;
             }
             if is_permanent {
                 self.set_stopped();
@@ -309,40 +307,43 @@ impl Node {
         })
     }
 
-    /// Enforces the limit of a stop that a process has begun from inside a tree, once there is one.
-    /// Never returns.
-    pub(crate) async fn attend_stop<T>(&self) -> T {
-        let step = self.stopping().unattended.wait().await;
-        let exited = self.watch(step.root, Watcher::Stop);
-        self.enforce(step, exited).await;
-        std::future::pending().await
-    }
-
-    fn step(&self, root: ProcessId, limit: Duration) -> Step {
-        let began = self.runtime().now();
-        Step { root, began, limit }
+    /// Stops a top-level process for a caller that may not outlive it. The limit is enforced by a
+    /// child of that process, which therefore exits with it.
+    fn stop_with_timer(&self, root: ProcessId, limit: Duration) {
+        let timer = self.stopping().state.lock().timer;
+        if !timer.is_some_and(|timer| self.is_descendant(timer, root)) {
+            let mut spec = ProcessSpec::new("stop_limit");
+            spec.system = Some(true);
+            let node = self.clone();
+            let body = |_| async move { node.enforce(root, limit, pending::<()>()).await };
+            match self.spawn(Some(root), spec, None, body) {
+                Ok((timer, _)) => self.stopping().state.lock().timer = Some(timer),
+                Err(SpawnError::ParentEnding) => {}
+                Err(error) => self.failure(error).report(Severity::Warning),
+            }
+        }
+        self.exit(root, &ExitReason::SHUTDOWN);
     }
 
     /// Waits for the exit of a top-level process. Kills it at its limit, unless the stop is extended.
-    async fn enforce(&self, step: Step, mut exited: impl Future + Unpin) {
-        let Step { root, began, limit } = step;
-        let mut wait = limit.saturating_sub(self.runtime().now().since(began));
-        while timeout(self.runtime(), wait, &mut exited).await.is_err() {
-            let is_extended = self.stopping().take_extension();
-            if !is_extended {
-                let remaining = self.table().leaves(root).take(LISTED_MAX).collect();
-                let overdue = self.path(root).map(|path| Overdue {
-                    path,
-                    limit,
-                    remaining,
-                });
-                self.stopping().record_timeout(overdue);
-                self.kill(root);
-                exited.await;
+    async fn enforce(&self, root: ProcessId, limit: Duration, mut exited: impl Future + Unpin) {
+        let stop = self.stopping();
+        let mut wait = Some(limit);
+        while let Some(duration) = wait {
+            if timeout(self.runtime(), duration, &mut exited).await.is_ok() {
                 return;
             }
-            wait = limit.max(EXTENSION_MIN);
+            wait = stop.extension(self.runtime().now(), limit);
         }
+        let timer = stop.state.lock().timer;
+        let remaining = self.table().leaves(root, timer).take(LISTED_MAX).collect();
+        stop.record_timeout(self.path(root).map(|path| Overdue {
+            path,
+            limit,
+            remaining,
+        }));
+        self.kill(root);
+        exited.await;
     }
 }
 
@@ -371,9 +372,7 @@ struct ExitOnDrop<'a> {
 impl Drop for ExitOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(root) = self.root {
-            let step = self.node.step(root, self.limit);
-            self.node.stopping().unattended.set(step);
-            self.node.exit(root, &ExitReason::SHUTDOWN);
+            self.node.stop_with_timer(root, self.limit);
         }
     }
 }

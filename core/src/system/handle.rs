@@ -409,17 +409,15 @@ impl System {
     /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally, and
     /// [`SystemError::UncleanStop`] if a stop has killed it at its limit.
     pub async fn ended(&self) -> Result<(), SystemError> {
-        let node = &self.0.node;
         let application = async {
             let Some(application) = self.0.application.get() else {
-                return node.attend_stop().await;
+                return std::future::pending().await;
             };
-            let reason = first(tree_ended(application), node.attend_stop()).await;
-            (APPLICATION, reason)
+            (APPLICATION, tree_ended(application).await)
         };
         let system = async { (SYSTEM, tree_ended(&self.0.components.supervisor).await) };
         let (tree, reason) = first(application, system).await;
-        if lifecycle::is_overdue(node, &reason) {
+        if lifecycle::is_overdue(&self.0.node, &reason) {
             return Err(SystemError::UncleanStop);
         }
         tree_result(tree, reason)

@@ -11,7 +11,7 @@ use crate::failure::Severity;
 use crate::process::{Completion, ExitReason, Extent, Loss, Node};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
 use crate::supervision::{StartError, Supervisor, SupervisorRef};
-use crate::sync::{Either, either, first, join};
+use crate::sync::{Either, either, join};
 use crate::telemetry;
 
 impl SystemBuilder {
@@ -117,8 +117,7 @@ impl Parts {
         let own = node.clone();
         let starting = Box::pin(async move { Supervisor::start(&own, APPLICATION, tree).await });
         let starting = self.application.insert(starting);
-        let started = match either(first(starting, node.attend_stop()), system.failed_start()).await
-        {
+        let started = match either(starting, system.failed_start()).await {
             Either::Left(started) => {
                 self.application = None;
                 // A worker has stopped the system before the last one had started.
@@ -164,7 +163,11 @@ impl Parts {
         let (start, mut ending) = join(start, stop(&self.node, extent, limit)).await;
         ending.start = start;
         for (name, tree) in self.supervisors().into_iter().rev() {
-            ending.trees.push((name, tree_ended(&tree).await));
+            let reason = tree_ended(&tree).await;
+            // A tree that the stop has killed has not given up.
+            if !is_overdue(&self.node, &reason) {
+                ending.trees.push((name, reason));
+            }
         }
         ending
     }
@@ -255,7 +258,7 @@ pub(super) async fn close(node: &Node) {
 /// The facts that decide the result of a run.
 pub(super) struct Ending {
     start: Option<SystemError>,
-    /// The name and the exit reason of each tree, newest first.
+    /// The name and the exit reason of each tree that the stop has not killed, newest first.
     trees: Vec<(&'static str, ExitReason)>,
     completion: Completion,
     loss: Loss,
@@ -271,10 +274,7 @@ impl Ending {
     pub(super) fn result(mut self) -> Result<(), SystemError> {
         self.start.take().map_or(Ok(()), Err)?;
         for (tree, reason) in &self.trees {
-            // A tree that the stop has killed has not given up.
-            if self.is_in_time() || !is_killed(reason) {
-                tree_result(tree, reason.clone())?;
-            }
+            tree_result(tree, reason.clone())?;
         }
         self.loss_result()
     }
@@ -313,13 +313,12 @@ mod tests {
         let ranks = ["start", "gave up", "lost", "lost", "unclean", "unclean"];
         for facts in 0..1_usize << ranks.len() {
             let holds = |rank: usize| facts >> rank & 1;
-            let is_killed = holds(5) == 1;
-            let reason = |is_set, reason| if is_set { reason } else { ExitReason::SHUTDOWN };
+            let reasons = [ExitReason::SHUTDOWN, gave_up.clone()];
             let ending = Ending {
                 start: (holds(0) == 1).then(|| SystemError::start("store", StartError::Ignored)),
                 trees: vec![
-                    (APPLICATION, reason(is_killed, ExitReason::Killed)),
-                    (SYSTEM, reason(holds(1) == 1, gave_up.clone())),
+                    (APPLICATION, ExitReason::SHUTDOWN),
+                    (SYSTEM, reasons[holds(1)].clone()),
                 ],
                 completion: [Completion::InTime, Completion::TimedOut][holds(5)],
                 loss: Loss {

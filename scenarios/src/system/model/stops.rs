@@ -128,16 +128,22 @@ impl Stop {
     }
 }
 
-/// Emulates `run` with `start_on`, `ended` and two concurrent stops.
+/// Emulates `run` with `start_on`, `ended` and two concurrent stops. If `is_unattended`, no method
+/// of the system is awaited until the application has exited.
 async fn start_and_stop(
     builder: SystemBuilder,
     node: &Node,
     signal: BoxFuture<'_, Duration>,
+    is_unattended: bool,
 ) -> Checked<Outcome> {
     let system = match builder.start_on(node).await {
         Ok(system) => system,
         failed => return Ok(Outcome::of(&failed)),
     };
+    if is_unattended {
+        // `ended` reports the reason.
+        drop(system.supervisor()?.ended().await);
+    }
     let ended = match select(signal, pin!(system.ended())).await {
         Either::Left(_) => Ok(()),
         Either::Right((ended, _)) => ended,
@@ -236,7 +242,8 @@ pub(super) async fn run(world: &World, client: &Context, rng: &mut Rng) -> Check
         if uses_run {
             Ok(Outcome::of(&run_on(builder, node, signal, &|_| {}).await.1))
         } else {
-            start_and_stop(builder, node, signal).await
+            let is_unattended = matches!(ending, Ending::WorkerStops { .. });
+            start_and_stop(builder, node, signal, is_unattended).await
         }
     };
     let kills_components = expected == Outcome::GaveUp("system");
