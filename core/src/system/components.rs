@@ -16,9 +16,7 @@ use crate::process::Node;
 use crate::registry::consistent::Consistent;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Registry, RegistryConfig};
-use crate::runtime::Clock as _;
-#[cfg(feature = "raft")]
-use crate::runtime::Identity as _;
+use crate::runtime::{Clock as _, Identity as _};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
 use crate::status::{Sources, certificate_monitor};
@@ -113,7 +111,7 @@ impl Components {
             components.sources.set_coordinator(&coordinator);
             components.coordinator = Some(coordinator);
         }
-        let seeds = components.seeds(cluster, config.joins());
+        let seeds = components.seeds(cluster, config.joins(node.runtime().node()));
         components.start_registry(node, config, &seeds).await?;
         Ok(components)
     }
@@ -272,9 +270,7 @@ impl Components {
                     node.failure(repaired)
                         .report(crate::failure::Severity::Warning);
                 }
-                // The voters bootstrap a cluster of which no other peer is a member.
-                let is_outside = !voters.is_empty() && !voters.contains(&node.runtime().node());
-                let mut options = if config.joins() || is_outside {
+                let mut options = if config.joins(node.runtime().node()) {
                     RaftOptions::join(cluster.iter().copied())
                 } else {
                     RaftOptions::new(cluster.iter().copied())
@@ -326,7 +322,7 @@ impl Components {
             return Ok(());
         }
         // Nodes that are not yet known may join later.
-        let shared = cluster.len() > 1 || config.joins();
+        let shared = cluster.len() > 1 || config.joins(node.runtime().node());
         let registry = registry_config(config, cluster, shared);
         let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
             && shared

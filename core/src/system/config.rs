@@ -228,8 +228,18 @@ impl SystemConfig {
         matches!(self.store, Some(StoreSettings::Raft { .. }))
     }
 
-    /// Returns `true` if the node never bootstraps a cluster.
-    pub(super) fn joins(&self) -> bool {
+    /// Returns `true` if `node` never bootstraps a cluster. The voters bootstrap one of which no
+    /// other peer is a member.
+    pub(super) fn joins(&self, node: NodeId) -> bool {
+        let is_outside = matches!(
+            &self.store,
+            Some(StoreSettings::Raft { voters, .. }) if !voters.is_empty() && !voters.contains(&node)
+        );
+        is_outside || self.requests_join()
+    }
+
+    /// Returns `true` if the node joins regardless of the voters, which then need not be its peers.
+    fn requests_join(&self) -> bool {
         self.start == StartMode::Join || (self.learner && self.is_replicated())
     }
 
@@ -285,7 +295,7 @@ impl SystemConfig {
             return None;
         };
         let millis = election.as_millis();
-        let is_static = !self.joins() && !self.peers.is_empty();
+        let is_static = !self.requests_join() && !self.peers.is_empty();
         let unknown = voters
             .iter()
             .find(|voter| is_static && !self.peers.contains_key(voter));
