@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::transfer::{Attempt, attempt};
+use super::transfer::{Attempt, attempt, most_advanced};
 use crate::runtime::{Clock as _, NodeId, RequestError, Timestamp};
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::Replica;
@@ -67,14 +67,13 @@ pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
     if !replica.is_leader() || remaining.is_zero() {
         return;
     }
-    let Some(staying) = lasting_quorum(replica, remaining).await else {
+    let Some(mut staying) = lasting_quorum(replica, remaining).await else {
         return;
     };
     let deadline = replica.runtime().now() + limit;
-    let mut staying = Vec::from_iter(staying);
-    while let Some(index) = (0..staying.len()).max_by_key(|it| matched(replica, staying[*it])) {
-        let target = NodeId(staying.swap_remove(index));
-        match attempt(replica, target, deadline, limit).await {
+    while let Some(target) = most_advanced(replica, &staying) {
+        staying.remove(&target);
+        match attempt(replica, NodeId(target), deadline, limit).await {
             Ok(Attempt::Succeeded) => return,
             Ok(Attempt::Declined) => {}
             Err(error) => {
@@ -84,10 +83,4 @@ pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
         }
     }
     replica.events.step_down_failed(&"the voters have declined");
-}
-
-/// Returns the last index that a follower has acknowledged to this leader.
-fn matched(replica: &Replica, follower: u32) -> Option<u64> {
-    let vote = replica.log.vote()?;
-    replica.peers.followers.acknowledged(vote, follower)
 }

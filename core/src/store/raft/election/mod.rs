@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `pre_vote.rs` | the election timer and pre-vote |
-//! | `transfer.rs` | leadership transfer |
+//! | `transfer.rs` | leadership transfer, and the choice of its target |
 //! | `departure.rs` | the quorum that remains after a stop, and the transfer before it |
 //! | `check_quorum.rs` | silencing a leader without a quorum |
 
@@ -16,4 +16,4 @@ pub(super) use check_quorum::CheckQuorum;
 pub(super) use departure::{lasting_quorum, step_down};
 pub(super) use pre_vote::{Voter, probe};
 pub use transfer::TransferError;
-pub(super) use transfer::transfer;
+pub(super) use transfer::{most_advanced, transfer};

@@ -5,6 +5,7 @@
 //! lease, but the vote request identifies the outgoing leader, whose followers then ignore
 //! the lease. If the target does not catch up or is not elected in time, the leader resumes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use openraft::raft::VoteRequest;
@@ -65,6 +66,14 @@ enum TransferState {
     CatchingUp(u64),
     /// The transferee has acknowledged nothing to this leader.
     Silent,
+}
+
+/// Returns the other voter among `nodes` that has acknowledged the most entries to this leader.
+pub(crate) fn most_advanced(replica: &Replica, nodes: &BTreeSet<u32>) -> Option<u32> {
+    let vote = replica.log.vote()?;
+    let others = nodes.iter().copied().filter(|node| *node != replica.id());
+    let voters = others.filter(|node| replica.is_voter(*node));
+    voters.max_by_key(|node| replica.peers.followers.acknowledged(vote, *node))
 }
 
 pub(crate) async fn transfer(

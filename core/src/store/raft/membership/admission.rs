@@ -11,7 +11,7 @@ use super::change::{change, lacks_quorum};
 use super::error::ChangeMembersError;
 use super::rules::Edit;
 use crate::runtime::{Clock, NodeId};
-use crate::store::raft::election::transfer;
+use crate::store::raft::election::{most_advanced, transfer};
 use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::transport::{JoinRequest, JoinStatus, RpcError};
@@ -160,18 +160,6 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
             Err(RpcError::Unknown)
         }
     }
-}
-
-/// Returns the follower in `voters` with the longest replicated log. Leader only.
-fn most_advanced(replica: &Replica, voters: &BTreeSet<u32>) -> Option<u32> {
-    let metrics = replica.raft.metrics();
-    let metrics = metrics.borrow();
-    let followers = metrics.replication.as_ref()?.iter();
-    let voters = followers.filter(|(node, _)| {
-        voters.contains(node) && **node != replica.id() && replica.is_voter(**node)
-    });
-    let most_advanced = voters.max_by_key(|(_, matched)| **matched);
-    most_advanced.map(|(node, _)| *node)
 }
 
 #[cfg(test)]
