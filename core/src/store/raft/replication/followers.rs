@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use openraft::raft::AppendEntriesResponse;
+
 use crate::collections::SortedMap;
 use crate::runtime::Timestamp;
 use crate::store::raft::adapter::Vote;
@@ -72,9 +74,21 @@ impl Followers {
         });
     }
 
-    /// Records that a probe has not found the entry `index`, which precedes any earlier such entry.
-    pub(crate) fn record_missing(&self, vote: Vote, node: u32, index: u64) {
-        self.with(vote, node, |follower| follower.lacked = Some(index));
+    /// Records the response, if any, to a probe for the entry `index`, which precedes any entry
+    /// that the node has lacked.
+    ///
+    /// A conflict ends the probing from that entry on, because a probe before every batch would
+    /// halve the rate at which the node catches up. A lost probe shows nothing about its log.
+    pub(crate) fn record_probe(
+        &self,
+        vote: Vote,
+        node: u32,
+        index: u64,
+        response: Option<&AppendEntriesResponse<u32>>,
+    ) {
+        if matches!(response, Some(AppendEntriesResponse::Conflict)) {
+            self.with(vote, node, |follower| follower.lacked = Some(index));
+        }
     }
 
     /// Returns `true` if a probe has not found this entry, or one before it.
@@ -116,5 +130,28 @@ impl Followers {
         let last_sent = state.followers.iter();
         let last_sent = last_sent.filter(|(_, follower)| follower.last_sent >= Some(since));
         last_sent.map(|(node, _)| *node).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_conflict_ends_the_probing() {
+        let [vote, later] = [2, 3].map(|term| Vote::new_committed(term, 1));
+        for (response, expected) in [
+            (None, [false; 3]),
+            (Some(AppendEntriesResponse::Success), [false; 3]),
+            (Some(AppendEntriesResponse::HigherVote(later)), [false; 3]),
+            (Some(AppendEntriesResponse::Conflict), [false, true, true]),
+        ] {
+            let followers = Followers::default();
+            followers.record_probe(vote, 2, 10, response.as_ref());
+            let lacked = [9, 10, 11].map(|index| followers.has_lacked(vote, 2, index));
+            assert_eq!(lacked, expected, "{response:?}");
+            assert!(!followers.has_lacked(vote, 3, 10), "another node");
+            assert!(!followers.has_lacked(later, 2, 10), "a later term");
+        }
     }
 }

@@ -200,13 +200,11 @@ impl Peers {
         if !is_inherited || self.followers.has_lacked(vote, target.0, last.index) {
             return false;
         }
-        let probed = self.heartbeat(target, vote, Some(last)).await;
-        if matches!(probed, Ok(AppendEntriesResponse::Conflict)) {
-            // A probe before every batch would halve the rate at which the follower catches up.
-            self.followers.record_missing(vote, target.0, last.index);
-        }
+        let response = self.heartbeat(target, vote, Some(last)).await.ok();
+        self.followers
+            .record_probe(vote, target.0, last.index, response.as_ref());
         // After any other result, the append itself shows what is wrong.
-        matches!(probed, Ok(AppendEntriesResponse::Success))
+        matches!(response, Some(AppendEntriesResponse::Success))
     }
 
     /// Sends a large append, unless the receiver of its result is dropped.
@@ -435,7 +433,7 @@ impl RaftNetwork<Types> for Peer {
     ) -> Result<AppendEntriesResponse<u32>, RaftRpcError> {
         let entries = rpc.entries.len();
         // Leave room for the other fields of the request.
-        let small = self.peers.transport.links.bounds.small() - 128;
+        let small = self.peers.transport.small_len_max - 128;
         let appended = if encoded_len(&rpc.entries) > small {
             self.append_large(rpc).await
         } else {
