@@ -12,6 +12,7 @@ mod fixture;
 mod incidents;
 mod joining;
 mod lagging;
+mod latency;
 mod learners;
 mod limits;
 mod manual_workers;

@@ -1,0 +1,93 @@
+//! The fsyncs and messages that a write waits for, counted in simulated time.
+
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+use steadfast::store::RaftOptions;
+use steadfast_sim::{SimRuntime, TestError, World};
+
+use crate::fixture::{NODES, Replica, SimReplicas, ensure, make_leader, put, simulation};
+
+/// The duration of a synced append on a simulated disk.
+const FSYNC: Duration = Duration::from_micros(550);
+
+/// Message delays whose round trip is shorter and longer than an fsync.
+const NEAR: Duration = Duration::from_micros(100);
+const FAR: Duration = Duration::from_micros(400);
+
+/// An upper bound on the simulated time that the polls of one write take.
+const POLLS: Duration = Duration::from_micros(50);
+
+const LEADER: NodeId = NODES[0];
+const FOLLOWER: NodeId = NODES[1];
+
+/// Returns the median latency of sequential writes, which excludes those that meet a heartbeat.
+async fn median(
+    world: &World,
+    node: NodeId,
+    writes: usize,
+    pause: Duration,
+) -> Result<Duration, TestError> {
+    let mut times = Vec::new();
+    for _ in 0..writes {
+        if !pause.is_zero() {
+            world.sleep(pause).await;
+        }
+        let began = world.time();
+        put(world, node, "key").await?;
+        times.push(world.time() - began);
+    }
+    times.sort();
+    Ok(times[writes / 2])
+}
+
+/// Checks the latency of a write to an idle log, which is also marked, and to a busy one.
+#[track_caller]
+fn check(name: &'static str, node: NodeId, delay: Duration, idle: Duration, busy: Duration) {
+    // The default options take no snapshot during the test.
+    let boot = |node: Node<SimRuntime>| async move {
+        let replicas = node.runtime().shared_state::<SimReplicas>();
+        replicas.add(Replica::start(node, RaftOptions::new(NODES)).await?);
+        Ok::<(), TestError>(())
+    };
+    simulation(name, 0..1)
+        .boot(boot)
+        .plan(move |plan| {
+            plan.topology.delay_min = delay;
+            plan.topology.delay_max = delay;
+        })
+        .end_early()
+        .run(move |world| async move {
+            make_leader(&world, LEADER).await?;
+            let found_idle = median(&world, node, 21, Duration::from_millis(23)).await?;
+            // The log becomes busy during these writes.
+            median(&world, node, 300, Duration::ZERO).await?;
+            let found_busy = median(&world, node, 21, Duration::ZERO).await?;
+            ensure!(
+                found_idle.abs_diff(idle) < POLLS && found_busy.abs_diff(busy) < POLLS,
+                "idle: {found_idle:?}, expected {idle:?}; busy: {found_busy:?}, expected {busy:?}"
+            );
+            Ok(())
+        });
+}
+
+#[test]
+fn write_at_a_busy_leader_takes_two_fsyncs_and_one_round_trip() {
+    let [idle, busy] = [4, 2].map(|fsyncs| FSYNC * fsyncs + NEAR * 2);
+    check("raft_latency_at_leader", LEADER, NEAR, idle, busy);
+}
+
+#[test]
+fn write_at_a_follower_takes_one_more_round_trip() {
+    let [idle, busy] = [4, 2].map(|fsyncs| FSYNC * fsyncs + NEAR * 4);
+    check("raft_latency_at_follower", FOLLOWER, NEAR, idle, busy);
+}
+
+/// openraft has one request in flight to each follower. The leader's fsync overlaps the wait.
+#[test]
+fn write_to_distant_followers_waits_for_the_previous_commit_notification() {
+    let idle = FSYNC * 4 + FAR * 2;
+    let busy = FSYNC + FAR * 4;
+    check("raft_latency_with_distance", LEADER, FAR, idle, busy);
+}
