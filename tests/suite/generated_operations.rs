@@ -84,7 +84,6 @@ const EXCLUDED: &[(&[&str], &str)] = &[
     (
         &[
             "store::RaftStore::backup_stopped",
-            "store::RaftStore::bootstrap",
             "store::RaftStore::restore",
         ],
         "needs a stopped store; see `tests/raft/clusters.rs`",

@@ -4,23 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Context;
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit, Resumed,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit,
 };
 use steadfast::process::ProcessSpec;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Clock as _, Identity as _, Observer as _, Timestamp, timeout};
 
-use super::history::{self, Balances};
+use super::history::{self, Balances, History, State};
 use super::ledger::{ledger, member, simulator};
 use super::messages::{Ticket, announce, check_handled, check_sent, next_id};
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{Stamp, check_order, run_shape};
-use super::scripts::{Clerk, Script, Step, padding};
+use super::scripts::{Clerk, STATE_LEN_MAX, Script, Step, padding};
 use super::settings::is_second_release;
-use crate::common::{Handles, Mutex, invariants};
+use crate::common::{Handles, invariants};
 
 invariants! {
     NO_TIMER_STARVES = "no_timer_starves": "a due timer is not starved by other messages";
@@ -33,8 +32,9 @@ invariants! {
 /// An actor whose balances only grow.
 #[derive(Default)]
 pub(super) struct Wallet {
-    balances: Balances,
-    padding: Arc<str>,
+    state: State,
+    /// Whether its last handler has requested a checkpoint.
+    has_checkpoint: bool,
     /// The key of its script, if it is a local actor.
     name: Option<String>,
     /// The times at which this instance has begun a message, from its first timer on.
@@ -44,17 +44,6 @@ pub(super) struct Wallet {
     has_begun: bool,
     /// The number of calls of [`Self::prepare`] on this value.
     preparations: u32,
-}
-
-/// The paddings that [`Order::Revert`] has used.
-#[derive(Default)]
-struct Reverted(SortedMap<Arc<str>, Mark>);
-
-enum Mark {
-    MayBeStored,
-    Overwritten,
-    /// An instance has resumed from it, so it is a part of the state.
-    Loaded,
 }
 
 /// The stored state of the first release.
@@ -75,8 +64,8 @@ struct SecondLayout {
 
 impl Serialize for Wallet {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Balances { saved, total } = self.balances;
-        let padding = self.padding.clone();
+        let Balances { saved, total } = self.state.balances;
+        let padding = self.state.padding.clone();
         if is_second_release() {
             let layout = SecondLayout {
                 total: total.cast_signed(),
@@ -107,11 +96,13 @@ impl<'de> Deserialize<'de> for Wallet {
             FirstLayout::deserialize(deserializer)?
         };
         Ok(Self {
-            balances: Balances {
-                saved: layout.saved,
-                total: layout.total,
+            state: State {
+                balances: Balances {
+                    saved: layout.saved,
+                    total: layout.total,
+                },
+                padding: layout.padding,
             },
-            padding: layout.padding,
             ..Self::default()
         })
     }
@@ -177,8 +168,7 @@ impl Actor for Wallet {
     }
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        history::check_start(context, self.balances);
-        self.check_reverted(context);
+        history::check_start(context, &self.state);
         if let Some(name) = &self.name {
             simulator(context).fact(Note::Serves(context.id(), Self::key(name)));
             let instance = (name.clone(), context.id());
@@ -208,18 +198,27 @@ impl Actor for Wallet {
         if self.chains > 0 {
             self.begun.push(context.runtime().now());
         }
-        history::record(context, self.balances);
-        history::update(context, |known| known.before_handler = self.balances.total);
+        history::record(context, &self.state);
+        if std::mem::take(&mut self.has_checkpoint) {
+            history::update(context, History::store_last);
+        }
+        history::update(context, History::begin_handler);
         self.perform(order, context).await?;
-        history::record(context, self.balances);
-        Ok(self.balances)
+        history::record(context, &self.state);
+        Ok(self.state.balances)
     }
 
     async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        // A state that fits is stored before this hook.
+        if self.state.padding.len() as u64 <= STATE_LEN_MAX * 3 / 4 {
+            history::update(context, History::store_last);
+        }
         self.run(&self.script(context).stop, context).await?;
-        // Half of the handovers must include a change that this hook makes.
-        self.balances.total += self.balances.total % 2;
-        history::record(context, self.balances);
+        if !ledger(context).lock().is_inspector(context) {
+            // Half of the handovers must include a change that this hook makes.
+            self.state.balances.total += self.state.balances.total % 2;
+        }
+        history::record(context, &self.state);
         history::update(context, |known| known.awaits_stop = false);
         simulator(context).fact(Note::Finishes(context.id()));
         Ok(())
@@ -302,7 +301,11 @@ impl Wallet {
 
     fn script(&self, context: &ActorContext<Self>) -> Script {
         let ledger = ledger(context);
-        let script = ledger.lock().scripts.get(self.name(context)).cloned();
+        let ledger = ledger.lock();
+        let mut script = ledger.scripts.get(self.name(context)).cloned();
+        if ledger.is_inspector(context) {
+            script.iter_mut().for_each(Script::calm);
+        }
         script.unwrap_or_default()
     }
 
@@ -319,7 +322,7 @@ impl Wallet {
             }
             Order::Read | Order::Repeat(0, _) => {}
             Order::Deposit => self.run(&[Step::Deposit], context).await?,
-            Order::Tip => self.balances.total += 1,
+            Order::Tip => self.state.balances.total += 1,
             Order::Stamped(stamp, _) => check_order(context, stamp),
             Order::Pay(key) => {
                 // Two wallets may wait for room in each other's mailboxes.
@@ -337,30 +340,29 @@ impl Wallet {
             Order::Remind(delay) => self.remind(context, delay)?,
             Order::Cancelled => complain(context, CANCELLED_NEVER_FIRES, "it has fired"),
             Order::Promise(time) => {
-                self.balances.deposit();
-                history::record(context, self.balances);
-                context.checkpoint_now(self).await?;
-                history::acknowledge(context, context.key(), self.balances);
+                self.state.balances.deposit();
+                self.checkpoint_now(context).await?;
+                history::acknowledge(context, context.key(), self.state.balances);
                 context.sleep(time).await;
             }
             Order::Revert {
                 limit,
                 has_checkpoint,
             } => self.revert(context, limit, has_checkpoint).await?,
-            Order::Confirm => context.checkpoint(),
+            Order::Confirm => self.checkpoint(context),
             Order::Serve(time, stamp) => {
                 ledger(context).lock().record_handled(stamp);
                 context.sleep(time).await;
             }
             Order::Run(steps) => self.run(&steps, context).await?,
             Order::Repeat(count, pace) => {
-                self.balances.total += 1;
+                self.state.balances.total += 1;
                 self.send_self(context, Order::Repeat(count - 1, pace))?;
                 context.sleep(pace).await;
             }
             Order::Due(at) => self.check_timer(context, Timestamp(at)),
             Order::Delete => {
-                self.balances = Balances::default();
+                self.state = State::default();
                 context.delete();
             }
             Order::Fail => {
@@ -378,10 +380,10 @@ impl Wallet {
     async fn run(&mut self, steps: &[Step], context: &mut ActorContext<Self>) -> ActorResult {
         for step in steps {
             match *step {
-                Step::Tip => self.balances.total += 1,
+                Step::Tip => self.state.balances.total += 1,
                 Step::Deposit => {
-                    self.balances.deposit();
-                    context.checkpoint();
+                    self.state.balances.deposit();
+                    self.checkpoint(context);
                 }
                 Step::Work(time) => context.sleep(time).await,
                 Step::CallLocal => {
@@ -409,12 +411,24 @@ impl Wallet {
                     let at = context.runtime().now() + delay;
                     context.send_after(delay, Order::Due(at.0))?;
                 }
-                Step::Grow(len) => self.padding = padding(len),
+                Step::Grow(len) => self.state.padding = padding(len),
                 Step::Passivate => context.stop(),
                 Step::FailOn(node) if node != context.runtime().node() => {}
                 Step::Fail | Step::FailOn(_) => return Err("injected failure of the wallet".into()),
             }
         }
+        Ok(())
+    }
+
+    fn checkpoint(&mut self, context: &mut ActorContext<Self>) {
+        self.has_checkpoint = true;
+        context.checkpoint();
+    }
+
+    async fn checkpoint_now(&self, context: &mut ActorContext<Self>) -> ActorResult {
+        history::record(context, &self.state);
+        context.checkpoint_now(self).await?;
+        history::update(context, History::store_last);
         Ok(())
     }
 
@@ -440,36 +454,21 @@ impl Wallet {
         has_checkpoint: bool,
     ) -> ActorResult {
         let runtime = simulator(context).clone();
-        let reverted = runtime.shared_state::<Mutex<Reverted>>();
-        let mark: Arc<str> = format!("mark {}", reverted.lock().0.len()).into();
-        reverted.lock().0.insert(mark.clone(), Mark::MayBeStored);
-        let padding = std::mem::replace(&mut self.padding, mark.clone());
-        let saved = timeout(&runtime, limit, context.checkpoint_now(self)).await;
+        let mark = {
+            let ledger = ledger(context);
+            let marks = &mut ledger.lock().marks;
+            *marks += 1;
+            format!("mark {}", *marks - 1)
+        };
+        let padding = std::mem::replace(&mut self.state.padding, mark.into());
+        let saved = timeout(&runtime, limit, self.checkpoint_now(context)).await;
         runtime.sometimes("a checkpoint is cancelled", saved.is_err());
         saved.unwrap_or(Ok(()))?;
-        self.padding = padding;
+        self.state.padding = padding;
         if has_checkpoint {
-            context.checkpoint_now(self).await?;
-            reverted.lock().0.insert(mark, Mark::Overwritten);
+            self.checkpoint_now(context).await?;
         }
         Ok(())
-    }
-
-    /// Checks that a reverted change is loaded only if no save has followed it.
-    fn check_reverted(&self, context: &ActorContext<Self>) {
-        let reverted = simulator(context).shared_state::<Mutex<Reverted>>();
-        let mark = reverted
-            .lock()
-            .0
-            .get_mut(&self.padding)
-            .map(|it| std::mem::replace(it, Mark::Loaded));
-        if let (Some(Mark::Overwritten), _) | (Some(Mark::MayBeStored), Resumed::Handover) =
-            (mark, context.resumed())
-        {
-            let topic = Topic::Child(Self::key(context.key()));
-            let detail = format!("{} starts with a reverted change", context.id());
-            simulator(context).fact(Scope::Always.complaint(history::STATE_INTACT, &topic, detail));
-        }
     }
 
     /// Checks that a timer has only waited for earlier messages to itself, which take turns with

@@ -1,5 +1,5 @@
-//! The phases of a run: random calls among accidents, a calm phase, a round of all operations, and a
-//! power failure.
+//! The phases of a run: random calls among accidents, a calm phase, a round of all operations, a
+//! power failure, and the last stop.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::plan::{BUSY_UNTIL, EVENTS, backlog_lead};
 use super::settings::{Deployment, Engine, Settings};
 use super::settle::{QUIET_MAX, await_calls, check_roles, compare_views, settle};
 use super::variations::is_variation;
-use super::{calm, operations};
+use super::{calm, inspection, operations};
 use crate::common::cues::{self, Planned};
 use crate::common::{Handles, Mutex, Rng, invariants};
 
@@ -53,7 +53,12 @@ const STEP_MAX: Duration = Duration::from_secs(60);
 /// Returns the time by which the faults have ended, except those that a late event triggers.
 pub(super) fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
-    let is_step = |index| calm::steps(plan).any(|(step, _)| step == index);
+    let steps = || {
+        calm::steps(plan)
+            .map(|it| it.0)
+            .chain(inspection::episode(plan))
+    };
+    let is_step = |index| steps().any(|step| step == index);
     let episodes = (0..).zip(&plan.episodes);
     let episodes = episodes.filter(|(index, it)| it.fault != points && !is_step(*index));
     let ends = episodes.map(|(_, episode)| match episode.start {
@@ -67,7 +72,8 @@ pub(super) fn faults_end(plan: &Plan) -> Duration {
 pub(super) fn length_max(plan: &Plan) -> Duration {
     let steps = STEP_MAX * 2 * (calm::steps(plan).count() as u32 + 1);
     let settling = QUIET_MAX + Kind::of(plan).settle_max();
-    faults_end(plan) + steps + REMOVAL_MAX + settling * 4 + (RECOVERY + CALL_MAX) * 6
+    let end = (RECOVERY + CALL_MAX) * 6 + inspection::LENGTH_MAX;
+    faults_end(plan) + steps + REMOVAL_MAX + settling * 4 + end
 }
 
 pub(super) async fn drive(world: World) -> Result<(), TestError> {
@@ -109,6 +115,7 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     survive_a_power_failure(&world).await;
     leave_a_backlog(&world, &mut rng).await;
     world.shared_state::<Mutex<Ledger>>().lock().has_ended = true;
+    inspection::inspect(&world).await;
     Ok(())
 }
 
@@ -275,11 +282,13 @@ async fn last_round(world: &World, rng: &mut Rng) {
     let mut names = operations::names();
     let is_calm = Kind::of(world.plan()) == Kind::Calm;
     names.retain(|name| !is_calm || operations::CALM.contains(name));
+    let settings = Settings::generate(world.plan());
+    names.extend(settings.retries_given_up.map(|_| operations::GIVE_UP));
     let anywhere = names.into_iter();
     let all_operations = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
     let all_objects = nodes.iter().map(|node| (*node, operations::EVERY_OBJECT));
     let all_objects = Vec::from_iter(all_objects.chain([(nodes[0], operations::AUDIT)]));
-    let has_small_quota = Settings::generate(world.plan()).has_small_quota();
+    let has_small_quota = settings.has_small_quota();
     let fill = has_small_quota.then(|| vec![(nodes[0], operations::FILL_THE_STORE)]);
     for calls in [all_operations, all_objects].into_iter().chain(fill) {
         for (node, action) in calls {

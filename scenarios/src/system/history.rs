@@ -1,5 +1,8 @@
 //! The checks that relate each instance of a cluster actor to the earlier ones.
 
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use steadfast::Context;
 use steadfast::actor::{ActorContext, Resumed};
@@ -8,12 +11,13 @@ use steadfast::process::ProcessId;
 
 use super::actors::Wallet;
 use super::ledger::{ledger, simulator};
-use super::notes::{Note, Scope, Topic};
+use super::notes::{Expected, Note, Scope, Topic};
 use crate::common::invariants;
 
 invariants! {
     pub(super) CHECKPOINT_DURABLE = "a_checkpoint_is_never_lost": "checkpoints are durable";
-    HANDOVER_COMPLETE = "a_handover_is_complete": "a handover transfers the complete state";
+    pub(super) HANDOVER_COMPLETE = "a_handover_is_complete":
+        "a handover transfers the complete state";
     pub(super) STATE_INTACT = "a_stored_state_arrives_intact": "stored state is restored intact";
     pub(super) LOSS_NEEDS_FAULT = "state_is_lost_only_by_accident":
         "state is lost only through a fault";
@@ -21,7 +25,7 @@ invariants! {
         "an instance never runs after its successor has started";
 }
 
-/// The state of a wallet.
+/// The part of a wallet's state that it replies with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Balances {
     /// The number of deposits with a checkpoint.
@@ -37,26 +41,121 @@ impl Balances {
     }
 }
 
+/// Everything that a wallet stores.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct State {
+    pub(super) balances: Balances,
+    pub(super) padding: Arc<str>,
+}
+
+impl Debug for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Balances { saved, total } = self.balances;
+        write!(f, "{saved} of {total} saved")?;
+        match self.padding.len() {
+            0 => Ok(()),
+            1..32 => write!(f, " and {:?}", self.padding),
+            len => write!(f, " and {len} bytes"),
+        }
+    }
+}
+
+/// The progress of an operator's deletion of a state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Repair {
+    #[default]
+    None,
+    /// It has begun, and no instance has started from the default state since.
+    Pending,
+    Done,
+}
+
 /// The history of one cluster actor.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct History {
     /// The token of its latest instance, and that instance.
     token: Option<FencingToken>,
     pub(super) process: Option<ProcessId>,
     /// The number of deposits that a caller knows to have a checkpoint.
     pub(super) acknowledged: u64,
-    /// The total that its latest instance has now.
-    total: u64,
-    /// The highest total that this instance can have stored.
-    pub(super) ceiling: u64,
-    /// The total with which that instance began its latest handler.
-    pub(super) before_handler: u64,
+    /// The state that its latest instance has now.
+    last: State,
+    /// The earlier states that the store may have instead, from the last one that was certainly
+    /// stored. A state in the middle of a handler is among them only if it had a checkpoint.
+    earlier: Vec<State>,
+    /// The number of changes since that instance began its latest handler.
+    changes: usize,
     /// The last instance that ran after its successor had started, and the number of such steps.
     pub(super) stale: Option<(ProcessId, u64)>,
     /// Whether it has yet to run its `stop` hook.
     pub(super) awaits_stop: bool,
-    /// Whether an operator has begun to delete the state.
-    pub(super) is_repaired: bool,
+    pub(super) repair: Repair,
+}
+
+impl History {
+    /// Records a state that the library may store.
+    pub(super) fn reach(&mut self, state: State) {
+        if state != self.last {
+            self.earlier.push(std::mem::replace(&mut self.last, state));
+            self.changes += 1;
+        }
+    }
+
+    pub(super) const fn begin_handler(&mut self) {
+        self.changes = 0;
+    }
+
+    /// Records that the last state is stored.
+    pub(super) fn store_last(&mut self) {
+        self.earlier.clear();
+    }
+
+    /// Records that a state with these balances was stored, possibly by an earlier instance.
+    pub(super) fn store(&mut self, balances: Balances) {
+        let is_stored = |it: &State| it.balances == balances;
+        let older = self.earlier.iter().chain([&self.last]).position(is_stored);
+        self.earlier.drain(..older.unwrap_or(0));
+    }
+
+    /// Returns the number of changes that a state lacks, if it is a possible one.
+    fn age(&self, state: &State) -> Option<usize> {
+        let mut states = self.earlier.iter().chain([&self.last]).rev();
+        states.position(|it| it == state)
+    }
+
+    fn is_deleted(&self, state: &State) -> bool {
+        self.repair == Repair::Pending && *state == State::default()
+    }
+
+    /// Returns the invariant that the next instance violates if it starts with this state.
+    pub(super) fn objection(&self, state: &State, resumed: Resumed) -> Option<&'static str> {
+        let Balances { saved, total } = state.balances;
+        let is_complete = *state == self.last && !self.awaits_stop;
+        if self.is_deleted(state) {
+            None
+        } else if saved < self.acknowledged && self.repair == Repair::None {
+            Some(CHECKPOINT_DURABLE)
+        } else if self.age(state).is_none() {
+            let is_older = total < self.earlier.first().unwrap_or(&self.last).balances.total;
+            Some([STATE_INTACT, CHECKPOINT_DURABLE][usize::from(is_older)])
+        } else {
+            let may_be_killed = self.repair == Repair::Pending;
+            (resumed == Resumed::Handover && !is_complete && !may_be_killed)
+                .then_some(HANDOVER_COMPLETE)
+        }
+    }
+
+    /// Returns the history with which the next instance starts.
+    pub(super) fn resume(&self, state: State) -> Self {
+        Self {
+            repair: [self.repair, Repair::Done][usize::from(self.is_deleted(&state))],
+            last: state,
+            earlier: Vec::new(),
+            changes: 0,
+            awaits_stop: false,
+            ..*self
+        }
+    }
 }
 
 /// Changes the history of a cluster actor, unless a later instance has started.
@@ -69,12 +168,19 @@ pub(super) fn update(context: &ActorContext<Wallet>, change: impl FnOnce(&mut Hi
     }
 }
 
-/// Records that a caller has seen a state with a checkpoint.
+/// Records that a caller has seen the deposits of a state, which have a checkpoint.
 pub(super) fn acknowledge(context: &Context, key: &str, balances: Balances) {
     let ledger = ledger(context);
     let mut ledger = ledger.lock();
     let known = ledger.wallets.entry(key.to_owned()).or_default();
     known.acknowledged = known.acknowledged.max(balances.saved);
+}
+
+/// Records the reply of a handler that has requested a checkpoint or a deletion.
+pub(super) fn confirm(context: &Context, key: &str, balances: Balances) {
+    if let Some(known) = ledger(context).lock().wallets.get_mut(key) {
+        known.store(balances);
+    }
 }
 
 fn complain(context: &ActorContext<Wallet>, scope: Scope, invariant: &str, detail: &str) {
@@ -83,15 +189,14 @@ fn complain(context: &ActorContext<Wallet>, scope: Scope, invariant: &str, detai
 }
 
 /// Checks the state with which an instance starts.
-pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
+pub(super) fn check_start(context: &ActorContext<Wallet>, state: &State) {
     let Some(token) = context.token() else { return };
     let process = context.id();
     let resumed = context.resumed();
     let ledger = ledger(context);
-    let before = ledger.lock().wallets.get(context.key()).copied();
+    let before = ledger.lock().wallets.get(context.key()).cloned();
     let before = before.unwrap_or_default();
-    let detail =
-        || format!("{process} starts from {resumed:?} with {balances:?}, after {before:?}");
+    let detail = || format!("{process} starts from {resumed:?} with {state:?}, after {before:?}");
     if before.token >= Some(token) {
         return complain(
             context,
@@ -103,49 +208,37 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
     let history = History {
         token: Some(token),
         process: Some(process),
-        total: balances.total,
-        ceiling: balances.total,
-        before_handler: balances.total,
-        awaits_stop: false,
-        ..before
+        ..before.resume(state.clone())
     };
     let key = context.key().to_owned();
     ledger.lock().wallets.insert(key, history);
-    let is_lost = balances.total < before.total;
-    for (is_wrong, invariant) in [
-        (balances.saved < before.acknowledged, CHECKPOINT_DURABLE),
-        (
-            balances.total > before.ceiling || balances.saved > balances.total,
-            STATE_INTACT,
-        ),
-        (
-            (is_lost || before.awaits_stop) && resumed == Resumed::Handover,
-            HANDOVER_COMPLETE,
-        ),
-    ] {
-        if is_wrong && !before.is_repaired {
-            complain(context, Scope::Always, invariant, &detail());
-        }
+    if let Some(invariant) = before.objection(state, resumed) {
+        complain(context, Scope::Always, invariant, &detail());
     }
-    if let Some(previous) = before.process.filter(|_| !before.is_repaired) {
-        simulator(context).fact(Note::Resumes(previous));
-        if is_lost {
-            simulator(context).fact(Note::Lost {
-                process: previous,
-                detail: detail(),
-                is_last_change: balances.total >= before.before_handler,
-            });
-        }
+    let Some(previous) = before.process else {
+        return;
+    };
+    let expected = match (before.repair, &*before.earlier) {
+        (Repair::Pending, _) => Expected::AnyOrNone,
+        (_, []) => Expected::Last,
+        (_, _) => Expected::LastUnlessLost,
+    };
+    simulator(context).fact(Note::Resumes(previous, expected));
+    if let (Expected::LastUnlessLost, Some(age @ 1..)) = (expected, before.age(state)) {
+        simulator(context).fact(Note::Lost {
+            process: previous,
+            detail: detail(),
+            is_last_change: age <= before.changes,
+        });
     }
 }
 
 /// Records the state of a cluster actor, and checks that no later instance has started.
-pub(super) fn record(context: &ActorContext<Wallet>, balances: Balances) {
+pub(super) fn record(context: &ActorContext<Wallet>, state: &State) {
     let mut is_latest = context.token().is_none();
     update(context, |known| {
         is_latest = true;
-        known.total = balances.total;
-        known.ceiling = known.ceiling.max(balances.total);
+        known.reach(state.clone());
     });
     if !is_latest {
         let detail = format!("{} runs after a later instance has started", context.id());

@@ -42,6 +42,8 @@ pub(super) struct Incidents {
     pending: Option<Incident>,
     /// The actors whose last save has failed in the database.
     unsaved: SortedSet<Label>,
+    /// The incarnation that has yet to warn that its data directory has no owner.
+    unclaimed: Option<Member>,
 }
 
 impl Incidents {
@@ -63,6 +65,9 @@ impl Incidents {
         if matches!(note, Note::Settled) {
             // An incident that has covered several receivers leaves no excuse for a later one.
             (self.expired_casts).retain(|(by, _)| self.silent.contains_key(by));
+        }
+        if let Note::Bootstrapped(member) = note {
+            self.unclaimed = Some(*member);
         }
         if let Note::Saves { actor, has_failed } = note {
             let path = Label::from(format!("{CHILDREN}{}", name_of(actor)));
@@ -103,6 +108,14 @@ impl Incidents {
             on, concerns, what, ..
         } = &incident;
         let is_warning = incident.severity == Severity::Warning;
+        let is_of_identity = is_warning && what.starts_with("the file `identity`");
+        if self
+            .unclaimed
+            .take_if(|it| it == on && is_of_identity)
+            .is_some()
+        {
+            return;
+        }
         let cause = [Cause::Accident, Cause::PlannedStop][usize::from(is_warning)];
         let exposure = case.disturbances.current();
         let is_affected = |node| {

@@ -9,7 +9,7 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::Revision;
+use steadfast::store::{ClusterId, Revision};
 use steadfast_sim::SimRuntime;
 
 use super::history::History;
@@ -59,6 +59,14 @@ pub(super) struct Ledger {
     pub(super) rolling_back: Option<Member>,
     /// Whether the workload has ended.
     pub(super) has_ended: bool,
+    /// The incarnations that have started since then, to check the stored states.
+    pub(super) inspectors: SortedSet<Member>,
+    /// The number of changes that wallets have made in order to revert them.
+    pub(super) marks: u64,
+    /// The number of instances of the child that always fails.
+    pub(super) fragile_starts: u64,
+    /// The ID that an explicit bootstrap has returned.
+    pub(super) cluster: Option<ClusterId>,
 }
 
 /// The drains of one node.
@@ -82,8 +90,8 @@ pub(super) struct Account {
     pub(super) opening: u64,
     /// The balance that it has reached.
     pub(super) balance: u64,
-    /// The balances that instances have returned to be handed over.
-    pub(super) returned: SortedSet<u64>,
+    /// The balance that it has returned to be handed over.
+    pub(super) returned: Option<u64>,
 }
 
 impl Ledger {
@@ -110,6 +118,10 @@ impl Ledger {
         drains.open += 1;
         drains.is_undone = false;
         *drains
+    }
+
+    pub(super) fn is_inspector(&self, context: &Context) -> bool {
+        self.inspectors.contains(&member_of(context.id()))
     }
 
     pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {

@@ -19,7 +19,7 @@ use super::disturbances::Cause;
 use super::history::LOSS_NEEDS_FAULT;
 use super::ledger::member_of;
 use super::misbehaviour::{CHILDREN, name_of};
-use super::notes::{MessageId, Note, Program, Route};
+use super::notes::{Expected, MessageId, Note, Program, Route, Topic};
 use super::oracle::Case;
 use super::programs::REMOVAL_HANDS_OVER;
 
@@ -32,6 +32,7 @@ crate::common::invariants! {
 
 const MESSAGE_RULE: &str = "a message is handled, or its loss is reported";
 pub(super) const INSTANCE_RULE: &str = "an instance stops in order, or its loss is reported";
+pub(super) const STATE_RULE: &str = "a stored state is a possible one";
 
 /// The library's report of a loss. Without states and messages, a process has not finished.
 pub(super) struct Report {
@@ -65,8 +66,12 @@ struct Instance {
     is_reported: bool,
     is_state_reported: bool,
     has_crashed: bool,
-    /// Whether a successor has compared the stored state with its last one.
-    is_compared: bool,
+    /// Whether a report of lost messages concerns it.
+    has_dropped: bool,
+    /// Whether it had a successor before the current drains of its node, and no report since.
+    precedes_drain: bool,
+    /// The states that the store was allowed to have after it, if that was checked.
+    expected: Option<Expected>,
     /// The changes that its successor lacks, and whether those are only its last handler's.
     loss: Option<(String, bool)>,
 }
@@ -79,6 +84,13 @@ impl Instance {
 
     fn has_failed(&self) -> bool {
         matches!(self.exit, Some(ExitReason::Error(_) | ExitReason::Panic(_)))
+    }
+
+    /// Returns whether the check of the stored state would have rejected all but its last one.
+    fn is_compared_exactly(&self) -> bool {
+        let may_lose = self.is_state_reported || self.has_crashed || self.has_failed();
+        self.expected == Some(Expected::Last)
+            || self.expected == Some(Expected::LastUnlessLost) && !may_lose
     }
 
     /// Returns the loss for which it has neither a report nor a crash.
@@ -108,6 +120,9 @@ pub(super) struct Losses {
     instances: SortedMap<ProcessId, Instance>,
     /// The latest instance of each name on each incarnation.
     latest: SortedMap<(Member, Label), ProcessId>,
+    /// The latest instance of each name on any node.
+    newest: SortedMap<String, ProcessId>,
+    inspectors: SortedSet<Member>,
     /// The number of messages that were reported as lost, for each name that has any report.
     reported: SortedMap<Label, usize>,
     stopping: SortedSet<Member>,
@@ -168,7 +183,19 @@ impl Losses {
             } => self.update(*process, |it| {
                 it.loss = Some((detail.clone(), *is_last_change));
             }),
-            Note::Resumes(process) => self.update(*process, |it| it.is_compared = true),
+            Note::Resumes(process, expected) => {
+                self.update(*process, |it| it.expected = Some(*expected));
+            }
+            // After an accident, the child may be created once more.
+            Note::Deleted(process) if !case.disturbances.current().has(Cause::Accident) => {
+                self.update(*process, |it| it.expected = Some(Expected::Last));
+            }
+            Note::Inspects(member) => self.inspectors.extend([*member]),
+            Note::Begins(Topic::Drain(node)) => {
+                for (process, it) in self.instances.iter_mut().filter(|it| it.0.node == *node) {
+                    it.precedes_drain = self.newest.get(&it.name) != Some(process);
+                }
+            }
             Note::Stops(member) | Note::StartFails(member) => self.stopping.extend([*member]),
             _ => {}
         }
@@ -182,6 +209,7 @@ impl Losses {
 
     pub(super) fn started(&mut self, process: ProcessId, name: Label) {
         self.instances.entry(process).or_default().name = name.to_string();
+        self.newest.insert(name.to_string(), process);
         self.latest.insert((member_of(process), name), process);
     }
 
@@ -229,17 +257,48 @@ impl Losses {
         running.map(|(process, _)| *process).collect()
     }
 
+    /// Returns those of them that are cluster children.
+    pub(super) fn children_on(&self, node: NodeId) -> Vec<ProcessId> {
+        let mut running = self.running_on(node);
+        running.retain(|it| !self.instances[it].is_local);
+        running
+    }
+
+    /// Returns the nodes that have run a cluster child.
+    pub(super) fn hosts(&self) -> SortedSet<NodeId> {
+        let children = self.instances.iter().filter(|(_, it)| !it.is_local);
+        children.map(|(process, _)| process.node).collect()
+    }
+
+    pub(super) fn name(&self, process: ProcessId) -> Option<Label> {
+        Some(self.instances.get(&process)?.name.as_str().into())
+    }
+
     pub(super) fn is_state_reported(&self, process: ProcessId) -> bool {
         let instance = self.instances.get(&process);
         instance.is_some_and(|it| it.is_state_reported)
     }
 
-    /// Returns whether a child has a report, or an instance that was interrupted on this node.
-    pub(super) fn has_loss(&self, name: &Label, node: NodeId) -> bool {
-        self.reported.contains_key(name)
-            || self.instances.iter().any(|(process, it)| {
-                process.node == node && it.name == **name && (it.is_interrupted() || it.has_crashed)
-            })
+    fn instances_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (NodeId, &'a Instance)> {
+        let own = self.instances.iter().filter(move |(_, it)| it.name == name);
+        own.map(|(process, it)| (process.node, it))
+    }
+
+    /// Returns whether a child has a loss that may fail the current drains of a node: one on that
+    /// node, or messages that a failed start on another has dropped.
+    pub(super) fn has_loss(&self, name: &str, node: NodeId) -> bool {
+        self.instances_of(name).any(|(host, it)| {
+            if host != node {
+                return it.has_dropped && it.is_interrupted();
+            }
+            let has_loss =
+                it.is_reported || it.has_dropped || it.is_interrupted() || it.has_crashed;
+            has_loss && !it.precedes_drain
+        })
+    }
+
+    pub(super) fn was_interrupted(&self, name: &str) -> bool {
+        self.instances_of(name).any(|(_, it)| it.is_interrupted())
     }
 
     fn unhandled<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Message> {
@@ -304,6 +363,12 @@ impl Losses {
             (is_real, has_cause)
         };
         complain(report, &name, (is_real, has_cause), case);
+        if let Some(process) = process {
+            self.update(process, |it| {
+                it.has_dropped |= report.messages > 0;
+                it.precedes_drain = false;
+            });
+        }
         if let Some(process) = process.filter(|_| !is_cast) {
             self.update(process, |it| {
                 it.is_reported |= report.states > 0 || report.messages == 0;
@@ -357,10 +422,18 @@ impl Losses {
             }
             *reported -= usize::from(!message.is_on_crashed_node);
         }
-        for instance in self.instances.values().filter(|it| it.has_work) {
+        for (process, instance) in self.instances.iter().filter(|(_, it)| it.has_work) {
+            // An inspector's instances are the means of the comparison, and change no state.
+            if self.inspectors.contains(&member_of(*process)) {
+                continue;
+            }
             case.count(INSTANCE_RULE, !instance.has_crashed);
             if !instance.is_local {
-                case.count("a successor compares the state", instance.is_compared);
+                case.count(STATE_RULE, instance.expected.is_some());
+                case.count(
+                    "a stored state is the last one",
+                    instance.is_compared_exactly(),
+                );
             }
         }
         self.check_instances(case);

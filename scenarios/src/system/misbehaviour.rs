@@ -59,7 +59,7 @@ impl Misbehaviour {
     pub(super) fn includes_concern(&self, on: Member, concern: &Concern) -> bool {
         match concern {
             Concern::Process(process) => self.includes(*process),
-            Concern::Child(child) => self.children.contains(&name_of(child)),
+            Concern::Child(child) => self.includes_child(&name_of(child)),
             Concern::Unstarted(path) => {
                 let attempt = self
                     .tree
@@ -71,6 +71,11 @@ impl Misbehaviour {
             }
             Concern::Node(_) | Concern::OtherOutbox | _ => false,
         }
+    }
+
+    /// Returns whether the cluster child with this `TYPE/NAME` misbehaves.
+    pub(super) fn includes_child(&self, name: &Label) -> bool {
+        self.children.contains(name)
     }
 
     /// Returns whether the processes of a node with this path or `TYPE/NAME` misbehave.

@@ -8,8 +8,9 @@
 //! |---|---|
 //! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
 //! | `variations.rs` | the options that only some plans use |
-//! | `roles.rs`, `placement.rs`, `failover.rs` | the options for voters, children and the registry, with their checks |
+//! | `roles.rs`, `placement.rs`, `give_up.rs`, `failover.rs` | the options for voters, children and the registry, with their checks |
 //! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
+//! | `inspection.rs` | the last stop, and the restart that checks the states which it has stored |
 //! | `caller.rs`, `cancellation.rs` | one call of an operation; its abandonment at an `await` |
 //! | `operations/` | the operations, by component |
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
@@ -19,7 +20,7 @@
 //! | `notes.rs` | what the workload passes to the checkers |
 //! | `calm.rs`, `settle.rs` | the kinds of plan and their planned stops; the wait for a settled state |
 //! | `oracle.rs` | the checker that matches errors with their causes |
-//! | `losses.rs`, `stops.rs`, `incidents.rs` | its rules for accepted work, the results of stops, and incidents |
+//! | `losses.rs`, `stops.rs`, `drains.rs`, `incidents.rs` | its rules for accepted work, the results of stops and drains, and incidents |
 //! | `disturbances.rs`, `misbehaviour.rs` | those causes: faults and programs |
 //! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
 //! | `model/` | the separate scenario `system_model` |
@@ -36,10 +37,14 @@ mod cancellation;
 mod database;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod disturbances;
+#[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
+mod drains;
 mod driver;
 mod failover;
+mod give_up;
 mod history;
 mod incidents;
+mod inspection;
 mod ledger;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod losses;
@@ -88,14 +93,17 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
         actors::INVARIANTS,
         caller::INVARIANTS,
         calm::INVARIANTS,
+        drains::INVARIANTS,
         driver::INVARIANTS,
         failover::INVARIANTS,
+        give_up::INVARIANTS,
         incidents::INVARIANTS,
         history::INVARIANTS,
         losses::INVARIANTS,
         node::INVARIANTS,
         placement::INVARIANTS,
         programs::INVARIANTS,
+        roles::INVARIANTS,
         sources::INVARIANTS,
         stops::INVARIANTS,
         views::INVARIANTS,

@@ -102,6 +102,10 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
     if ledger.lock().removed == Some(runtime.node()) {
         return Ok(());
     }
+    if ledger.lock().has_ended {
+        ledger.lock().inspectors.insert(member(&runtime));
+        runtime.fact(Note::Inspects(member(&runtime)));
+    }
     let settings = Settings::generate(&plan);
     let stop_limit = settings.stop_limit();
     let may_lack_quorum = settings.kind == Kind::Chaotic || settings.engine == Engine::Etcd;
@@ -135,6 +139,7 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
     }
     Handles::publish(&runtime, main.clone());
     let task = runtime.spawn("main".into(), async move {
+        settings.roles.bootstrap(node.runtime()).await;
         let is_in_time = run(&node, &plan, builder, &main).await;
         // Only a stop ends the processes that a failed start has left running, such as etcd.
         let limit = main.signal.wait().await;

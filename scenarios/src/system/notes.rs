@@ -15,6 +15,7 @@ use steadfast::store::LeaseId;
 use steadfast_sim::check::Subject;
 
 use super::disturbances::Cause;
+use super::drains::DrainResult;
 use super::misbehaviour::{CHILDREN, name_of};
 use super::settings::Engine;
 use super::stops::StopResult;
@@ -32,6 +33,7 @@ pub(super) enum Topic {
     Process(ProcessId),
     Start(NodeId),
     Stop(NodeId),
+    /// The drains of a node since it was certainly undrained.
     Drain(NodeId),
     LastRound,
 }
@@ -117,6 +119,18 @@ pub(super) enum Route {
     Local,
 }
 
+/// The states with which the successor of an instance may start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Expected {
+    /// Its last state, which is known to be stored.
+    Last,
+    /// That, or after a loss, one since the last that is known to be stored.
+    LastUnlessLost,
+    /// Any of those, or the default, because an operator deletes the state.
+    AnyOrNone,
+}
+
 /// A program that may fail or exceed a limit on purpose, together with its descendants.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -183,12 +197,16 @@ pub(super) enum Note {
         result: StopResult,
         is_in_time: bool,
     },
-    /// A call has marked a node as drained.
+    /// A call begins to drain a node.
+    Drains(Topic, NodeId),
+    /// It has marked that node, which was not drained.
     Draining(Topic, NodeId),
-    /// That call has succeeded. No other call has changed its mark, or drained one of these nodes.
-    Drained(Topic, Vec<NodeId>),
-    /// A drain of this node has failed with the loss of this child.
-    DrainFailed(NodeId, RegistryKey),
+    /// It has returned. No call has drained one of these nodes meanwhile.
+    Drained(Topic, DrainResult, Vec<NodeId>),
+    /// A call begins to undrain a node.
+    Undrains(Topic, NodeId),
+    /// That request has succeeded.
+    Undrained(Topic),
     /// A process is an instance of the local actor that receives messages under this key.
     Serves(ProcessId, RegistryKey),
     /// An actor has begun its first message, or a plain child its body.
@@ -198,7 +216,11 @@ pub(super) enum Note {
     /// It has completed its `stop` hook or its body.
     Finishes(ProcessId),
     /// Its successor has started.
-    Resumes(ProcessId),
+    Resumes(ProcessId, Expected),
+    /// Its child was stopped, and a call has checked that the store no longer has it.
+    Deleted(ProcessId),
+    /// An incarnation has started after the workload's last stop, to check the stored states.
+    Inspects(Member),
     /// That successor lacks some of its changes, or only those of its last handler.
     Lost {
         process: ProcessId,
@@ -218,6 +240,8 @@ pub(super) enum Note {
     Released(MessageId),
     /// The registry of an incarnation is configured to fail over.
     MayFailOver(Member),
+    /// An incarnation has bootstrapped its store without a system, so it lacks the file `identity`.
+    Bootstrapped(Member),
 }
 
 impl Display for Note {

@@ -18,15 +18,16 @@ use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 use super::caller::ERROR_EXPLAINED;
 use super::calm::Quorum;
 use super::disturbances::{Cause, Disturbances, Exposure, Mark};
+use super::drains::Drains;
 use super::driver::NODE_RECOVERS;
 use super::failover::Failovers;
 use super::incidents::Incidents;
 use super::ledger::member_of;
-use super::losses::{Losses, REPORT_IS_TRUE, Report};
-use super::misbehaviour::{CHILDREN, Misbehaviour, name_of};
+use super::losses::{Losses, Report};
+use super::misbehaviour::{CHILDREN, Misbehaviour};
 use super::notes::{Note, Scope, Topic};
 use super::operations::{self, Needs};
-use super::stops::{CLEAN_STOP_LOSSLESS, Stops};
+use super::stops::Stops;
 use crate::common::Mutex;
 
 /// For each rule, the number of cases in which it could have failed, and of all its cases.
@@ -71,8 +72,7 @@ struct Revocations {
 #[derive(Default)]
 struct Rules {
     began: SortedMap<Topic, Mark>,
-    /// The node of each drain, and the instances that it found there.
-    draining: SortedMap<Topic, (NodeId, Vec<ProcessId>)>,
+    drains: Drains,
     quorum: Quorum,
     revocations: Revocations,
     failovers: Failovers,
@@ -94,6 +94,7 @@ impl Rules {
         self.incidents.note(note, case);
         self.losses.note(note, case);
         self.stops.note(note, case);
+        self.drains.note(note, &self.losses, case);
         match note {
             Note::Begins(topic) => drop(self.began.insert(topic.clone(), case.disturbances.mark())),
             Note::Called(topic, error) => self.check_call(topic, error.as_deref(), case),
@@ -122,9 +123,6 @@ impl Rules {
             }
             // The crash of all nodes would account for every earlier loss.
             Note::PowerMayFail => self.losses.check_instances(case),
-            Note::Draining(..) | Note::Drained(..) | Note::DrainFailed(..) => {
-                self.check_drain(note, case);
-            }
             _ => {}
         }
     }
@@ -159,36 +157,6 @@ impl Rules {
         if let Some(error) = error.filter(|_| !may_fail) {
             let detail = format!("{topic}: {error}; no fault of what it needs explains this");
             case.violated(ERROR_EXPLAINED, detail, topic.subject());
-        }
-    }
-
-    fn check_drain(&mut self, note: &Note, case: &mut Case<'_>) {
-        if let Note::Draining(call, node) = note {
-            let running = self.losses.running_on(*node);
-            self.draining.insert(call.clone(), (*node, running));
-        } else if let Note::Drained(call, spare) = note {
-            let exposure = self.exposure(call, case);
-            let is_up = |node: &NodeId| !exposure.affects(*node, Cause::PlannedStop);
-            // Otherwise the node may have been the last resort, whose losses fail no drain.
-            let has_spare = !exposure.has(Cause::Accident) && spare.iter().any(is_up);
-            let running = self.draining.remove(call);
-            let running = running.filter(|(node, _)| has_spare && is_up(node));
-            case.count("a successful drain has lost nothing", running.is_some());
-            let mut running = running.into_iter().flat_map(|(_, running)| running);
-            if let Some(process) = running.find(|it| self.losses.is_state_reported(*it)) {
-                let detail = format!("{call} has succeeded, but the state of {process} is lost");
-                case.violated(CLEAN_STOP_LOSSLESS, detail, Some(Subject::Process(process)));
-            }
-        } else if let Note::DrainFailed(node, child) = note {
-            // A host that has lost its lease or crashed may not have started a child that it owns.
-            let exposure = self.exposure(&Topic::Drain(*node), case);
-            let name = name_of(child);
-            if !self.losses.has_loss(&name, *node)
-                && !exposure.affects_store_of(*node, Cause::Accident)
-            {
-                let detail = format!("the drain of {node} fails for {name}, which lost nothing");
-                case.violated(REPORT_IS_TRUE, detail, Some(Subject::Node(*node)));
-            }
         }
     }
 

@@ -13,14 +13,14 @@ use super::calm::{CALM_PHASE, Kind};
 use super::operations::{CALM, Needs};
 use super::settings::{Deployment, Engine, FAILOVER_TTL, Settings};
 use super::variations::Variation;
-use super::{calm, driver, node, operations};
+use super::{calm, driver, inspection, node, operations};
 use crate::common::{Rng, cues, fault_profiles, generate_latency};
 
 /// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
 
 /// A time that outlasts a stop which waits for the store.
-const STOP_MAX: Duration = Duration::from_secs(50);
+pub(super) const STOP_MAX: Duration = Duration::from_secs(50);
 
 /// The time for which calls continue after the last fault.
 const AFTERMATH: Duration = Duration::from_secs(5);
@@ -79,6 +79,7 @@ pub(super) fn generate(plan: &mut Plan) {
     }
     add_calm_phase(plan, count, &mut rng);
     cues::add_cues(plan, &EVENTS);
+    let settings = Settings::generate(plan);
     for variation in Variation::ALL {
         if settings.allows(variation, plan.topology.nodes) {
             variation.draw(plan);
@@ -93,6 +94,9 @@ pub(super) fn generate(plan: &mut Plan) {
         let time = Duration::ZERO..plan.limits.safety;
         let points = Episode::during(fault.into(), Target::All, time);
         plan.episodes.push(points);
+    }
+    if settings.engine != Engine::Memory {
+        plan.episodes.push(inspection::last_stop());
     }
 }
 

@@ -15,7 +15,7 @@ use super::caller::AMPLE;
 use super::history::{NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, member, simulator};
 use super::messages::Ticket;
-use super::notes::{Note, Program, Scope, Topic};
+use super::notes::{Expected, Note, Program, Scope, Topic};
 use crate::common::panics::PanicOnDrop;
 use crate::common::{Checks as _, Rng, invariants};
 
@@ -292,10 +292,9 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
     if let Some(token) = account.token.filter(|token| *token >= child.token) {
         return complain(Scope::LeaseOf(context.id()), "tokens_increase", token.0.0);
     }
-    let is_known = state == account.opening || account.returned.contains(&state);
-    if !is_known || state < account.opening {
-        let invariant = STATE_INTACT;
-        complain(Scope::Always, invariant, account.opening);
+    let is_changed = account.balance != account.opening;
+    if account.returned.take() != Some(state) && state != account.opening {
+        complain(Scope::Always, STATE_INTACT, account.opening);
     } else if let Some(last) = last.filter(|_| state < account.balance) {
         runtime.fact(Note::Lost {
             process: last,
@@ -308,7 +307,8 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
     account.opening = state;
     account.balance = state;
     if let Some(last) = last {
-        runtime.fact(Note::Resumes(last));
+        let expected = [Expected::Last, Expected::LastUnlessLost][usize::from(is_changed)];
+        runtime.fact(Note::Resumes(last, expected));
     }
 }
 
@@ -401,7 +401,7 @@ pub(super) async fn account(
         }
     }
     update_account(&context, &name, |account| {
-        account.returned.insert(child.state);
+        account.returned = Some(child.state);
     });
     simulator(&context).fact(Note::Finishes(context.id()));
     Ok(child.state)

@@ -3,12 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::store::{FoundError, RaftOptions, RaftStore};
 use steadfast::{StoreSettings, SystemBuilder};
-use steadfast_sim::Plan;
+use steadfast_sim::{Plan, SimRuntime};
 
+use super::ledger::{Ledger, member};
+use super::notes::{Note, Scope, Topic};
 use super::variations::Variation;
-use crate::common::Rng;
+use crate::common::{Mutex, Rng, invariants};
+
+invariants! {
+    BOOTSTRAPS_ONCE = "a_store_is_bootstrapped_once":
+        "a bootstrap succeeds on an empty disk, and returns the cluster's ID as an error on any other";
+}
 
 pub(super) struct Roles {
     nodes: u32,
@@ -16,7 +24,8 @@ pub(super) struct Roles {
     pub(super) learner: Option<NodeId>,
     /// The value of `voters`, as the number of the first nodes.
     voters: Option<u32>,
-    /// The number of the first nodes that bootstrap the store, if the others join it.
+    /// The number of the first nodes that bootstrap the store, if the others join it. Zero if the
+    /// first node does so before it starts.
     founders: Option<u32>,
     election: Option<Duration>,
 }
@@ -32,11 +41,12 @@ impl Roles {
         let voters = some_nodes(Variation::Voters);
         // The session TTL suffices only for timeouts up to the default.
         let election = |mut rng: Rng| Duration::from_millis(rng.one_of(&[100, 150]));
+        let founders = some_nodes(Variation::Join).map(|count| count.min(voters.unwrap_or(count)));
         Self {
             nodes,
             learner: has_learner.then_some(NodeId(nodes)),
             voters,
-            founders: some_nodes(Variation::Join).map(|count| count.min(voters.unwrap_or(count))),
+            founders: some_nodes(Variation::Bootstrap).map(|_| 0).or(founders),
             election: of(Variation::Election).map(election),
         }
     }
@@ -50,6 +60,30 @@ impl Roles {
     /// Returns whether some voters are promoted only after their start.
     pub(super) const fn has_promotions(&self) -> bool {
         self.founders.is_some()
+    }
+
+    /// Bootstraps the store of the first node, if the plan does that explicitly. On a node that has
+    /// the data, checks that another bootstrap fails.
+    pub(super) async fn bootstrap(&self, runtime: &SimRuntime) {
+        let node = runtime.node();
+        let ledger = runtime.shared_state::<Mutex<Ledger>>();
+        let has_data = ledger.lock().ready.iter().any(|it| it.node == node);
+        if self.founders != Some(0) || node != NodeId(1) && !has_data {
+            return;
+        }
+        let result = RaftStore::bootstrap(runtime, &RaftOptions::new([node])).await;
+        let known = ledger.lock().cluster;
+        match result {
+            Ok(cluster) if known.is_none() => {
+                ledger.lock().cluster = Some(cluster);
+                runtime.fact(Note::Bootstrapped(member(runtime)));
+            }
+            Err(FoundError::Exists { cluster }) if known == Some(cluster) => {}
+            other => {
+                let detail = format!("the bootstrap returns {other:?} after {known:?}");
+                runtime.fact(Scope::Always.complaint(BOOTSTRAPS_ONCE, &Topic::Start(node), detail));
+            }
+        }
     }
 
     /// Configures a node. One that has been ready has the data of the store.

@@ -17,11 +17,11 @@ use super::calm::Kind;
 use super::database::Database;
 use super::ledger::{Ledger, member};
 use super::notes::Note;
-use super::placement;
 use super::plan::ends_program;
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
 use super::roles::Roles;
 use super::variations::Variation;
+use super::{give_up, placement};
 use crate::common::{Mutex, Rng};
 use crate::registry::workload::exerciser::{Domain, options};
 
@@ -113,6 +113,8 @@ pub(super) struct Settings {
     pub(super) has_failover: bool,
     /// The seed of the function that places the accounts.
     pub(super) placement: Option<u64>,
+    /// The setting of the child that always fails, if the nodes have it.
+    pub(super) retries_given_up: Option<bool>,
     /// The number of the start, among those of all nodes, at which the application fails.
     pub(super) failing_start: Option<u64>,
 }
@@ -183,6 +185,7 @@ impl Settings {
             roles: Roles::generate(plan, engine == Engine::Raft, has_learner),
             has_failover: failover.is_some(),
             placement: placement.map(|mut rng| rng.between(0, u32::MAX.into())),
+            retries_given_up: Variation::GiveUp.of(plan).map(|mut rng| rng.chance(0.4)),
             failing_start: (has_failing_start && kind == Kind::Chaotic).then_some(failing_start),
         }
     }
@@ -196,6 +199,11 @@ impl Settings {
             Variation::FailOver => nodes == 1,
             Variation::Placement => nodes > 1,
             Variation::Restarts => true,
+            Variation::GiveUp => self.kind != Kind::Calm,
+            // An operator would have to remove the files of a bootstrap that a crash interrupts.
+            Variation::Bootstrap => {
+                self.engine == Engine::Raft && nodes > 1 && self.kind != Kind::Chaotic
+            }
         }
     }
 
@@ -252,6 +260,9 @@ impl Settings {
         if plan.topology.nodes > 1 || self.engine == Engine::Raft {
             let has_data = ledger.lock().ready.iter().any(|it| it.node == member.node);
             builder = self.roles.configure(builder, member.node, has_data);
+        }
+        if let Some(retries) = self.retries_given_up {
+            builder = builder.child_type(give_up::child_type(retries));
         }
         builder
             .names(NAMES)

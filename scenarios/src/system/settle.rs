@@ -127,7 +127,8 @@ async fn probe(world: &World) -> Result<(), TestError> {
     }
 }
 
-/// Checks that each node of a Raft store sees the configured voters and learners.
+/// Checks that each node of a Raft store is in the bootstrapped cluster, and sees the configured
+/// voters and learners.
 pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
     let roles = Settings::generate(world.plan()).roles;
     let nodes = members(world);
@@ -135,6 +136,10 @@ pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
         if let Ok(raft) = system(world, *node).ok_or("a node is down")?.raft() {
             let status = raft.status().filter(|it| it.changing_to.is_none());
             let status = status.ok_or("a store is not running, or is changing its voters")?;
+            let expected = world.shared_state::<Mutex<Ledger>>().lock().cluster;
+            if expected.is_some() && status.cluster != expected {
+                return Err(format!("{node} is in {:?}, not {expected:?}", status.cluster).into());
+            }
             let checked = roles.check(&status.voters, &status.learners, &nodes);
             checked.map_err(|problem| format!("on {node}, {problem}"))?;
         }

@@ -27,10 +27,14 @@ pub(super) enum Variation {
     Placement,
     /// Other restart limits, backoffs and rates of rebalancing for children and actors.
     Restarts,
+    /// A child always fails, and gets further attempts or none once it is given up.
+    GiveUp,
+    /// One node bootstraps the store before it starts, and all join it.
+    Bootstrap,
 }
 
 impl Variation {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::EtcdPrefix,
         Self::Voters,
         Self::Join,
@@ -38,6 +42,8 @@ impl Variation {
         Self::FailOver,
         Self::Placement,
         Self::Restarts,
+        Self::GiveUp,
+        Self::Bootstrap,
     ];
 
     /// Returns its name, and its share of the plans to which it applies.
@@ -50,6 +56,8 @@ impl Variation {
             Self::FailOver => ("fail_over", 0.4),
             Self::Placement => ("placement", 0.2),
             Self::Restarts => ("restarts", 0.3),
+            Self::GiveUp => ("give_up", 0.3),
+            Self::Bootstrap => ("bootstrap", 0.2),
         }
     }
 

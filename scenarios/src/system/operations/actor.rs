@@ -52,9 +52,15 @@ fn revert(caller: &mut Caller) -> Order {
 
 /// Calls a wallet, and checks that the reply includes all deposits that were acknowledged before.
 async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balances, TestError> {
-    let known = caller.ledger.lock().wallets.get(key).copied();
+    let known = caller
+        .ledger
+        .lock()
+        .wallets
+        .get(key)
+        .map(|it| (it.acknowledged, it.stale));
+    let (acknowledged, was_stale) = known.unwrap_or_default();
     let adds = matches!(order, Order::Deposit | Order::Promise(_));
-    let least = known.unwrap_or_default().acknowledged + u64::from(adds);
+    let least = acknowledged + u64::from(adds);
     let has_checkpoint = adds || matches!(order, Order::Confirm);
     let address = wallet(caller, key)?;
     let state = Wallet::call(&caller.context, &address, (key, Route::Send), order).await?;
@@ -66,12 +72,15 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
             .wallets
             .get(key)
             .and_then(|it| it.stale);
-        let stale = stale.filter(|_| !has_checkpoint && stale != known.and_then(|it| it.stale));
+        let stale = stale.filter(|_| !has_checkpoint && stale != was_stale);
         let scope = stale.map_or(Scope::Always, |(process, _)| Scope::LeaseOf(process));
         let detail = format!("{key} has {state:?}, after {least} deposits");
         caller.complain(scope, CHECKPOINT_DURABLE, detail);
     }
     history::acknowledge(&caller.context, key, state);
+    if has_checkpoint {
+        history::confirm(&caller.context, key, state);
+    }
     Ok(state)
 }
 
@@ -238,9 +247,7 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
     let mut moved = Ok(());
     for (order, expected) in [(Order::Deposit, 1), (Order::Delete, 0)] {
         let stored = address.call(order).await?;
-        if let Some(known) = caller.ledger.lock().wallets.get_mut(&key) {
-            known.ceiling = known.ceiling.min(stored.total * 2);
-        }
+        history::confirm(&caller.context, &key, stored);
         if caller.rng.chance(0.3) {
             address.call(revert(caller)).await?;
         }

@@ -18,19 +18,22 @@ use super::actor::{ACCEPTED_IS_HANDLED, REJECTED_NOT_DELIVERED};
 use super::{Outcome, actor, store};
 use crate::common::{Checks as _, invariants};
 use crate::system::actors::Wallet;
-use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
+use crate::system::caller::{CALL_MAX, CHANGE_IN_EFFECT, Caller};
+use crate::system::drains::DrainResult;
 use crate::system::ledger::simulator;
 use crate::system::messages::announce;
+use crate::system::misbehaviour::name_of;
 use crate::system::notes::{Note, Route, Scope, Topic};
 use crate::system::placement::{PLACEMENT_APPLIES, was_selected};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
     Stamp, echo_name,
 };
+use crate::system::settings::Deployment;
 
 super::operations! {
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
-        dispatch, restart, drain, call_every_object, probe, revoke_lease,
+        dispatch, restart, drain, call_every_object, probe, revoke_lease, inspect, give_up,
 }
 
 invariants! {
@@ -121,6 +124,37 @@ pub(super) async fn call_every_object(caller: &mut Caller) -> Outcome {
     store::check_denied(caller).await?;
     actor::call_all(caller).await?;
     call_all(caller).await
+}
+
+/// Waits for an instance of each account and wallet, which checks its stored state.
+pub(super) async fn inspect(caller: &mut Caller) -> Outcome {
+    let names = Vec::from_iter(caller.ledger.lock().accounts.keys().cloned());
+    let cluster = caller.system.cluster()?;
+    for name in &names {
+        let child_type = if name == SINGLETON {
+            SINGLETON
+        } else {
+            ACCOUNTS
+        };
+        // Only the child of a single call may have been stopped. Any other that is missing is
+        // created again, and then lacks its balance.
+        let is_kept = name == SINGLETON || FLAKY.contains(&&**name) || name.parse::<u64>().is_ok();
+        if is_kept
+            || (cluster
+                .find_child(child_type, &**name, caller.limit)
+                .await?)
+                .is_some()
+        {
+            let address = healthy(caller, child_type, name).await?;
+            address.process(CALL_MAX / 3).await?;
+        }
+    }
+    actor::audit(caller).await
+}
+
+pub(super) async fn give_up(caller: &mut Caller) -> Outcome {
+    let retries = caller.settings.retries_given_up;
+    crate::system::give_up::check(caller, retries.ok_or("the nodes lack the type")?).await
 }
 
 /// Records whether this node is ready, and reaches every service and shared child.
@@ -272,12 +306,19 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let monitor = cluster.monitor(process);
     address.call(limit, Request::Deposit).await?;
     Cluster::stop_child(cluster, ACCOUNTS, &*name, limit).await?;
-    let found = cluster.find_child(ACCOUNTS, name, limit).await?;
+    let found = cluster.find_child(ACCOUNTS, &*name, limit).await?;
     // The write that created it may arrive once more.
     if let Some(child) = found {
         let detail = format!("it has stopped {child:?}");
         caller.complain(Scope::NoAccident, CHANGE_IN_EFFECT, detail);
     }
+    let last = caller
+        .ledger
+        .lock()
+        .accounts
+        .get(&name)
+        .and_then(|it| it.process);
+    caller.note(Note::Deleted(last.unwrap_or(process)));
     let down = caller.within(monitor).await?;
     if !matches!(down, Down::Exited(_)) {
         return Err(format!("the monitor reports {down:?}").into());
@@ -320,6 +361,17 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     }
 }
 
+/// Returns the result that the oracle checks, unless the request itself has failed.
+fn result_of(drained: &Result<(), ChildError>) -> Option<DrainResult> {
+    match drained {
+        Ok(()) => Some(DrainResult::Drained),
+        Err(ChildError::HandoverFailed(child)) => Some(DrainResult::HandoverFailed(name_of(child))),
+        Err(ChildError::NoOtherNode(child)) => Some(DrainResult::NoOtherNode(name_of(child))),
+        Err(ChildError::Undrained(node)) => Some(DrainResult::Undrained(*node)),
+        Err(_) => None,
+    }
+}
+
 /// Drains a node, and usually lets it run children again.
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
@@ -327,19 +379,17 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let mut undrained = caller.ledger.lock().undrained(&caller.nodes);
     let own = caller.ledger.lock().begin_drain(node);
     // The loss of an earlier drain is returned again until the node is undrained.
-    let is_first = own.begun == 1;
-    if is_first {
+    let is_undrained = undrained.iter().any(|(it, _)| *it == node);
+    if own.begun == 1 || is_undrained {
         caller.note(Note::Begins(Topic::Drain(node)));
     }
+    caller.note(Note::Drains(caller.topic.clone(), node));
     let may_take_long = |child: &ClusterChild| {
         let is_scripted = caller.ledger.lock().scripts.contains_key(&*child.name);
         child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_scripted)
     };
     let had_slow_child = cluster.children().iter().any(may_take_long);
-    // A concurrent drain or undrain of this node may erase the mark of a loss.
-    let is_alone = |caller: &Caller| own.open == 1 && caller.ledger.lock().drained[&node] == own;
-    let mut is_unmarked =
-        undrained.iter().any(|(it, _)| *it == node) && !cluster.drained().contains(&node);
+    let mut is_unmarked = is_undrained && !cluster.drained().contains(&node);
     let drained = {
         let mut drain = pin!(Cluster::drain(&cluster, node, caller.limit));
         poll_fn(|task| {
@@ -352,27 +402,33 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         })
         .await
     };
-    if drained.is_ok() {
+    if let Some(result) = result_of(&drained) {
         let still = caller.ledger.lock().undrained(&caller.nodes);
-        undrained.retain(|it| still.contains(it) && is_alone(caller));
+        undrained.retain(|it| still.contains(it));
+        if drained.is_err() && caller.settings.deployment == Deployment::AddsDatabase {
+            // Once a state is in the database, only the second release can run its actor.
+            let upgraded = caller.ledger.lock().upgraded.clone();
+            undrained.retain(|it| upgraded.is_empty() || upgraded.iter().any(|up| up.node == it.0));
+        }
         let spare = undrained.into_iter().map(|(node, _)| node).collect();
-        caller.note(Note::Drained(caller.topic.clone(), spare));
-    } else if let Err(ChildError::HandoverFailed(child)) = &drained {
-        caller.note(Note::DrainFailed(node, child.clone()));
+        caller.note(Note::Drained(caller.topic.clone(), result, spare));
     }
     let has_slow_child = had_slow_child || cluster.children().iter().any(may_take_long);
     caller.linger().await;
     let undrains = caller.rng.chance(0.8);
     if undrains {
         caller.ledger.lock().drains += 1;
+        caller.note(Note::Undrains(caller.topic.clone(), node));
         Cluster::undrain(&cluster, node, caller.limit).await?;
+        caller.note(Note::Undrained(caller.topic.clone()));
     }
     // The write of a drain that has failed in another way may still arrive.
     let is_written = matches!(
         drained,
         Ok(()) | Err(ChildError::HandoverFailed(_) | ChildError::NoOtherNode(_))
     );
-    let is_undone = undrains && is_written && is_alone(caller);
+    let is_alone = own.open == 1 && caller.ledger.lock().drained[&node] == own;
+    let is_undone = undrains && is_written && is_alone;
     if let Some(drains) = caller.ledger.lock().drained.get_mut(&node) {
         drains.open -= 1;
         drains.is_undone = is_undone;

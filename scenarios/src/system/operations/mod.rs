@@ -23,6 +23,12 @@ pub(super) const EVERY_OBJECT: &str = "cluster.call_every_object";
 /// The operation that starts every healthy actor again, which checks its stored state.
 pub(super) const AUDIT: &str = "actor.audit";
 
+/// The operation that starts every actor and account after the last stop, and changes none.
+pub(super) const INSPECT: &str = "cluster.inspect";
+
+/// The operation that runs a child until it is given up, if the nodes have its type.
+pub(super) const GIVE_UP: &str = "cluster.give_up";
+
 /// The operation that shows whether a node has settled.
 pub(super) const PROBE: &str = "cluster.probe";
 
@@ -104,6 +110,8 @@ pub(super) fn names() -> Vec<&'static str> {
         &[
             EVERY_OBJECT,
             AUDIT,
+            INSPECT,
+            GIVE_UP,
             PROBE,
             FILL_THE_STORE,
             BACKLOG,
@@ -138,7 +146,7 @@ pub(super) fn needs(name: &str) -> Needs {
 
 /// Returns whether an operation must succeed during the planned stop of any other node.
 pub(super) fn survives_stops(name: &str) -> bool {
-    CALM.contains(&name) || BEFORE_A_STOP.contains(&name)
+    CALM.contains(&name) || BEFORE_A_STOP.contains(&name) || name == INSPECT
 }
 
 pub(super) fn find(name: &str) -> Option<Operation> {

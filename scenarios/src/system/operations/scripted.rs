@@ -14,7 +14,7 @@ use crate::common::{Checks as _, Rng, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::{CALL_MAX, Caller};
 use crate::system::disturbances::Cause;
-use crate::system::history::{CHECKPOINT_DURABLE, STATE_INTACT};
+use crate::system::history::{CHECKPOINT_DURABLE, Repair, STATE_INTACT};
 use crate::system::notes::{Note, Route, Scope};
 use crate::system::programs::Kill;
 use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
@@ -219,7 +219,7 @@ pub(super) async fn repair(caller: &mut Caller) -> Outcome {
     }
     caller.linger().await;
     if let Some(known) = caller.ledger.lock().wallets.get_mut(&name) {
-        known.is_repaired = true;
+        known.repair = Repair::Pending;
     }
     let deleted = delete_state(caller.system.cluster()?, &key, caller.limit);
     caller.within(deleted).await??;

@@ -1,10 +1,10 @@
-//! Near misses of the rules for accepted work, and for the results of stops and drains.
+//! Near misses of the rules for accepted work, and for the results of stops.
 
 use super::*;
 use crate::system::calm::{LOSES_NOTHING, NO_ERROR};
 use crate::system::history::LOSS_NEEDS_FAULT;
 use crate::system::losses::REPORT_IS_TRUE as FALSE_REPORT;
-use crate::system::notes::{MessageId, Route, Topic};
+use crate::system::notes::{MessageId, Route};
 use crate::system::stops::{CLEAN_STOP_LOSSLESS as HIDDEN, StopResult};
 
 const UNREPORTED: &str = "every_loss_is_reported";
@@ -12,13 +12,13 @@ const UNCLEAN: &str = "an_unclean_stop_has_a_cause";
 
 impl Run {
     /// Returns a run in which both wallets may lose work.
-    fn hostile() -> Self {
+    pub(super) fn hostile() -> Self {
         let run = Self::start().misbehave("wallets/a").misbehave("wallets/b");
         run.spawn(process(1, 2), "wallets/b")
     }
 
     /// Accepts a message from n2.
-    fn accept(self, id: u64, to: &str, route: Route) -> Self {
+    pub(super) fn accept(self, id: u64, to: &str, route: Route) -> Self {
         let id = MessageId(id);
         let sends = Note::Sends {
             id,
@@ -29,7 +29,7 @@ impl Run {
         self.note(sends).note(Note::Accepted(id))
     }
 
-    fn report(self, by: Member, subject: &str, states: usize, messages: usize) -> Self {
+    pub(super) fn report(self, by: Member, subject: &str, states: usize, messages: usize) -> Self {
         self.extended(&ExtendedEvidence::Lost {
             by,
             subject: Concern::Child(key(subject)),
@@ -55,7 +55,7 @@ impl Run {
         })
     }
 
-    fn crash(self, of: Member) -> Self {
+    pub(super) fn crash(self, of: Member) -> Self {
         let crashed = NodeEvent::Crashed {
             incarnation: of.incarnation,
             wiped: false,
@@ -254,24 +254,6 @@ fn kill_fails_a_stop_unless_a_pause_has_delayed_the_signal_past_it() {
         .note(Note::CountsLosses(HOST))
         .exit(A, ExitReason::Killed);
     silent.stopped(StopResult::Clean).ends(HIDDEN);
-}
-
-#[test]
-fn drain_fails_exactly_after_a_loss() {
-    let call = || Topic::Call(1, "cluster.drain".into(), process(2, 9));
-    let drain = |node| Run::hostile().note(Note::Draining(call(), NodeId(node)));
-    let lose = |run: Run| run.report(HOST, "wallets/a", 1, 0);
-    let fails = |child| Note::DrainFailed(NodeId(1), key(child));
-    let drained =
-        |spare: &[u32]| Note::Drained(call(), spare.iter().copied().map(NodeId).collect());
-    lose(drain(1)).note(drained(&[2])).ends(HIDDEN);
-    lose(drain(1)).note(drained(&[])).ends(OK);
-    lose(drain(3)).note(drained(&[2])).ends(OK);
-    let stopping = || lose(drain(1).note(Note::Stops(member(3, 1))));
-    stopping().note(drained(&[2, 3])).ends(HIDDEN);
-    stopping().note(drained(&[3])).ends(OK);
-    lose(drain(1)).note(fails("wallets/a")).ends(OK);
-    lose(drain(1)).note(fails("wallets/b")).ends(FALSE_REPORT);
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Tests of the plans, and of each rule against evidence that is almost sufficient.
 
 mod causes;
+mod drains;
 mod losses;
+mod states;
 mod variations;
 
 use std::sync::Arc;
@@ -19,10 +21,13 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 use super::calm::Kind;
+use super::drains::DRAIN_RULE;
+use super::losses::{INSTANCE_RULE, STATE_RULE};
 use super::misbehaviour::CHILDREN;
 use super::notes::{Note, Program};
 use super::oracle::{Oracle, Shares};
 use super::settings::Engine;
+use super::stops::RESULT_RULE;
 use crate::common::{Mutex, assert_passes};
 
 const fn member(node: u32, incarnation: u32) -> Member {
@@ -50,14 +55,16 @@ fn key(name: &str) -> RegistryKey {
 }
 
 /// A run of three ready voters, which n2 leads.
-struct Run(Oracle, Findings);
+struct Run(Oracle, Findings, Arc<Mutex<Shares>>);
 
 impl Run {
     fn start() -> Self {
-        let mut run = Self(Oracle::default(), Findings::new()).note(Note::Store {
-            engine: Engine::Raft,
-            voters: [1, 2, 3].map(NodeId).to_vec(),
-        });
+        let shares = Arc::<Mutex<Shares>>::default();
+        let mut run =
+            Self(Oracle::new(shares.clone()), Findings::new(), shares).note(Note::Store {
+                engine: Engine::Raft,
+                voters: [1, 2, 3].map(NodeId).to_vec(),
+            });
         for node in 1..=3 {
             let incarnation = Incarnation(1);
             run = run.event(node, TraceEvent::Node(NodeEvent::Started { incarnation }));
@@ -151,6 +158,12 @@ impl Run {
         self.core(1, Event::Failure(incident))
     }
 
+    /// Returns the number of cases of a rule that could have failed, and of all its cases.
+    fn share(mut self, rule: &'static str) -> (u64, u64) {
+        self.0.finish(&mut self.1);
+        self.2.lock().get(&rule).copied().unwrap_or_default()
+    }
+
     /// Asserts that the first violation is of this invariant, or that there is none.
     #[track_caller]
     fn ends(mut self, expected: &str) {
@@ -194,7 +207,7 @@ fn nearly_every_stop_and_state_can_fail_its_rule() {
     for (rule, (strict, all)) in shares.iter() {
         println!("{:>3}% of {all:>8}  {rule}", strict * 100 / all);
     }
-    for rule in [super::stops::RESULT_RULE, super::losses::INSTANCE_RULE] {
+    for rule in [RESULT_RULE, INSTANCE_RULE, STATE_RULE, DRAIN_RULE] {
         let (strict, all) = shares[&rule];
         assert!(strict * 10 >= all * 9, "{rule}: {strict} of {all}");
     }

@@ -70,3 +70,16 @@ fn failover_needs_an_unhealthy_backend_and_an_accident_on_its_node() {
     switch(change(start(1), HealthStatus::Degraded)).ends(FAILS_OVER);
     change(unhealthy(1), HealthStatus::Healthy).ends(FAILS_OVER);
 }
+
+#[test]
+fn explicit_bootstrap_explains_one_warning_of_its_node_about_the_identity() {
+    let unexplained = "every_incident_has_an_excuse";
+    let after = |on| Run::start().note(Note::Bootstrapped(on));
+    let warn = |run: Run| run.incident(Severity::Warning, "the file `identity` is missing");
+    warn(after(HOST)).ends(OK);
+    warn(warn(after(HOST))).ends(unexplained);
+    warn(after(member(2, 1))).ends(unexplained);
+    after(HOST)
+        .incident(Severity::Warning, "other")
+        .ends(unexplained);
+}

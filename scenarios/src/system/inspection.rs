@@ -1,0 +1,62 @@
+//! The comparison of the states that the workload's last stop has stored.
+//!
+//! The formats of the store are private, so all nodes start once more, as inspectors. Their
+//! instances load and check the states like any successor, but follow no script and change nothing.
+
+use std::time::Duration;
+
+use steadfast_sim::fault::{Episode, ExtendedFault, Start, Target, Trigger};
+use steadfast_sim::{Plan, World};
+
+use super::caller::{self, CALL_MAX, Call};
+use super::driver::{NODE_RECOVERS, are_ready, members, system};
+use super::notes::{Note, Scope, Topic};
+use super::operations;
+use super::plan::STOP_MAX;
+use super::settle::{QUIET_MAX, await_calls};
+
+/// The note at which all nodes stop.
+const LAST_STOP: &str = "the workload has ended";
+
+/// The time within which [`inspect`] returns.
+pub(super) const LENGTH_MAX: Duration = STOP_MAX.saturating_add(QUIET_MAX).saturating_add(CALL_MAX);
+
+/// Returns the last stop. No node returns in time to help another.
+pub(super) fn last_stop() -> Episode {
+    Episode {
+        fault: ExtendedFault::Stop.into(),
+        target: Target::All,
+        start: Start::On {
+            event: Trigger::Note(LAST_STOP.into()),
+            count: 1,
+        },
+        duration: Some(STOP_MAX),
+    }
+}
+
+/// Returns the index of that episode, unless the store cannot survive it or shrinking has removed it.
+pub(super) fn episode(plan: &Plan) -> Option<u32> {
+    let Episode { fault, start, .. } = last_stop();
+    let mut episodes = (0..).zip(&plan.episodes);
+    let found = episodes.find(|(_, it)| it.fault == fault && it.start == start);
+    found.map(|(index, _)| index)
+}
+
+/// Stops all nodes, and starts each actor and account once they have restarted.
+pub(super) async fn inspect(world: &World) {
+    let Some(episode) = episode(world.plan()) else {
+        return;
+    };
+    world.fact(Note::Step(episode));
+    world.note(LAST_STOP);
+    world.sleep(STOP_MAX).await;
+    let nodes = members(world);
+    let is_ready = world.until(QUIET_MAX, || are_ready(world)).await;
+    let Some(system) = system(world, nodes[0]).filter(|_| is_ready) else {
+        let detail = "a node is not ready after the last stop";
+        return world.fact(Scope::Calm.complaint(NODE_RECOVERS, &Topic::LastRound, detail));
+    };
+    caller::start(world, &system, Call::last(operations::INSPECT, 0, &nodes));
+    // Discarded: a call that exceeds this timeout reports that itself.
+    world.within(CALL_MAX, await_calls(world)).await;
+}

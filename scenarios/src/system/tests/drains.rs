@@ -1,0 +1,135 @@
+//! Near misses of the rules for the results of drains.
+
+use super::*;
+use crate::system::drains::DrainResult::{self, Drained, HandoverFailed, NoOtherNode, Undrained};
+use crate::system::drains::{DRAIN_ERROR_HAS_CAUSE as NO_CAUSE, DRAIN_VACATES};
+use crate::system::losses::REPORT_IS_TRUE as FALSE_REPORT;
+use crate::system::notes::{Route, Topic};
+use crate::system::stops::CLEAN_STOP_LOSSLESS as HIDDEN;
+
+fn call(number: u64) -> Topic {
+    Topic::Call(number, "cluster.drain".into(), process(2, 9))
+}
+
+impl Run {
+    /// Begins the drain of a node that is not drained.
+    fn drain(self, node: u32) -> Self {
+        self.note(Note::Begins(Topic::Drain(NodeId(node))))
+            .note(Note::Drains(call(1), NodeId(node)))
+            .note(Note::Draining(call(1), NodeId(node)))
+    }
+
+    fn undrain(self, node: u32) -> Self {
+        self.note(Note::Undrains(call(2), NodeId(node)))
+    }
+
+    fn returns(self, result: DrainResult, spare: &[u32]) -> Self {
+        let spare = spare.iter().copied().map(NodeId).collect();
+        self.note(Note::Drained(call(1), result, spare))
+    }
+
+    fn kill(self) -> Self {
+        self.misbehave("wallets/a")
+            .exit(A, ExitReason::Killed)
+            .report(HOST, "wallets/a", 1, 0)
+    }
+}
+
+#[test]
+fn successful_drain_has_no_loss_unless_its_node_was_the_last_resort() {
+    let lost = |node| Run::start().drain(node).kill();
+    lost(1).returns(Drained, &[2]).ends(HIDDEN);
+    lost(1).returns(Drained, &[]).ends(OK);
+    lost(3).returns(Drained, &[2]).ends(OK);
+    lost(1).undrain(1).returns(Drained, &[2]).ends(OK);
+    lost(1).undrain(3).returns(Drained, &[2]).ends(HIDDEN);
+    let stopping = || lost(1).note(Note::Stops(member(3, 1)));
+    stopping().returns(Drained, &[2, 3]).ends(HIDDEN);
+    stopping().returns(Drained, &[3]).ends(OK);
+}
+
+#[test]
+fn successful_drain_follows_the_exit_of_each_child_that_it_found() {
+    let drain = || Run::start().drain(1);
+    let exited = || drain().exit(A, ExitReason::Normal);
+    let other = process(1, 2);
+    drain().returns(Drained, &[]).ends(DRAIN_VACATES);
+    drain().pause(3).returns(Drained, &[]).ends(DRAIN_VACATES);
+    drain().pause(1).returns(Drained, &[]).ends(OK);
+    exited().returns(Drained, &[]).ends(OK);
+    exited()
+        .spawn(other, "wallets/b")
+        .returns(Drained, &[])
+        .ends(OK);
+    let local = Run::start().note(Note::Serves(other, key("wallets/b")));
+    local
+        .drain(1)
+        .exit(A, ExitReason::Normal)
+        .returns(Drained, &[])
+        .ends(OK);
+}
+
+#[test]
+fn failed_handover_needs_a_loss_of_that_child_during_the_drains_of_that_node() {
+    let fails = |run: Run, child: &str| run.returns(HandoverFailed(child.into()), &[2]);
+    let lost = |node| Run::hostile().drain(node).kill();
+    fails(lost(1), "wallets/a").ends(OK);
+    fails(lost(1), "wallets/b").ends(FALSE_REPORT);
+    fails(lost(3), "wallets/a").ends(FALSE_REPORT);
+    // The write that records an exit may follow the drain's mark, but precedes the next start.
+    let earlier = || Run::start().kill();
+    fails(earlier().drain(1), "wallets/a").ends(OK);
+    fails(
+        earlier().spawn(process(1, 2), "wallets/a").drain(1),
+        "wallets/a",
+    )
+    .ends(FALSE_REPORT);
+    fails(Run::start().pause(1).drain(1), "wallets/a").ends(OK);
+    fails(Run::start().pause(3).drain(1), "wallets/a").ends(FALSE_REPORT);
+    let dropped = Run::hostile()
+        .drain(3)
+        .accept(1, "wallets/a", Route::Send)
+        .kill();
+    fails(dropped.report(HOST, "wallets/a", 0, 1), "wallets/a").ends(OK);
+}
+
+#[test]
+fn missing_host_needs_a_child_that_fails_or_the_lack_of_a_spare_node() {
+    let drain = || Run::start().spawn(process(3, 1), "wallets/b").drain(1);
+    let fails = |run: Run, spare: &[u32]| run.returns(NoOtherNode("wallets/a".into()), spare);
+    fails(drain(), &[3]).ends(NO_CAUSE);
+    fails(drain(), &[]).ends(OK);
+    fails(drain(), &[2]).ends(OK);
+    fails(drain().note(Note::Stops(member(3, 1))), &[3]).ends(OK);
+    fails(drain().note(Note::Stops(member(2, 1))), &[3]).ends(NO_CAUSE);
+    fails(drain().misbehave("wallets/a"), &[3]).ends(OK);
+    fails(drain().misbehave("wallets/b"), &[3]).ends(NO_CAUSE);
+}
+
+#[test]
+fn cancelled_drain_needs_an_overlapping_undrain_of_its_node() {
+    let fails = |run: Run, node| run.returns(Undrained(NodeId(node)), &[]);
+    let undrained = || Run::start().undrain(1).note(Note::Undrained(call(2)));
+    fails(Run::start().drain(1).undrain(1), 1).ends(OK);
+    fails(Run::start().drain(1).undrain(1), 2).ends(NO_CAUSE);
+    fails(Run::start().drain(1).undrain(2), 1).ends(NO_CAUSE);
+    fails(Run::start().undrain(1).drain(1), 1).ends(OK);
+    fails(undrained().drain(1), 1).ends(NO_CAUSE);
+    fails(undrained().pause(2).drain(1), 1).ends(OK);
+    fails(Run::start().pause(2).drain(1), 1).ends(NO_CAUSE);
+}
+
+#[test]
+fn drain_counts_as_able_to_fail_only_if_another_result_is_rejected() {
+    let succeeds = |run: Run| run.exit(A, ExitReason::Normal).returns(Drained, &[2]);
+    let drain = |node| Run::start().drain(node);
+    let lossless = "a successful drain has lost nothing";
+    assert_eq!(succeeds(drain(1)).share(lossless), (1, 1));
+    assert_eq!(succeeds(drain(3)).share(lossless), (0, 1));
+    assert_eq!(succeeds(drain(3)).share(DRAIN_RULE), (1, 1));
+    assert_eq!(succeeds(drain(3).undrain(3)).share(DRAIN_RULE), (0, 1));
+    assert_eq!(
+        succeeds(drain(1).undrain(1).pause(1)).share(DRAIN_RULE),
+        (0, 1)
+    );
+}
