@@ -121,7 +121,7 @@ async fn respond(
     let response = response.ok()??;
     let len = encoded_len(&response);
     let is_large = match metadata {
-        Some(_) => len > transport.small_len_max(),
+        Some(_) => len > transport.small_len_max,
         None => len > runtime.payload_len_max() - ENVELOPE_LEN_MAX,
     };
     // A member applies the proposal itself, which is faster than a transfer. A read is

@@ -33,7 +33,7 @@ struct Link {
 /// The congestion state of the links to other nodes.
 #[derive(Clone)]
 pub(crate) struct Links {
-    pub(crate) bounds: Bounds,
+    bounds: Bounds,
     links: Arc<Mutex<SortedMap<NodeId, Link>>>,
 }
 

@@ -85,6 +85,9 @@ pub(crate) struct Transport {
     identity: Identity,
     table: Arc<Mutex<PeerTable>>,
     pub(crate) links: Links,
+    /// The size of the largest message that is sent without a window. It is fixed for a run, because
+    /// a caller relies on it to know that a request takes one round trip.
+    pub(crate) small_len_max: usize,
     buffers: Arc<Mutex<MessageBuffers>>,
 }
 
@@ -95,6 +98,10 @@ impl Transport {
         identity: Identity,
         options: &RaftOptions,
     ) -> Self {
+        let bounds = Bounds::new(options.heartbeat, options.election);
+        let small_len_max = node
+            .runtime()
+            .tuned("store.small_message", bounds.small(), 256);
         Self {
             node,
             requester,
@@ -102,7 +109,8 @@ impl Transport {
             election: options.election,
             identity,
             table: Arc::default(),
-            links: Links::new(Bounds::new(options.heartbeat, options.election)),
+            links: Links::new(bounds),
+            small_len_max,
             buffers: Arc::default(),
         }
     }
@@ -273,12 +281,6 @@ impl Transport {
         }
     }
 
-    /// Returns the size of the largest message that is sent without a window.
-    pub(crate) fn small_len_max(&self) -> usize {
-        let usual = self.links.bounds.small();
-        self.node.runtime().tuned("store.small_message", usual, 256)
-    }
-
     /// Sends a request of any size. `limit` is the time that the peer has to respond. Large
     /// messages take longer, for as long as their transfer makes progress.
     pub(crate) async fn call(
@@ -289,7 +291,7 @@ impl Transport {
         limit: Duration,
     ) -> Result<Envelope, RequestError> {
         let mut message = encode(request);
-        let is_small = message.len() <= self.small_len_max();
+        let is_small = message.len() <= self.small_len_max;
         let is_append = matches!(request, Request::Append(_));
         if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
             return self.send_as_chunk(peer, &message, metadata, limit).await;
