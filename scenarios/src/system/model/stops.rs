@@ -141,7 +141,7 @@ async fn start_and_stop(
         failed => return Ok(Outcome::of(&failed)),
     };
     if is_unattended {
-        // `ended` reports the reason.
+        // Discarded: `ended` reports the reason.
         drop(system.supervisor()?.ended().await);
     }
     let ended = match select(signal, pin!(system.ended())).await {
@@ -268,8 +268,7 @@ pub(super) async fn run(world: &World, client: &Context, rng: &mut Rng) -> Check
     if !kills_components && !is_overtaken {
         expect_eq!("the order of a stop", stage.stopped, stop.order)?;
         let took = world.time().saturating_sub(ends_at);
-        // A spawned actor whose `stop` hook fails is removed after its first backoff.
-        expect_duration("the duration of a stop", took, stop.duration, ms(110))?;
+        expect_duration("the duration of a stop", took, stop.duration, ms(10))?;
     }
     if ending == Ending::FailedStart && !uses_run {
         // A failed start leaves the node usable.
