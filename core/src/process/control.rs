@@ -3,6 +3,7 @@
 
 use std::any::Any;
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,8 +14,8 @@ use super::signal::{MonitorRef, Signal};
 use crate::collections::SortedMap;
 use crate::failure::InterruptFlag;
 use crate::label::Label;
-use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
+use crate::runtime::{AnyRuntime, BoxFuture};
 use crate::sync::{Mutex, register_waker};
 use crate::types::{ExitReason, ProcessId};
 
@@ -62,6 +63,10 @@ pub(super) struct UnreadExit {
     pub(super) reason: ExitReason,
 }
 
+/// A future that the task of a process polls beside its body, and that may kill the process. It is
+/// dropped with that task.
+pub(super) type Watchdog = BoxFuture<'static, Infallible>;
+
 struct State {
     /// Whether the process was killed. This overrides `exit`, whichever came first.
     is_killed: bool,
@@ -78,6 +83,8 @@ struct State {
     // Separate from `task`, because a body may poll its signals with its own waker.
     receiver: Option<Waker>,
     task: Option<Waker>,
+    /// The watchdog, until the task has taken it.
+    watchdog: Option<Watchdog>,
 }
 
 pub(crate) struct Control {
@@ -103,6 +110,7 @@ impl Control {
                 start,
                 receiver: None,
                 task: None,
+                watchdog: None,
             }),
             may_have_signal: AtomicBool::new(false),
             interrupted: Arc::new(AtomicBool::new(false)),
@@ -131,15 +139,29 @@ impl Control {
     }
 
     /// Returns the reason if the process must exit, and registers `waker` for changes. A kill
-    /// takes precedence over any other exit reason.
-    pub(super) fn pending_exit(&self, waker: &Waker) -> Option<ExitReason> {
+    /// takes precedence over any other exit reason. Sets `watchdog` if it is `None`.
+    pub(super) fn pending_exit(
+        &self,
+        waker: &Waker,
+        watchdog: &mut Option<Watchdog>,
+    ) -> Option<ExitReason> {
         let mut state = self.state.lock();
+        if watchdog.is_none() {
+            *watchdog = state.watchdog.take();
+        }
         register_waker(&mut state.task, waker);
         if state.is_killed {
             Some(ExitReason::Killed)
         } else {
             state.exit.clone()
         }
+    }
+
+    /// Sets the watchdog, unless the process has one. Returns the task to wake.
+    pub(super) fn set_watchdog(&self, watchdog: Watchdog) -> Option<Waker> {
+        let mut state = self.state.lock();
+        state.watchdog.get_or_insert(watchdog);
+        state.task.take()
     }
 
     pub(super) fn kill(&self) -> Option<Waker> {

@@ -4,11 +4,9 @@ use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::context::ProcessSpec;
-use super::node::{Node, SpawnError};
+use super::node::Node;
 use super::table::Watcher;
 use crate::collections::SortedSet;
-use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::audit::{Concern, ExtendedEvidence};
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Timestamp, timeout};
@@ -141,8 +139,6 @@ struct State {
     /// The killed top-level processes that have yet to be reported.
     overdue: Vec<Overdue>,
     hook: Option<Weak<dyn StopHook>>,
-    /// The process that [`Node::stop_with_timer`] has last spawned.
-    timer: Option<ProcessId>,
 }
 
 /// The stop of one node.
@@ -284,7 +280,7 @@ impl Node {
                 stop.state.lock().progress.is_final = true;
                 let exited = self.watch(root, Watcher::Stop);
                 if let Some(caller) = self.calling_descendant(root) {
-                    self.stop_with_timer(root, limit);
+                    self.stop_with_watchdog(root, limit);
                     // The exit signal ends any other caller. This one would wait for itself.
                     if caller.traps_exits {
                         return (Completion::Deferred, stop.state.lock().progress.loss);
@@ -307,20 +303,17 @@ impl Node {
         })
     }
 
-    /// Stops a top-level process for a caller that may not outlive it. The limit is enforced by a
-    /// child of that process, which therefore exits with it.
-    fn stop_with_timer(&self, root: ProcessId, limit: Duration) {
-        let timer = self.stopping().state.lock().timer;
-        if !timer.is_some_and(|timer| self.is_descendant(timer, root)) {
-            let mut spec = ProcessSpec::new("stop_limit");
-            spec.system = Some(true);
-            let node = self.clone();
-            let body = |_| async move { node.enforce(root, limit, pending::<()>()).await };
-            match self.spawn(Some(root), spec, None, body) {
-                Ok((timer, _)) => self.stopping().state.lock().timer = Some(timer),
-                Err(SpawnError::ParentEnding) => {}
-                Err(error) => self.failure(error).report(Severity::Warning),
-            }
+    /// Stops a top-level process for a caller that may not outlive it, and therefore cannot enforce
+    /// the limit.
+    fn stop_with_watchdog(&self, root: ProcessId, limit: Duration) {
+        let node = self.clone();
+        let watchdog = Box::pin(async move {
+            node.enforce(root, limit, pending::<()>()).await;
+            pending().await
+        });
+        let control = self.table().entry(root).map(|entry| entry.control.clone());
+        if let Some(task) = control.and_then(|control| control.set_watchdog(watchdog)) {
+            task.wake();
         }
         self.exit(root, &ExitReason::SHUTDOWN);
     }
@@ -335,8 +328,7 @@ impl Node {
             }
             wait = stop.extension(self.runtime().now(), limit);
         }
-        let timer = stop.state.lock().timer;
-        let remaining = self.table().leaves(root, timer).take(LISTED_MAX).collect();
+        let remaining = self.table().leaves(root).take(LISTED_MAX).collect();
         stop.record_timeout(self.path(root).map(|path| Overdue {
             path,
             limit,
@@ -372,7 +364,7 @@ struct ExitOnDrop<'a> {
 impl Drop for ExitOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(root) = self.root {
-            self.node.stop_with_timer(root, self.limit);
+            self.node.stop_with_watchdog(root, self.limit);
         }
     }
 }

@@ -172,16 +172,10 @@ impl Table {
         self.entries.get(&process)
     }
 
-    /// Returns the paths of the descendants of `root` that have no children, newest first,
-    /// without `except`.
-    pub(super) fn leaves(
-        &self,
-        root: ProcessId,
-        except: Option<ProcessId>,
-    ) -> impl Iterator<Item = Label> {
+    /// Returns the paths of the descendants of `root` that have no children, newest first.
+    pub(super) fn leaves(&self, root: ProcessId) -> impl Iterator<Item = Label> {
         let entries = self.entries.iter().rev();
         entries
-            .filter(move |(id, _)| Some(**id) != except)
             .filter(move |(id, entry)| {
                 entry.children.is_empty() && self.locate(**id, root).is_some()
             })

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker, ready};
 
-use super::control::Control;
+use super::control::{Control, Watchdog};
 use super::current::PollGuard;
 use super::node::Node;
 use super::panic_location;
@@ -42,6 +42,7 @@ pub(super) struct ProcessTask {
     process: ProcessId,
     control: Arc<Control>,
     stage: Stage,
+    watchdog: Option<Watchdog>,
     /// The source location of the panic, if known.
     location: Option<Box<str>>,
 }
@@ -53,6 +54,7 @@ impl ProcessTask {
             process,
             control,
             stage: Stage::Running(body),
+            watchdog: None,
             location: None,
         }
     }
@@ -118,12 +120,20 @@ impl ProcessTask {
 /// Polls a body, unless an exit signal has terminated its process.
 fn poll_body(
     body: &mut Body,
+    watchdog: &mut Option<Watchdog>,
     node: &Node,
     process: ProcessId,
     control: &Control,
     context: &mut Context<'_>,
 ) -> Poll<BodyEnd> {
-    if let Some(reason) = control.pending_exit(context.waker()) {
+    let mut exit = control.pending_exit(context.waker(), watchdog);
+    if exit.is_none()
+        && let Some(future) = watchdog
+    {
+        let Poll::Pending = future.as_mut().poll(context);
+        exit = control.pending_exit(context.waker(), watchdog);
+    }
+    if let Some(reason) = exit {
         return Poll::Ready(BodyEnd::Terminated(reason));
     }
     let poll = || {
@@ -161,7 +171,14 @@ impl Future for ProcessTask {
         let this = &mut *self;
         let is_childless = match &mut this.stage {
             Stage::Running(body) => {
-                let polled = poll_body(body, &this.node, this.process, &this.control, context);
+                let polled = poll_body(
+                    body,
+                    &mut this.watchdog,
+                    &this.node,
+                    this.process,
+                    &this.control,
+                    context,
+                );
                 this.end_body(ready!(polled));
                 this.node.attest(FailureEvidence::BodyEnded(this.process));
                 this.node.begin_exit(this.process, context.waker())
