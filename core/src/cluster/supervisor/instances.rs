@@ -76,7 +76,8 @@ impl Instance {
             directory: settings.directory.clone(),
             fence: Fence::of_instance(key, stored),
             was_interrupted: stored.record.extension.was_interrupted
-                || hosts.interrupted.contains(key),
+                || hosts.interrupted.contains(key)
+                || hosts.is_truncated,
             state: stored.record.state.clone(),
             mailbox: child_type.mailbox,
         };

@@ -42,6 +42,8 @@ pub(super) struct Hosts {
     /// The actors that have an [`interrupted_key`](super::record::interrupted_key). A start needs
     /// them as of its record, as it does the hosts.
     pub(super) interrupted: SortedSet<Key>,
+    /// Whether a read has reached its limit, so that any actor may be missing from `interrupted`.
+    pub(super) is_truncated: bool,
     offers: SortedMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
 }

@@ -28,7 +28,10 @@ const DRAINED: &str = "steadfast-cluster/drained/";
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
 /// The prefix of `TYPE/NAME` of an actor whose record was deleted after an interruption. It stands in
 /// for [`RecordExtension::was_interrupted`] until an instance hands over. The value is empty.
-const INTERRUPTED: &str = "steadfast-cluster/interrupted/";
+///
+/// It is no longer than [`CHILDREN`], so that a valid name has a valid key. It sorts last, so that a
+/// truncated read of [`all_but_children`] omits only these keys.
+const INTERRUPTED: &str = "steadfast-cluster/unsaved/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";
 /// The prefix of an actor type that has states in a `CheckpointStore`. The value is empty.
@@ -117,6 +120,11 @@ impl StoredRecord {
 }
 
 impl Record {
+    /// Returns `true` unless the last instance is known to have handed over.
+    pub(super) const fn may_be_interrupted(&self) -> bool {
+        self.extension.was_interrupted || self.owner.is_some()
+    }
+
     pub(super) fn new(state: Value) -> Self {
         Self {
             phase: Phase::Active,

@@ -91,7 +91,7 @@ async fn read(
         .transact(Transaction::of(reads.chain([hosts])));
     let done = done.await.map_err(RefreshFailed)?;
     if let Some(hosts) = done.readings().last() {
-        directory.change(|view| view.learn_hosts(done.revision, &hosts.entries));
+        directory.change(|view| view.learn_hosts(done.revision, hosts));
     }
     Ok(done)
 }

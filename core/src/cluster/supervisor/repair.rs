@@ -10,7 +10,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::directory::Directory;
+use super::directory::{Directory, batch_len_max};
 use super::record::{self, Record, StoredRecord};
 use super::requests::{Requests, revived};
 use super::states::{Fence, Survey};
@@ -66,7 +66,7 @@ impl Hold {
             let mut record = revived(&stored);
             record.starts += 1;
             record.extension.is_recalled = record.owner.is_some();
-            record.extension.was_interrupted |= record.owner.is_some();
+            record.extension.was_interrupted = record.may_be_interrupted();
             record.extension.refused = directory.view.lock().hosts.leases().collect();
             record.extension.problem = Some("its state is being repaired".into());
             let Some(revision) = requests.replace(key, &stored, Some(&record)).await? else {
@@ -206,6 +206,28 @@ impl Directory {
         Ok((count, view.watched_at()))
     }
 
+    /// Marks the actors of a type that no node has, unless their last instance has handed over.
+    async fn mark_interrupted(
+        &self,
+        actor_type: &Label,
+        deadline: &Deadline<'_>,
+    ) -> Result<(), ChildError> {
+        let marks: Vec<_> = {
+            let view = self.view.lock();
+            let records = view.records_of(actor_type, "");
+            let interrupted = records.filter(|(_, stored)| stored.record.may_be_interrupted());
+            interrupted
+                .map(|(key, _)| record::interrupted_key(key))
+                .collect()
+        };
+        for batch in marks.chunks(batch_len_max(self.store())) {
+            let puts = Transaction::of(batch.iter().map(|mark| Operation::put(mark, "")));
+            let store = self.store().within(deadline.remaining());
+            store.transact_with_reserve(Reserve::Records, puts).await?;
+        }
+        Ok(())
+    }
+
     /// Deletes the records of a type that no node has, together with `states`. Returns the number
     /// of each.
     pub(crate) async fn retire(
@@ -216,17 +238,20 @@ impl Directory {
     ) -> Result<(usize, usize), RetireError> {
         let all = Key::new(actor_type, "");
         let records = KeyRange::prefix(record::child_key(&all));
-        let marks = KeyRange::prefix(record::interrupted_key(&all));
-        let states = states.map(|states| [states, marks]);
+        let keeps_states = states.is_none() || self.view.lock().external.contains(actor_type);
+        let marks = (!keeps_states).then(|| KeyRange::prefix(record::interrupted_key(&all)));
         let mut deadline = Deadline::new(self.runtime(), limit);
         loop {
             let (_, seen) = self.count_retired(actor_type)?;
+            if keeps_states {
+                self.mark_interrupted(actor_type, &deadline).await?;
+            }
             let unchanged =
                 |range| Compare::new(range, Relation::Less, Operand::ModRevision(seen.next()));
             let checked = [KeyRange::prefix(record::HOSTS), records.clone()];
-            let deleted = std::iter::once(records.clone()).chain(states.iter().flatten().cloned());
-            let delete =
-                Transaction::when(checked.map(unchanged)).then(deleted.map(Operation::Delete));
+            let deleted = [Some(records.clone()), states.clone(), marks.clone()];
+            let deleted = deleted.into_iter().flatten().map(Operation::Delete);
+            let delete = Transaction::when(checked.map(unchanged)).then(deleted);
             let store = self.store().within(deadline.remaining());
             let done = store.transact_with_reserve(Reserve::Records, delete).await;
             let done = done.map_err(ChildError::from)?;

@@ -203,7 +203,7 @@ impl<'a> Requests<'a> {
                     child_type.map_or(found.state.is_empty(), |it| it.kind().is_on_demand);
                 let mut operations = vec![Operation::delete(record::child_key(key))];
                 // An owner has lost its lease.
-                if is_actor && (found.extension.was_interrupted || found.owner.is_some()) {
+                if is_actor && found.may_be_interrupted() {
                     operations.push(Operation::put(record::interrupted_key(key), ""));
                 }
                 self.if_unchanged(key, &stored, operations).await?;

@@ -10,7 +10,7 @@ use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::{NodeId, Timestamp};
-use crate::store::{Entry, Revision};
+use crate::store::{Entry, Reading, Revision};
 use crate::types::Key;
 
 /// The number of children to activate or to fetch beyond which senders must retry.
@@ -153,14 +153,15 @@ impl View {
     }
 
     /// Adds the keys other than children, as a transaction has shown them.
-    pub(super) fn learn_hosts(&mut self, at: Revision, entries: &[Entry]) {
+    pub(super) fn learn_hosts(&mut self, at: Revision, reading: &Reading) {
         let (known_at, known) = self.newest_hosts();
         if at <= known_at {
             return;
         }
         let known = known.clone();
         let mut hosts = Hosts::default();
-        for entry in entries {
+        hosts.is_truncated = reading.more;
+        for entry in &reading.entries {
             apply_to_hosts(&mut hosts, &entry.key, Some(entry));
             self.external.extend(record::parse_external_key(&entry.key));
         }
