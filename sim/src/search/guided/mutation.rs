@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use steadfast::__private::collections::CompactSort;
 
-use crate::fault::{Episode, Fault, Start};
+use crate::fault::{Episode, Fault, Start, Trigger};
 use crate::plan::{Key, Plan};
 
 /// Maximum number of mutations per plan.
@@ -53,6 +53,14 @@ fn is_same_kind(a: Fault, b: Fault) -> bool {
     match (a.extended(), b.extended()) {
         (Some(a), Some(b)) => discriminant(&a) == discriminant(&b),
         _ => discriminant(&a.decode()) == discriminant(&b.decode()),
+    }
+}
+
+/// Returns the note at which an episode starts, if it is a step of the scenario's driver.
+fn step(episode: &Episode) -> Option<&Trigger> {
+    match &episode.start {
+        Start::On { event, .. } => matches!(event, Trigger::Note(_)).then_some(event),
+        Start::At(_) => None,
     }
 }
 
@@ -107,7 +115,9 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     let mut episode = episodes[index].clone();
     let fault = episode.fault;
     let is_alike = |other: &Episode| is_same_kind(other.fault, fault);
-    let alike = Vec::from_iter(original.iter().filter(|other| is_alike(other)));
+    // The driver is prepared for the target and duration of a step only at that step.
+    let is_bound = |other: &&Episode| is_alike(other) && step(other) == step(&episodes[index]);
+    let alike = Vec::from_iter(original.iter().filter(is_bound));
     let mut changed = episodes.clone();
     let change = match key.with_text("change").below(6) {
         0 => EpisodeChange::Retarget,
