@@ -5,7 +5,7 @@ use std::fmt::Display;
 use steadfast::cluster::{ChildError, Rejection, RemoteError};
 use steadfast::coordination::{BarrierError, CloseError, ReleaseError};
 use steadfast::registry::RegistryError;
-use steadfast::store::{LeaseError, TransferError};
+use steadfast::store::{ChangeMembersError, LeaseError, TransferError, Unavailable};
 use steadfast::supervision::{
     RestartChildError, RestartGroupError, StopError, SupervisorCallError,
 };
@@ -120,6 +120,11 @@ expected! {
     BarrierError => |error| {
         !matches!(error, BarrierError::Count { .. } | BarrierError::Corrupt { .. })
     };
+    // Only a disk error makes a member fail.
+    ChangeMembersError => |error| !matches!(
+        error,
+        ChangeMembersError::Unavailable(Unavailable::Failed { .. } | Unavailable::Restored { .. })
+    );
     ChildError => |error| matches!(
         error,
         ChildError::AlreadyStarted(_)

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::{RaftOptions, RaftStore};
+use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{PlanAction, Rng, actions, cues};
+use crate::common::{Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
-    AdminCall, CRASH, CUT, ClusterAdmin, Load, QuorumProgress, Replicas, SAFETY, boot_replica,
-    scripted,
+    AdminCall, CRASH, CUT, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas, SAFETY,
+    boot_replica, scripted,
 };
 
 type Nodes = BTreeSet<NodeId>;
@@ -252,6 +252,7 @@ impl Operator<'_> {
         let Some((id, leader, status)) = admin.leader() else {
             return;
         };
+        let calls = LeaderCalls::new(self.world, id, &leader);
         if status.changing_to.is_none() {
             self.settled.clone_from(&status.voters);
         }
@@ -266,21 +267,27 @@ impl Operator<'_> {
             Action::ChangeAndRevert => Some(&self.settled),
             Action::RemoveNode => {
                 let removal = leader.remove_node(step.node, TIMEOUT);
-                return self.call(removal, AdminCall::Removed(step.node)).await;
+                let confirmation = AdminCall::Removed(step.node);
+                return self
+                    .call(&calls, "remove_node", removal, confirmation)
+                    .await;
             }
             Action::TransferLeadership if id == step.node => return,
             Action::TransferLeadership => {
                 self.world.fact(AdminCall::Transfers);
                 let transfer = leader.transfer_lead(step.node, TIMEOUT);
-                return self.call(transfer, AdminCall::Transferred(step.node)).await;
+                let confirmation = AdminCall::Transferred(step.node);
+                return self
+                    .call(&calls, "transfer_lead", transfer, confirmation)
+                    .await;
             }
         };
 
         for node in &(&voters - &status.voters) - &status.learners {
-            admin.add_learner(&leader, node).await;
+            calls.add_learner(node).await;
         }
         self.world.note(REQUEST);
-        self.change(&leader, &voters, step.timeout).await;
+        self.change(&calls, &voters, step.timeout).await;
         if let Some(voters) = follow_up {
             self.follow_up(voters).await;
         }
@@ -291,27 +298,36 @@ impl Operator<'_> {
         let deadline = self.world.time() + TIMEOUT * 2;
         let mut is_noted = false;
         while self.world.time() < deadline {
-            if let Some((_, leader, status)) = ClusterAdmin::new(self.world).leader() {
+            if let Some((id, leader, status)) = ClusterAdmin::new(self.world).leader() {
                 if status.changing_to.is_none() {
                     return;
                 }
                 if !std::mem::replace(&mut is_noted, true) {
                     self.world.note(FOLLOW_UP);
                 }
-                self.change(&leader, voters, TIMEOUT).await;
+                let calls = LeaderCalls::new(self.world, id, &leader);
+                self.change(&calls, voters, TIMEOUT).await;
             }
             self.world.sleep(Duration::from_millis(20)).await;
         }
     }
 
-    async fn change(&self, leader: &RaftStore<SimRuntime>, voters: &Nodes, timeout: Duration) {
-        let change = leader.change_voters(voters.clone(), timeout);
-        self.call(change, AdminCall::Changed(voters.clone())).await;
+    async fn change(&self, calls: &LeaderCalls<'_>, voters: &Nodes, timeout: Duration) {
+        let change = calls.replica.change_voters(voters.clone(), timeout);
+        let confirmation = AdminCall::Changed(voters.clone());
+        self.call(calls, "change_voters", change, confirmation)
+            .await;
     }
 
-    /// Awaits a call, which never returns if its node crashes, and notes its success.
-    async fn call<E>(&self, call: impl Future<Output = Result<(), E>>, confirmation: AdminCall) {
-        if let Some(Ok(())) = self.world.within(TIMEOUT * 2, call).await {
+    /// Awaits a call and notes its success, whose effect [`QuorumProgress`] checks.
+    async fn call<E: Expected>(
+        &self,
+        calls: &LeaderCalls<'_>,
+        name: &str,
+        call: impl Future<Output = Result<(), E>>,
+        confirmation: AdminCall,
+    ) {
+        if calls.check(name, TIMEOUT * 2, call, |_| true).await {
             self.world.fact(confirmation);
         }
     }

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::{RaftStatus, RaftStore};
+use steadfast_sim::fault::Fault;
 use steadfast_sim::{SimRuntime, World};
 
-use crate::common::{Checks as _, Handles, actions};
+use crate::common::{Checks as _, Expected, Handles, WITHIN_TIMEOUT, actions, require};
 
 /// Timeout of one membership change. A change that times out may still be in progress when
 /// the next one is requested.
@@ -50,6 +51,90 @@ pub(crate) async fn transfer_lead(
     }
 }
 
+/// The checked calls to one incarnation of a leader.
+pub(crate) struct LeaderCalls<'a> {
+    world: &'a World,
+    node: NodeId,
+    incarnation: Option<Incarnation>,
+    pub(crate) replica: &'a Replica,
+}
+
+impl<'a> LeaderCalls<'a> {
+    /// `replica` must belong to the running incarnation of `node`.
+    pub(crate) fn new(world: &'a World, node: NodeId, replica: &'a Replica) -> Self {
+        Self {
+            world,
+            node,
+            incarnation: world.incarnation(node),
+            replica,
+        }
+    }
+
+    /// Returns whether a call may overrun its timeout: the leader has crashed, or the plan has a
+    /// fault that may delay its timers.
+    fn may_overrun(&self) -> bool {
+        let mut faults = self.world.plan().episodes.iter().map(|it| it.fault);
+        !self.world.is_up(self.node)
+            || self.world.incarnation(self.node) != self.incarnation
+            || faults.any(|it| !matches!(it, Fault::Crash { .. } | Fault::Cut { .. }))
+    }
+
+    /// Awaits a call that must return `within` that time, and returns whether it has succeeded.
+    /// `holds` tests the leader's status after a success.
+    pub(crate) async fn check<E: Expected>(
+        &self,
+        name: &str,
+        within: Duration,
+        call: impl Future<Output = Result<(), E>>,
+        holds: impl FnOnce(RaftStatus) -> bool,
+    ) -> bool {
+        let Some(result) = self.world.within(within, call).await else {
+            let detail = || {
+                format!(
+                    "`{name}` on {} has not returned within {within:?}",
+                    self.node
+                )
+            };
+            self.world
+                .enforce(require(self.may_overrun(), WITHIN_TIMEOUT, detail));
+            return false;
+        };
+        self.world
+            .check(name, &result, |()| self.replica.status().is_none_or(holds));
+        result.is_ok()
+    }
+
+    /// Requests a learner.
+    pub(crate) async fn add_learner(&self, node: NodeId) {
+        let call = self.replica.add_learner(node, TIMEOUT);
+        let is_member = |it: RaftStatus| {
+            let mut members = it.voters.iter().chain(&it.learners);
+            members.any(|member| *member == node)
+                || it.changing_to.is_some_and(|to| to.contains(&node))
+        };
+        self.check("add_learner", TIMEOUT + SLACK, call, is_member)
+            .await;
+    }
+
+    /// Requests these voters, and returns whether the change was confirmed.
+    async fn change_voters(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let call = self.replica.change_voters(voters.iter().copied(), TIMEOUT);
+        // A removed leader does not receive the last entry, and a node that joins may be promoted
+        // while the unchanged voters are committed.
+        let is_unchanged = self.replica.status().is_some_and(|it| it.voters == *voters);
+        let holds =
+            |it: RaftStatus| it.voters == *voters || is_unchanged || !voters.contains(&self.node);
+        let done = self
+            .check("change_voters", TIMEOUT + SLACK, call, holds)
+            .await;
+        if done {
+            let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
+            self.world.note(format!("voters: {}", voters.join(" ")));
+        }
+        done
+    }
+}
+
 /// Changes the membership of a replicated store through its current leader.
 pub(crate) struct ClusterAdmin<'a> {
     world: &'a World,
@@ -78,10 +163,11 @@ impl<'a> ClusterAdmin<'a> {
         let Some((leader, replica, status)) = self.leader() else {
             return;
         };
+        let calls = LeaderCalls::new(self.world, leader, &replica);
         let mut voters = status.voters;
         match change {
             Change::AddLearner => {
-                self.add_learner(&replica, node).await;
+                calls.add_learner(node).await;
                 return;
             }
             Change::TransferLeadership => {
@@ -93,41 +179,21 @@ impl<'a> ClusterAdmin<'a> {
             Change::RemoveLeader => voters.remove(&leader),
         };
         if !voters.is_empty() {
-            self.change_voters(&replica, &voters).await;
+            calls.change_voters(&voters).await;
         }
-    }
-
-    /// Requests that the leader add a learner. Returns whether that was confirmed.
-    pub(crate) async fn add_learner(&self, leader: &Replica, node: NodeId) -> bool {
-        let added = self
-            .world
-            .within(TIMEOUT + SLACK, leader.add_learner(node, TIMEOUT));
-        added.await.is_some_and(|added| added.is_ok())
-    }
-
-    /// Requests that the leader change the voters to `voters`. Returns whether the change
-    /// was confirmed.
-    async fn change_voters(&self, leader: &Replica, voters: &BTreeSet<NodeId>) -> bool {
-        let change = leader.change_voters(voters.iter().copied(), TIMEOUT);
-        let changed = self.world.within(TIMEOUT + SLACK, change).await;
-        let done = changed.is_some_and(|changed| changed.is_ok());
-        if done {
-            let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
-            self.world.note(format!("voters: {}", voters.join(" ")));
-        }
-        done
     }
 
     /// Changes the voters to `voters`, retrying until the change is confirmed.
     pub(crate) async fn force_voters(&self, voters: &BTreeSet<NodeId>) {
         loop {
-            if let Some((_, replica, status)) = self.leader() {
+            if let Some((leader, replica, status)) = self.leader() {
+                let calls = LeaderCalls::new(self.world, leader, &replica);
                 for node in voters {
                     if !status.voters.contains(node) && !status.learners.contains(node) {
-                        self.add_learner(&replica, *node).await;
+                        calls.add_learner(*node).await;
                     }
                 }
-                if self.change_voters(&replica, voters).await {
+                if calls.change_voters(voters).await {
                     return;
                 }
             }
