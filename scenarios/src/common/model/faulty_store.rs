@@ -62,8 +62,8 @@ struct State {
     watchers: Vec<Waker>,
     down_until: Duration,
     rejected: u32,
-    /// The backoff of a call that has had every failed request so far, and the time when it ends.
-    /// No call backs off for longer.
+    /// The backoff of a call that has had every failed request since the last reset, and the time
+    /// when it ends. No call backs off for longer.
     backoff: Duration,
     backoff_until: Duration,
     late: Vec<Transaction>,
@@ -176,6 +176,11 @@ impl FaultyStore {
             poll();
         }
         self.heal()
+    }
+
+    /// Resets the backoff that [`Self::settle`] allows for. No call may be pending.
+    pub(crate) fn reset_backoff(&self) {
+        self.state.lock().backoff = Duration::ZERO;
     }
 
     /// Returns the scheduled faults that have occurred since the store was last healed.

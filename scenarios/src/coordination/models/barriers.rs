@@ -318,6 +318,7 @@ async fn run(world: World, context: Context) -> Checked {
             Action::DeliverLate => model.store.deliver_late().await,
         }
         model.store.settle(SETTLED, || ()).await?;
+        model.store.reset_backoff();
     }
     Ok(())
 }

@@ -284,7 +284,13 @@ impl Model {
         }
         let (guard, request) = entry.map(|entry| (entry.guard, entry.request)).unzip();
         let request = if let Some(Some(guard)) = &guard {
-            promptly(&self.world, "the news of a loss", SETTLED, guard.lost()).await?;
+            promptly(
+                &self.world,
+                "the detection of a loss",
+                SETTLED,
+                guard.lost(),
+            )
+            .await?;
             guard.expect_ended().await?;
             None
         } else {
@@ -314,7 +320,13 @@ impl Model {
         self.store.inner.delete(KeyRange::key(key)).await?;
         let is_detected = rng.chance(0.3);
         if is_detected {
-            let cause = promptly(&self.world, "the news of a loss", SETTLED, guard.lost()).await?;
+            let cause = promptly(
+                &self.world,
+                "the detection of a loss",
+                SETTLED,
+                guard.lost(),
+            )
+            .await?;
             expect_eq!("the cause of a loss", cause, LossCause::Removed)?;
         }
         self.store.arm_random_fault(rng);
@@ -384,7 +396,7 @@ impl Model {
         expect_eq!("the resumed term", resumed.term(), leadership.term())?;
         promptly(
             &self.world,
-            "the news of a takeover",
+            "the detection of a takeover",
             SETTLED,
             former.lost(),
         )
@@ -543,6 +555,9 @@ async fn run(world: World, context: Context) -> Checked {
     for (action, mut rng) in WORKLOAD.steps(&world)? {
         model.perform(action, &mut rng).await?;
         model.settle_and_compare().await?;
+        if model.queue.iter().all(|entry| entry.guard.is_some()) {
+            model.store.reset_backoff();
+        }
     }
     Ok(())
 }
