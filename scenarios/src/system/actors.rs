@@ -17,7 +17,7 @@ use super::ledger::{ledger, member, simulator};
 use super::messages::{Ticket, announce, check_handled, check_sent, next_id};
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{Stamp, check_order, run_shape};
-use super::scripts::{Clerk, STATE_LEN_MAX, Script, Step, padding};
+use super::scripts::{Clerk, HEALTHY_LEN_MAX, Script, Step, padding};
 use super::settings::is_second_release;
 use crate::common::{Handles, invariants};
 
@@ -210,7 +210,7 @@ impl Actor for Wallet {
 
     async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         // A state that fits is stored before this hook.
-        if self.state.padding.len() as u64 <= STATE_LEN_MAX * 3 / 4 {
+        if self.state.padding.len() as u64 <= HEALTHY_LEN_MAX {
             history::update(context, History::store_last);
         }
         self.run(&self.script(context).stop, context).await?;

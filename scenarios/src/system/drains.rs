@@ -16,7 +16,7 @@ use super::stops::CLEAN_STOP_LOSSLESS;
 
 crate::common::invariants! {
     pub(super) DRAIN_VACATES = "a_drain_vacates_its_node":
-        "a drain succeeds only after the instances on its node have exited";
+        "a drain succeeds only after the children on its node have exited and started elsewhere";
     pub(super) DRAIN_ERROR_HAS_CAUSE = "a_failed_drain_has_its_cause":
         "a drain fails only for the cause that its error names";
 }
@@ -95,6 +95,14 @@ impl Drains {
         }
     }
 
+    /// Counts the drains that have no result to check: their requests have failed, timed out or
+    /// been cancelled.
+    pub(super) fn finish(&self, case: &mut Case<'_>) {
+        for _ in self.running.values() {
+            case.count(DRAIN_RULE, false);
+        }
+    }
+
     fn check(
         &self,
         call: &Topic,
@@ -124,13 +132,13 @@ impl Drains {
                 || has_accident && self.undrained.contains(&node),
             since_undrain: case.disturbances.since(since),
         };
-        let objection = facts.objection(result);
+        let violation = facts.violation(result);
         let shares = facts.shares(result, &drain.found);
         for (rule, is_strict) in shares {
             case.count(rule, is_strict);
         }
-        if let Some((invariant, remark)) = objection {
-            let detail = format!("{call}, of {node}, ends as {result:?}, but {remark}");
+        if let Some((invariant, reason)) = violation {
+            let detail = format!("{call}, of {node}, ends as {result:?}, but {reason}");
             case.violated(invariant, detail, Some(Subject::Node(node)));
         }
     }
@@ -150,14 +158,19 @@ struct Facts<'a> {
 
 impl Facts<'_> {
     /// Returns the invariant that a result violates, and the reason.
-    fn objection(&self, result: &DrainResult) -> Option<(&'static str, String)> {
+    fn violation(&self, result: &DrainResult) -> Option<(&'static str, String)> {
         let Self { node, losses, .. } = *self;
         match result {
             DrainResult::Drained => {
                 let mut marked = self.must_hand_over.iter();
-                if let Some(process) = marked.find(|it| losses.is_state_reported(**it)) {
-                    let remark = format!("the state of {process} is lost");
-                    return Some((CLEAN_STOP_LOSSLESS, remark));
+                if let Some(process) = marked.find(|it| losses.has_lost_work(**it)) {
+                    let reason = format!("{process} has lost its state or messages");
+                    return Some((CLEAN_STOP_LOSSLESS, reason));
+                }
+                let mut marked = self.must_hand_over.iter();
+                if let Some(process) = marked.find(|it| losses.is_migrating(**it)) {
+                    let reason = format!("{process} has no successor on another node");
+                    return Some((DRAIN_VACATES, reason));
                 }
                 let running = losses.children_on(node);
                 let process = self.must_exit.iter().find(|it| running.contains(it))?;
@@ -172,30 +185,27 @@ impl Facts<'_> {
             DrainResult::NoOtherNode(child) => {
                 let has_cause = !self.has_other_host
                     || self.case.programs.includes_child(child)
-                    || losses.was_interrupted(child);
-                let remark = || "that child is healthy, and another node can run it".into();
-                (!has_cause).then(|| (DRAIN_ERROR_HAS_CAUSE, remark()))
+                    || losses.was_interrupted(child, node);
+                let reason = || "that child is healthy, and another node can run it".into();
+                (!has_cause).then(|| (DRAIN_ERROR_HAS_CAUSE, reason()))
             }
             DrainResult::Undrained(named) => {
                 let has_cause = *named == node && self.may_be_undrained;
-                let remark = || "no undrain of its node has overlapped it".into();
-                (!has_cause).then(|| (DRAIN_ERROR_HAS_CAUSE, remark()))
+                let reason = || "no undrain of its node has overlapped it".into();
+                (!has_cause).then(|| (DRAIN_ERROR_HAS_CAUSE, reason()))
             }
         }
     }
 
     /// Returns whether each rule could have failed. To find that out, it tries the other results that
-    /// concern this node and the children that the drain has found there.
+    /// concern the children that the drain has found on its node.
     fn shares(&self, result: &DrainResult, found: &[ProcessId]) -> Vec<(&'static str, bool)> {
-        let rejects = |result: DrainResult| self.objection(&result).is_some();
+        let rejects = |result: DrainResult| self.violation(&result).is_some();
         let children = Vec::from_iter(found.iter().filter_map(|it| self.losses.name(*it)));
         let rejects_some = |error: fn(Label) -> _| children.iter().cloned().map(error).any(rejects);
         let rejects_loss = rejects_some(DrainResult::HandoverFailed);
         let rejects_stay = rejects_some(DrainResult::NoOtherNode);
-        let rejects_other = rejects(DrainResult::Drained)
-            || rejects(DrainResult::Undrained(self.node))
-            || rejects_loss
-            || rejects_stay;
+        let rejects_other = rejects(DrainResult::Drained) || rejects_loss || rejects_stay;
         let can_fail =
             rejects_other || *result == DrainResult::Drained && !self.must_exit.is_empty();
         let mut shares = vec![(DRAIN_RULE, can_fail)];

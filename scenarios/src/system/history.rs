@@ -73,7 +73,7 @@ pub(super) enum Repair {
 /// The history of one cluster actor.
 #[derive(Debug, Clone, Default)]
 pub(super) struct History {
-    /// The token of its latest instance, and that instance.
+    /// The token and the process of its latest instance.
     token: Option<FencingToken>,
     pub(super) process: Option<ProcessId>,
     /// The number of deposits that a caller knows to have a checkpoint.
@@ -83,11 +83,11 @@ pub(super) struct History {
     /// The earlier states that the store may have instead, from the last one that was certainly
     /// stored. A state in the middle of a handler is among them only if it had a checkpoint.
     earlier: Vec<State>,
-    /// The number of changes since that instance began its latest handler.
+    /// The number of changes since its latest instance began its last handler.
     changes: usize,
     /// The last instance that ran after its successor had started, and the number of such steps.
     pub(super) stale: Option<(ProcessId, u64)>,
-    /// Whether it has yet to run its `stop` hook.
+    /// Whether its latest instance has yet to run its `stop` hook.
     pub(super) awaits_stop: bool,
     pub(super) repair: Repair,
 }
@@ -128,7 +128,7 @@ impl History {
     }
 
     /// Returns the invariant that the next instance violates if it starts with this state.
-    pub(super) fn objection(&self, state: &State, resumed: Resumed) -> Option<&'static str> {
+    pub(super) fn violation(&self, state: &State, resumed: Resumed) -> Option<&'static str> {
         let Balances { saved, total } = state.balances;
         let is_complete = *state == self.last && !self.awaits_stop;
         if self.is_deleted(state) {
@@ -212,7 +212,7 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, state: &State) {
     };
     let key = context.key().to_owned();
     ledger.lock().wallets.insert(key, history);
-    if let Some(invariant) = before.objection(state, resumed) {
+    if let Some(invariant) = before.violation(state, resumed) {
         complain(context, Scope::Always, invariant, &detail());
     }
     let Some(previous) = before.process else {

@@ -108,7 +108,8 @@ impl Incidents {
             on, concerns, what, ..
         } = &incident;
         let is_warning = incident.severity == Severity::Warning;
-        let is_of_identity = is_warning && what.starts_with("the file `identity`");
+        // The warning has no subject, and is the first of its incarnation.
+        let is_of_identity = is_warning && concerns.is_empty();
         if self
             .unclaimed
             .take_if(|it| it == on && is_of_identity)

@@ -9,11 +9,13 @@ use steadfast_sim::fault::{Episode, ExtendedFault, Start, Target, Trigger};
 use steadfast_sim::{Plan, World};
 
 use super::caller::{self, CALL_MAX, Call};
-use super::driver::{NODE_RECOVERS, are_ready, members, system};
-use super::notes::{Note, Scope, Topic};
+use super::driver::{are_ready, members, system};
+use super::ledger::Ledger;
+use super::notes::Note;
 use super::operations;
 use super::plan::STOP_MAX;
 use super::settle::{QUIET_MAX, await_calls};
+use crate::common::Mutex;
 
 /// The note at which all nodes stop.
 const LAST_STOP: &str = "the workload has ended";
@@ -50,13 +52,27 @@ pub(super) async fn inspect(world: &World) {
     world.fact(Note::Step(episode));
     world.note(LAST_STOP);
     world.sleep(STOP_MAX).await;
-    let nodes = members(world);
-    let is_ready = world.until(QUIET_MAX, || are_ready(world)).await;
-    let Some(system) = system(world, nodes[0]).filter(|_| is_ready) else {
+    // From here on, only a new disturbance explains a failure. The last stop itself is an accident
+    // for etcd, and so explains the error of each single call.
+    world.fact(Note::Settling);
+    if !world.until(QUIET_MAX, || are_ready(world)).await {
         let detail = "a node is not ready after the last stop";
-        return world.fact(Scope::Calm.complaint(NODE_RECOVERS, &Topic::LastRound, detail));
-    };
-    caller::start(world, &system, Call::last(operations::INSPECT, 0, &nodes));
-    // Discarded: a call that exceeds this timeout reports that itself.
-    world.within(CALL_MAX, await_calls(world)).await;
+        return world.fact(Note::Unsettled(detail.to_owned()));
+    }
+    if world.within(CALL_MAX, load_states(world)).await.is_none() {
+        let detail = "the stored states do not load after the last stop";
+        world.fact(Note::Unsettled(detail.to_owned()));
+    }
+}
+
+/// Repeats the call that starts each actor and account until it has succeeded.
+async fn load_states(world: &World) {
+    let ledger = world.shared_state::<Mutex<Ledger>>();
+    let nodes = members(world);
+    while !ledger.lock().is_inspected {
+        if let Some(system) = system(world, nodes[0]) {
+            caller::start(world, &system, Call::last(operations::INSPECT, 0, &nodes));
+        }
+        await_calls(world).await;
+    }
 }

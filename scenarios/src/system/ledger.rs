@@ -34,6 +34,8 @@ pub(super) struct Ledger {
     pub(super) handled: SortedMap<u64, Vec<u64>>,
     /// The healthy cluster children, by name.
     pub(super) accounts: SortedMap<String, Account>,
+    /// Those of them that a call starts in order to stop them.
+    pub(super) short_lived: SortedSet<String>,
     /// The cluster actors, by key.
     pub(super) wallets: SortedMap<String, History>,
     /// The latest instance of each local actor that has a key.
@@ -61,6 +63,8 @@ pub(super) struct Ledger {
     pub(super) has_ended: bool,
     /// The incarnations that have started since then, to check the stored states.
     pub(super) inspectors: SortedSet<Member>,
+    /// Whether they have loaded all states.
+    pub(super) is_inspected: bool,
     /// The number of changes that wallets have made in order to revert them.
     pub(super) marks: u64,
     /// The number of instances of the child that always fails.
@@ -100,13 +104,17 @@ impl Ledger {
         handled.push(stamp.number);
     }
 
+    /// Returns whether any incarnation of a node has been ready, so that it has the store's data.
+    pub(super) fn has_been_ready(&self, node: NodeId) -> bool {
+        self.ready.iter().any(|it| it.node == node)
+    }
+
     /// Returns the nodes that have been ready and are certainly not drained, with their drains so far.
     pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
         let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));
         let undrained = all.filter(|(_, drains)| drains.is_none_or(|it| it.is_undone));
-        let has_been_ready = |node| self.ready.iter().any(|it| it.node == node);
         undrained
-            .filter(|(node, _)| has_been_ready(*node))
+            .filter(|(node, _)| self.has_been_ready(*node))
             .collect()
     }
 

@@ -68,8 +68,14 @@ struct Instance {
     has_crashed: bool,
     /// Whether a report of lost messages concerns it.
     has_dropped: bool,
-    /// Whether it had a successor before the current drains of its node, and no report since.
-    precedes_drain: bool,
+    /// Whether such a report is certainly of its mailbox, and not of an expired cast.
+    has_dropped_mail: bool,
+    /// The node of the previous instance of its name.
+    came_from: Option<NodeId>,
+    /// The nodes before whose current drains it had a successor, with no report since.
+    precedes_drains_of: SortedSet<NodeId>,
+    /// Whether its child was stopped, so that it has left no state.
+    is_deleted: bool,
     /// The states that the store was allowed to have after it, if that was checked.
     expected: Option<Expected>,
     /// The changes that its successor lacks, and whether those are only its last handler's.
@@ -122,6 +128,8 @@ pub(super) struct Losses {
     latest: SortedMap<(Member, Label), ProcessId>,
     /// The latest instance of each name on any node.
     newest: SortedMap<String, ProcessId>,
+    /// The instance of each name that has left a drained node, until one starts on another.
+    migrating: SortedMap<String, ProcessId>,
     inspectors: SortedSet<Member>,
     /// The number of messages that were reported as lost, for each name that has any report.
     reported: SortedMap<Label, usize>,
@@ -188,16 +196,24 @@ impl Losses {
             }
             // After an accident, the child may be created once more.
             Note::Deleted(process) if !case.disturbances.current().has(Cause::Accident) => {
-                self.update(*process, |it| it.expected = Some(Expected::Last));
+                self.update(*process, |it| it.is_deleted = true);
             }
             Note::Inspects(member) => self.inspectors.extend([*member]),
-            Note::Begins(Topic::Drain(node)) => {
-                for (process, it) in self.instances.iter_mut().filter(|it| it.0.node == *node) {
-                    it.precedes_drain = self.newest.get(&it.name) != Some(process);
-                }
+            Note::Begins(Topic::Drain(node)) => self.begin_drains(*node),
+            Note::Migrates(process) => {
+                let name = self.instances.get(process).map(|it| it.name.clone());
+                self.migrating.extend(name.map(|name| (name, *process)));
             }
             Note::Stops(member) | Note::StartFails(member) => self.stopping.extend([*member]),
             _ => {}
+        }
+    }
+
+    fn begin_drains(&mut self, node: NodeId) {
+        for (process, instance) in &mut self.instances {
+            if self.newest.get(&instance.name) != Some(process) {
+                instance.precedes_drains_of.insert(node);
+            }
         }
     }
 
@@ -208,8 +224,11 @@ impl Losses {
     }
 
     pub(super) fn started(&mut self, process: ProcessId, name: Label) {
-        self.instances.entry(process).or_default().name = name.to_string();
-        self.newest.insert(name.to_string(), process);
+        let previous = self.newest.insert(name.to_string(), process);
+        let instance = self.instances.entry(process).or_default();
+        instance.name = name.to_string();
+        instance.came_from = previous.map(|it| it.node);
+        (self.migrating).retain(|child, last| **child != *name || last.node == process.node);
         self.latest.insert((member_of(process), name), process);
     }
 
@@ -274,31 +293,46 @@ impl Losses {
         Some(self.instances.get(&process)?.name.as_str().into())
     }
 
-    pub(super) fn is_state_reported(&self, process: ProcessId) -> bool {
+    /// Returns whether the loss of an instance's state, or of messages in its mailbox, is reported.
+    pub(super) fn has_lost_work(&self, process: ProcessId) -> bool {
         let instance = self.instances.get(&process);
-        instance.is_some_and(|it| it.is_state_reported)
+        instance.is_some_and(|it| it.is_state_reported || it.has_dropped_mail)
     }
 
-    fn instances_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (NodeId, &'a Instance)> {
-        let own = self.instances.iter().filter(move |(_, it)| it.name == name);
+    /// Returns whether an instance has left a drained node, and has no successor on another.
+    pub(super) fn is_migrating(&self, process: ProcessId) -> bool {
+        self.migrating.values().any(|it| *it == process)
+    }
+
+    /// Returns the instances of a child that do not precede the current drains of a node, and their
+    /// hosts.
+    fn during_drains<'a>(
+        &'a self,
+        name: &'a str,
+        node: NodeId,
+    ) -> impl Iterator<Item = (NodeId, &'a Instance)> {
+        let own = (self.instances.iter())
+            .filter(move |(_, it)| it.name == name && !it.precedes_drains_of.contains(&node));
         own.map(|(process, it)| (process.node, it))
     }
 
     /// Returns whether a child has a loss that may fail the current drains of a node: one on that
     /// node, or messages that a failed start on another has dropped.
     pub(super) fn has_loss(&self, name: &str, node: NodeId) -> bool {
-        self.instances_of(name).any(|(host, it)| {
+        self.during_drains(name, node).any(|(host, it)| {
             if host != node {
-                return it.has_dropped && it.is_interrupted();
+                // The first instance after the move may fail before its start is recorded.
+                let is_arriving = !it.has_work || it.came_from == Some(node);
+                return is_arriving && it.has_dropped && it.is_interrupted();
             }
-            let has_loss =
-                it.is_reported || it.has_dropped || it.is_interrupted() || it.has_crashed;
-            has_loss && !it.precedes_drain
+            it.is_reported || it.has_dropped || it.is_interrupted() || it.has_crashed
         })
     }
 
-    pub(super) fn was_interrupted(&self, name: &str) -> bool {
-        self.instances_of(name).any(|(_, it)| it.is_interrupted())
+    /// Returns whether a child has failed or was killed during the current drains of a node.
+    pub(super) fn was_interrupted(&self, name: &str, node: NodeId) -> bool {
+        self.during_drains(name, node)
+            .any(|(_, it)| it.is_interrupted())
     }
 
     fn unhandled<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Message> {
@@ -363,10 +397,13 @@ impl Losses {
             (is_real, has_cause)
         };
         complain(report, &name, (is_real, has_cause), case);
+        // Each expired cast has a report of its own, which names the child.
+        let casts_max = usize::from(matches!(report.subject, Concern::Child(_)));
         if let Some(process) = process {
             self.update(process, |it| {
                 it.has_dropped |= report.messages > 0;
-                it.precedes_drain = false;
+                it.has_dropped_mail |= report.messages > casts_max;
+                it.precedes_drains_of.clear();
             });
         }
         if let Some(process) = process.filter(|_| !is_cast) {
@@ -428,7 +465,7 @@ impl Losses {
                 continue;
             }
             case.count(INSTANCE_RULE, !instance.has_crashed);
-            if !instance.is_local {
+            if !instance.is_local && !instance.is_deleted {
                 case.count(STATE_RULE, instance.expected.is_some());
                 case.count(
                     "a stored state is the last one",
@@ -462,7 +499,7 @@ fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), cas
         messages,
         ..
     } = report;
-    let (invariant, remark) = if !is_real {
+    let (invariant, reason) = if !is_real {
         (REPORT_IS_TRUE, "the workload knows of no such loss")
     } else if has_cause {
         return;
@@ -474,8 +511,8 @@ fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), cas
         (LOSS_NEEDS_FAULT, "no accident affects it")
     };
     let detail = match states + messages {
-        0 => format!("{name} has failed or was killed on {by}; {remark}"),
-        _ => format!("{by} has lost {states} states and {messages} messages of {name}; {remark}"),
+        0 => format!("{name} has failed or was killed on {by}; {reason}"),
+        _ => format!("{by} has lost {states} states and {messages} messages of {name}; {reason}"),
     };
     let subject = Subject::Name(format!("{CHILDREN}{name}").into());
     case.violated(invariant, detail, Some(subject));

@@ -215,6 +215,8 @@ pub(super) enum Note {
     CallsOthers(ProcessId),
     /// It has completed its `stop` hook or its body.
     Finishes(ProcessId),
+    /// Its child is never stopped, and must leave a node that is drained in its own view.
+    Migrates(ProcessId),
     /// Its successor has started.
     Resumes(ProcessId, Expected),
     /// Its child was stopped, and a call has checked that the store no longer has it.

@@ -304,6 +304,7 @@ impl Checker for Oracle {
         let (rules, mut case) = self.split();
         rules.incidents.check(None, &mut case);
         rules.losses.finish(&mut case);
+        rules.drains.finish(&mut case);
         rules.failovers.finish(&mut case);
         self.flush(findings);
         let mut total = self.total.lock();

@@ -231,13 +231,18 @@ impl Message for Ping {
     const NAME: &str = "ping";
 }
 
+/// Unlike `common::Order`, this distinguishes a repetition from a reordering, which a revoked lease
+/// permits.
 pub(super) fn check_order(context: &Context, stamp: Stamp) {
     let ledger = ledger(context);
     let (last, is_repeated) = {
         let mut ledger = ledger.lock();
-        let handled = ledger.handled.entry(stamp.call).or_default();
+        let handled = ledger
+            .handled
+            .get(&stamp.call)
+            .map_or(&[][..], Vec::as_slice);
         let before = (handled.last().copied(), handled.contains(&stamp.number));
-        handled.push(stamp.number);
+        ledger.record_handled(stamp);
         before
     };
     if is_repeated || last > Some(stamp.number) {
@@ -404,6 +409,11 @@ pub(super) async fn account(
         account.returned = Some(child.state);
     });
     simulator(&context).fact(Note::Finishes(context.id()));
+    // A host that releases a child before it has seen the drain does not make the drain wait for it.
+    let is_drained = cluster.drained().contains(&context.id().node);
+    if is_drained && !ledger(&context).lock().short_lived.contains(&name) {
+        simulator(&context).fact(Note::Migrates(context.id()));
+    }
     Ok(child.state)
 }
 

@@ -18,15 +18,24 @@ invariants! {
         "a bootstrap succeeds on an empty disk, and returns the cluster's ID as an error on any other";
 }
 
+/// The nodes that bootstrap the store. All others join it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Founders {
+    /// All nodes that are listed in the configuration.
+    Listed,
+    /// This number of the first nodes.
+    First(u32),
+    /// The first node, with a call before its system starts.
+    Explicit,
+}
+
 pub(super) struct Roles {
     nodes: u32,
     /// The node that never votes, because of its own setting.
     pub(super) learner: Option<NodeId>,
     /// The value of `voters`, as the number of the first nodes.
     voters: Option<u32>,
-    /// The number of the first nodes that bootstrap the store, if the others join it. Zero if the
-    /// first node does so before it starts.
-    founders: Option<u32>,
+    founders: Founders,
     election: Option<Duration>,
 }
 
@@ -41,12 +50,19 @@ impl Roles {
         let voters = some_nodes(Variation::Voters);
         // The session TTL suffices only for timeouts up to the default.
         let election = |mut rng: Rng| Duration::from_millis(rng.one_of(&[100, 150]));
-        let founders = some_nodes(Variation::Join).map(|count| count.min(voters.unwrap_or(count)));
+        let founders = match (
+            some_nodes(Variation::Bootstrap),
+            some_nodes(Variation::Join),
+        ) {
+            (Some(_), _) => Founders::Explicit,
+            (None, Some(count)) => Founders::First(count.min(voters.unwrap_or(count))),
+            (None, None) => Founders::Listed,
+        };
         Self {
             nodes,
             learner: has_learner.then_some(NodeId(nodes)),
             voters,
-            founders: some_nodes(Variation::Bootstrap).map(|_| 0).or(founders),
+            founders,
             election: of(Variation::Election).map(election),
         }
     }
@@ -59,7 +75,7 @@ impl Roles {
 
     /// Returns whether some voters are promoted only after their start.
     pub(super) const fn has_promotions(&self) -> bool {
-        self.founders.is_some()
+        !matches!(self.founders, Founders::Listed)
     }
 
     /// Bootstraps the store of the first node, if the plan does that explicitly. On a node that has
@@ -67,8 +83,8 @@ impl Roles {
     pub(super) async fn bootstrap(&self, runtime: &SimRuntime) {
         let node = runtime.node();
         let ledger = runtime.shared_state::<Mutex<Ledger>>();
-        let has_data = ledger.lock().ready.iter().any(|it| it.node == node);
-        if self.founders != Some(0) || node != NodeId(1) && !has_data {
+        let has_data = ledger.lock().has_been_ready(node);
+        if self.founders != Founders::Explicit || node != NodeId(1) && !has_data {
             return;
         }
         let result = RaftStore::bootstrap(runtime, &RaftOptions::new([node])).await;
@@ -98,9 +114,9 @@ impl Roles {
         builder = builder.nodes(listed);
         let mut voters = self.voters;
         match self.founders {
-            Some(founders) if node.0 <= founders && !has_data => voters = Some(founders),
-            Some(_) => builder = builder.join(),
-            None => {}
+            Founders::First(count) if node.0 <= count && !has_data => voters = Some(count),
+            Founders::First(_) | Founders::Explicit => builder = builder.join(),
+            Founders::Listed => {}
         }
         if self.learner == Some(node) {
             builder = builder.learner();

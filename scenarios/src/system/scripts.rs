@@ -11,7 +11,13 @@ use super::programs::Shape;
 use crate::common::Rng;
 
 /// The size limit of an actor's state, according to `docs/actors.md`.
-pub(super) const STATE_LEN_MAX: u64 = 128 << 10;
+const STATE_LEN_MAX: u64 = 128 << 10;
+
+/// The size of a healthy actor's state at most. The library warns from 80% of the limit.
+pub(super) const HEALTHY_LEN_MAX: u64 = STATE_LEN_MAX * 3 / 4;
+
+/// The time that a step takes at most, unless its script is slow.
+const QUICK: Duration = Duration::from_millis(50);
 
 /// The share of a limit that a healthy actor uses at most. The rest covers its calls.
 const HEALTHY_SHARE: f64 = 0.7;
@@ -70,6 +76,8 @@ pub(super) struct Script {
     pub(super) rejection_delay: Duration,
     /// Whether it fails or exceeds a limit, so that it may lose work.
     pub(super) misbehaves: bool,
+    /// Whether it had slow steps before it was calmed.
+    pub(super) was_slow: bool,
 }
 
 impl Script {
@@ -126,8 +134,28 @@ impl Script {
     pub(super) fn calm(&mut self) {
         *self = Self {
             misbehaves: self.misbehaves,
+            was_slow: self.may_take_long(),
             ..Self::default()
         };
+    }
+
+    /// Returns whether its actor may delay a handover by more than a few quick steps.
+    pub(super) fn may_take_long(&self) -> bool {
+        let handlers = self.messages.iter().chain([&self.start, &self.stop]);
+        let is_slow = |step: &Step| match *step {
+            Step::Work(time) | Step::SetTimer(time) => time > QUICK,
+            Step::Repeat(count, pace) => pace * count > QUICK,
+            // The peer may have to start, or to move itself.
+            Step::CallPeer | Step::Grow(_) => true,
+            Step::Tip
+            | Step::Deposit
+            | Step::CallLocal
+            | Step::Spawn(_)
+            | Step::Passivate
+            | Step::Fail
+            | Step::FailOn(_) => false,
+        };
+        self.misbehaves || self.was_slow || handlers.flatten().any(is_slow)
     }
 
     /// Returns whether it keeps to the limits in `docs/lifecycle.md` and `docs/actors.md`.
@@ -143,8 +171,7 @@ impl Script {
                     Step::Work(duration) => time += duration,
                     Step::Repeat(count, pace) => to_itself += pace * count,
                     Step::Spawn(shape) if !shape.is_harmless() => return false,
-                    // It is warned about from 80%.
-                    Step::Grow(len) if len > STATE_LEN_MAX * 3 / 4 => return false,
+                    Step::Grow(len) if len > HEALTHY_LEN_MAX => return false,
                     Step::Fail | Step::FailOn(_) => return false,
                     Step::Tip
                     | Step::Deposit
@@ -184,7 +211,7 @@ fn draw_step(
         let time = if is_slow && rng.chance(0.5) {
             around(rng, bounds.stop_limit, may_fail)
         } else {
-            Duration::from_millis(rng.one_of(&[1, 10, 50]))
+            rng.one_of(&[QUICK / 50, QUICK / 5, QUICK])
         };
         let is_stored = !bounds.is_local && place != Place::Start;
         return match rng.between(0, 13) {
@@ -196,7 +223,11 @@ fn draw_step(
             8 if place != Place::Stop => Step::Repeat(20, time / 20),
             9 if place != Place::Stop => Step::SetTimer(time / 4),
             10 if is_stored && bounds.may_grow && is_slow => {
-                let len_max = STATE_LEN_MAX * if may_fail { 8 } else { 3 } / 4;
+                let len_max = if may_fail {
+                    STATE_LEN_MAX * 2
+                } else {
+                    HEALTHY_LEN_MAX
+                };
                 Step::Grow(rng.between(STATE_LEN_MAX / 2, len_max))
             }
             11 if is_stored && place == Place::Handler => Step::Passivate,

@@ -258,11 +258,11 @@ impl Settings {
         }
         let mut builder = System::from_config(self.config.clone()).id(member.node.0);
         if plan.topology.nodes > 1 || self.engine == Engine::Raft {
-            let has_data = ledger.lock().ready.iter().any(|it| it.node == member.node);
+            let has_data = ledger.lock().has_been_ready(member.node);
             builder = self.roles.configure(builder, member.node, has_data);
         }
         if let Some(retries) = self.retries_given_up {
-            builder = builder.child_type(give_up::child_type(retries));
+            builder = give_up::child_types(retries).fold(builder, SystemBuilder::child_type);
         }
         builder
             .names(NAMES)

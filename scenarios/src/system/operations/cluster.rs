@@ -29,6 +29,7 @@ use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
     Stamp, echo_name,
 };
+use crate::system::scripts::Script;
 use crate::system::settings::Deployment;
 
 super::operations! {
@@ -136,9 +137,8 @@ pub(super) async fn inspect(caller: &mut Caller) -> Outcome {
         } else {
             ACCOUNTS
         };
-        // Only the child of a single call may have been stopped. Any other that is missing is
-        // created again, and then lacks its balance.
-        let is_kept = name == SINGLETON || FLAKY.contains(&&**name) || name.parse::<u64>().is_ok();
+        // A kept child that is missing is created again, and then lacks its balance.
+        let is_kept = !caller.ledger.lock().short_lived.contains(name);
         if is_kept
             || (cluster
                 .find_child(child_type, &**name, caller.limit)
@@ -149,7 +149,9 @@ pub(super) async fn inspect(caller: &mut Caller) -> Outcome {
             address.process(CALL_MAX / 3).await?;
         }
     }
-    actor::audit(caller).await
+    actor::audit(caller).await?;
+    caller.ledger.lock().is_inspected = true;
+    Ok(())
 }
 
 pub(super) async fn give_up(caller: &mut Caller) -> Outcome {
@@ -292,6 +294,7 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
 pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let name = caller.own_name();
     let limit = caller.limit;
+    caller.ledger.lock().short_lived.insert(name.clone());
     let address = healthy(caller, ACCOUNTS, &name).await?;
     let process = ClusterAddress::process(&address, limit).await?;
     let runtime = simulator(&caller.context);
@@ -385,8 +388,10 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     }
     caller.note(Note::Drains(caller.topic.clone(), node));
     let may_take_long = |child: &ClusterChild| {
-        let is_scripted = caller.ledger.lock().scripts.contains_key(&*child.name);
-        child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_scripted)
+        let ledger = caller.ledger.lock();
+        let script = ledger.scripts.get(&*child.name);
+        let is_slow = script.is_some_and(Script::may_take_long);
+        child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_slow)
     };
     let had_slow_child = cluster.children().iter().any(may_take_long);
     let mut is_unmarked = is_undrained && !cluster.drained().contains(&node);

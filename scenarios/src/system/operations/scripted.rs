@@ -17,7 +17,7 @@ use crate::system::disturbances::Cause;
 use crate::system::history::{CHECKPOINT_DURABLE, Repair, STATE_INTACT};
 use crate::system::notes::{Note, Route, Scope};
 use crate::system::programs::Kill;
-use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
+use crate::system::scripts::{Bounds, HEALTHY_LEN_MAX, Script, Step};
 use crate::system::settings::{Deployment, SMALL_QUOTA};
 
 super::operations! {
@@ -249,7 +249,7 @@ pub(super) async fn convert(caller: &mut Caller) -> Outcome {
 /// Passivates actors whose states need half to twice the quota and its reserve, and deletes them.
 pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
     caller.note(Note::Disturbs(Cause::Restart));
-    let len = STATE_LEN_MAX * 3 / 4;
+    let len = HEALTHY_LEN_MAX;
     let fitting = (SMALL_QUOTA as u64 + RESERVE) / len;
     let mut addresses = Vec::new();
     let large = (0..caller.rng.between(fitting / 2, fitting * 2)).map(|_| len);

@@ -99,6 +99,19 @@ fn system_must_settle_unless_a_fault_is_active() {
     };
     gives_up(Run::start().pause(1).heal(1)).ends(NODE_RECOVERS);
     gives_up(Run::start().pause(1)).ends(OK);
+    // The last stop is an accident for etcd, but explains no failure of the inspection.
+    let engine = Engine::Etcd;
+    let etcd = || {
+        Run::start()
+            .note(Note::Store {
+                engine,
+                voters: Vec::new(),
+            })
+            .crash(HOST)
+    };
+    gives_up(etcd().crash(member(2, 1))).ends(NODE_RECOVERS);
+    let late = etcd().note(Note::Settling).crash(member(2, 1));
+    late.note(Note::Unsettled(String::new())).ends(OK);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::system::drains::DrainResult::{self, Drained, HandoverFailed, NoOtherNode, Undrained};
 use crate::system::drains::{DRAIN_ERROR_HAS_CAUSE as NO_CAUSE, DRAIN_VACATES};
 use crate::system::losses::REPORT_IS_TRUE as FALSE_REPORT;
-use crate::system::notes::{Route, Topic};
+use crate::system::notes::{MessageId, Route, Topic};
 use crate::system::stops::CLEAN_STOP_LOSSLESS as HIDDEN;
 
 fn call(number: u64) -> Topic {
@@ -49,6 +49,46 @@ fn successful_drain_has_no_loss_unless_its_node_was_the_last_resort() {
 }
 
 #[test]
+fn successful_drain_drops_no_message_from_a_mailbox() {
+    let drops = |subject, messages| {
+        let run = Run::start().misbehave("wallets/a").drain(1);
+        let run = run.accept(1, "wallets/a", Route::Send);
+        let run = run.accept(2, "wallets/a", Route::FromChild);
+        let run = (messages..2).fold(run, |run, _| run.note(Note::Handles(MessageId(1))));
+        let lost = ExtendedEvidence::Lost {
+            by: HOST,
+            subject,
+            states: 0,
+            messages,
+        };
+        run.exit(A, ExitReason::Normal).extended(&lost)
+    };
+    let child = || Concern::Child(key("wallets/a"));
+    drops(Concern::Process(A), 1)
+        .returns(Drained, &[2])
+        .ends(HIDDEN);
+    drops(Concern::Process(A), 1).returns(Drained, &[]).ends(OK);
+    drops(child(), 2).returns(Drained, &[2]).ends(HIDDEN);
+    // This may be an expired cast.
+    drops(child(), 1).returns(Drained, &[2]).ends(OK);
+}
+
+#[test]
+fn successful_drain_follows_the_start_of_each_migrating_child_on_another_node() {
+    let left = || {
+        Run::start()
+            .drain(1)
+            .note(Note::Migrates(A))
+            .exit(A, ExitReason::Normal)
+    };
+    let starts = |node, name| left().spawn(process(node, 2), name).returns(Drained, &[2]);
+    starts(2, "wallets/a").ends(OK);
+    starts(2, "wallets/b").ends(DRAIN_VACATES);
+    starts(1, "wallets/a").ends(DRAIN_VACATES);
+    left().undrain(1).returns(Drained, &[2]).ends(OK);
+}
+
+#[test]
 fn successful_drain_follows_the_exit_of_each_child_that_it_found() {
     let drain = || Run::start().drain(1);
     let exited = || drain().exit(A, ExitReason::Normal);
@@ -86,11 +126,24 @@ fn failed_handover_needs_a_loss_of_that_child_during_the_drains_of_that_node() {
     .ends(FALSE_REPORT);
     fails(Run::start().pause(1).drain(1), "wallets/a").ends(OK);
     fails(Run::start().pause(3).drain(1), "wallets/a").ends(FALSE_REPORT);
-    let dropped = Run::hostile()
-        .drain(3)
-        .accept(1, "wallets/a", Route::Send)
-        .kill();
-    fails(dropped.report(HOST, "wallets/a", 0, 1), "wallets/a").ends(OK);
+}
+
+#[test]
+fn failed_handover_needs_a_failed_arrival_for_a_loss_on_another_node() {
+    let fails = |run: Run| run.returns(HandoverFailed("wallets/a".into()), &[2]);
+    let drops = |run: Run| {
+        let killed = run.accept(1, "wallets/a", Route::Send).kill();
+        killed.report(HOST, "wallets/a", 0, 1)
+    };
+    fails(drops(Run::start().drain(3))).ends(OK);
+    fails(drops(Run::start().drain(3).note(Note::Works(A)))).ends(FALSE_REPORT);
+    let moved = drops(Run::start()).spawn(process(3, 1), "wallets/a");
+    fails(moved.drain(3)).ends(FALSE_REPORT);
+    for (from, expected) in [(3, OK), (2, FALSE_REPORT)] {
+        let run = Run::start().drain(3).spawn(process(from, 1), "wallets/a");
+        let arrived = run.spawn(A, "wallets/a").note(Note::Works(A));
+        fails(drops(arrived)).ends(expected);
+    }
 }
 
 #[test]
@@ -104,6 +157,12 @@ fn missing_host_needs_a_child_that_fails_or_the_lack_of_a_spare_node() {
     fails(drain().note(Note::Stops(member(2, 1))), &[3]).ends(NO_CAUSE);
     fails(drain().misbehave("wallets/a"), &[3]).ends(OK);
     fails(drain().misbehave("wallets/b"), &[3]).ends(NO_CAUSE);
+    let killed = |run: Run| {
+        run.exit(A, ExitReason::Killed)
+            .spawn(process(2, 1), "wallets/a")
+    };
+    fails(killed(drain()), &[3]).ends(OK);
+    fails(killed(drain()).drain(1), &[3]).ends(NO_CAUSE);
 }
 
 #[test]
@@ -126,8 +185,9 @@ fn drain_counts_as_able_to_fail_only_if_another_result_is_rejected() {
     let lossless = "a successful drain has lost nothing";
     assert_eq!(succeeds(drain(1)).share(lossless), (1, 1));
     assert_eq!(succeeds(drain(3)).share(lossless), (0, 1));
-    assert_eq!(succeeds(drain(3)).share(DRAIN_RULE), (1, 1));
-    assert_eq!(succeeds(drain(3).undrain(3)).share(DRAIN_RULE), (0, 1));
+    assert_eq!(succeeds(drain(1)).share(DRAIN_RULE), (1, 1));
+    assert_eq!(succeeds(drain(3)).share(DRAIN_RULE), (0, 1));
+    assert_eq!(drain(1).share(DRAIN_RULE), (0, 1));
     assert_eq!(
         succeeds(drain(1).undrain(1).pause(1)).share(DRAIN_RULE),
         (0, 1)

@@ -207,8 +207,14 @@ fn nearly_every_stop_and_state_can_fail_its_rule() {
     for (rule, (strict, all)) in shares.iter() {
         println!("{:>3}% of {all:>8}  {rule}", strict * 100 / all);
     }
-    for rule in [RESULT_RULE, INSTANCE_RULE, STATE_RULE, DRAIN_RULE] {
+    // Many drains find an empty node, or have no result.
+    for (rule, percent) in [
+        (RESULT_RULE, 90),
+        (INSTANCE_RULE, 90),
+        (STATE_RULE, 90),
+        (DRAIN_RULE, 30),
+    ] {
         let (strict, all) = shares[&rule];
-        assert!(strict * 10 >= all * 9, "{rule}: {strict} of {all}");
+        assert!(strict * 100 >= all * percent, "{rule}: {strict} of {all}");
     }
 }

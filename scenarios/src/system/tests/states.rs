@@ -38,7 +38,7 @@ fn state_after_a_crash_is_one_that_a_handler_has_left() {
         (state(2, 5, "padding"), Some(IMPOSSIBLE)),
     ] {
         assert_eq!(
-            history().objection(&state, Checkpoint),
+            history().violation(&state, Checkpoint),
             expected,
             "{state:?}"
         );
@@ -50,22 +50,22 @@ fn checkpoint_or_start_rules_out_all_earlier_states() {
     let mut confirmed = history();
     confirmed.store(state(1, 2, "").balances);
     assert_eq!(
-        confirmed.objection(&state(1, 1, ""), Checkpoint),
+        confirmed.violation(&state(1, 1, ""), Checkpoint),
         Some(LOST)
     );
-    assert_eq!(confirmed.objection(&state(1, 2, ""), Checkpoint), None);
+    assert_eq!(confirmed.violation(&state(1, 2, ""), Checkpoint), None);
     confirmed.store_last();
     assert_eq!(
-        confirmed.objection(&state(2, 4, ""), Checkpoint),
+        confirmed.violation(&state(2, 4, ""), Checkpoint),
         Some(LOST)
     );
     // Neither a late write nor a late reply of the earlier instance changes that.
     let mut next = history().resume(state(2, 4, ""));
     next.reach(state(3, 5, ""));
     next.store(state(1, 2, "").balances);
-    assert_eq!(next.objection(&state(2, 4, ""), Checkpoint), None);
+    assert_eq!(next.violation(&state(2, 4, ""), Checkpoint), None);
     assert_eq!(
-        next.objection(&state(2, 5, ""), Checkpoint),
+        next.violation(&state(2, 5, ""), Checkpoint),
         Some(IMPOSSIBLE)
     );
 }
@@ -76,14 +76,14 @@ fn handover_has_exactly_the_state_after_the_stop_hook() {
     let marked = state(2, 5, "mark");
     history.reach(marked.clone());
     history.reach(state(2, 5, ""));
-    assert_eq!(history.objection(&state(2, 5, ""), Handover), None);
-    assert_eq!(history.objection(&marked, Handover), Some(INCOMPLETE));
-    assert_eq!(history.objection(&marked, Checkpoint), None);
+    assert_eq!(history.violation(&state(2, 5, ""), Handover), None);
+    assert_eq!(history.violation(&marked, Handover), Some(INCOMPLETE));
+    assert_eq!(history.violation(&marked, Checkpoint), None);
     history.store_last();
-    assert_eq!(history.objection(&marked, Checkpoint), Some(IMPOSSIBLE));
+    assert_eq!(history.violation(&marked, Checkpoint), Some(IMPOSSIBLE));
     history.awaits_stop = true;
     assert_eq!(
-        history.objection(&state(2, 5, ""), Handover),
+        history.violation(&state(2, 5, ""), Handover),
         Some(INCOMPLETE)
     );
 }
@@ -92,21 +92,21 @@ fn handover_has_exactly_the_state_after_the_stop_hook() {
 fn repair_permits_the_default_state_once() {
     let mut history = history();
     history.repair = Repair::Pending;
-    assert_eq!(history.objection(&State::default(), New), None);
+    assert_eq!(history.violation(&State::default(), New), None);
     assert_eq!(
-        history.objection(&state(1, 3, ""), Checkpoint),
+        history.violation(&state(1, 3, ""), Checkpoint),
         Some(IMPOSSIBLE)
     );
     let kept = history.resume(state(2, 5, ""));
-    assert_eq!(kept.objection(&State::default(), New), None);
+    assert_eq!(kept.violation(&State::default(), New), None);
     let mut deleted = history.resume(State::default());
     assert_eq!(
-        deleted.objection(&state(2, 5, ""), Checkpoint),
+        deleted.violation(&state(2, 5, ""), Checkpoint),
         Some(IMPOSSIBLE)
     );
     deleted.reach(state(1, 1, ""));
     deleted.store_last();
-    assert_eq!(deleted.objection(&State::default(), New), Some(LOST));
+    assert_eq!(deleted.violation(&State::default(), New), Some(LOST));
 }
 
 #[test]
@@ -115,7 +115,8 @@ fn state_counts_as_able_to_fail_only_once_it_is_compared() {
     let works = || Run::start().note(Note::Works(A));
     let resumes = |run: Run, expected| run.note(Note::Resumes(A, expected));
     assert_eq!(works().share(STATE_RULE), (0, 1));
-    assert_eq!(works().note(Note::Deleted(A)).share(STATE_RULE), (1, 1));
+    assert_eq!(works().note(Note::Deleted(A)).share(STATE_RULE), (0, 0));
+    assert_eq!(works().note(Note::Deleted(A)).share(exact), (0, 0));
     assert_eq!(
         works().pause(3).note(Note::Deleted(A)).share(STATE_RULE),
         (0, 1)

@@ -79,7 +79,7 @@ fn explicit_bootstrap_explains_one_warning_of_its_node_about_the_identity() {
     warn(after(HOST)).ends(OK);
     warn(warn(after(HOST))).ends(unexplained);
     warn(after(member(2, 1))).ends(unexplained);
-    after(HOST)
-        .incident(Severity::Warning, "other")
-        .ends(unexplained);
+    warn(after(HOST).about(Concern::Node(NodeId(2)))).ends(unexplained);
+    let error = after(HOST).incident(Severity::Error, "failed");
+    error.ends(crate::system::calm::NO_ERROR);
 }
