@@ -542,6 +542,61 @@ async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -
     Ok(())
 }
 
+/// Replies with the origin of its state. The first `stop` hook of the key `lossy` fails.
+#[derive(Default, Serialize, Deserialize)]
+struct Witness(u64);
+
+impl Actor for Witness {
+    type Message = ();
+    type Reply = String;
+
+    async fn handle(&mut self, (): (), context: &mut ActorContext<Self>) -> ActorResult<String> {
+        self.0 += 1;
+        context.checkpoint();
+        Ok(format!("{:?}", context.resumed()))
+    }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.key() == "lossy" && self.0 == 1 {
+            return Err("requested failure".into());
+        }
+        Ok(())
+    }
+}
+
+impl ClusterActor for Witness {
+    const NAME: &str = "witness";
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> ActorResult {
+    let site = Site::new();
+    let system = site.builder().actors::<Witness>().start().await?;
+    for key in ["clean", "lossy"] {
+        assert_eq!(system.actor::<Witness>(key)?.call(()).await?, "New");
+    }
+    assert!(!system.stop().await);
+
+    let system = site.builder().actors::<Nested>().start().await?;
+    until("both are pending", || {
+        let effects = site.run("actor retire witness").text;
+        effects.contains("currently 2")
+    });
+    site.run("actor retire witness -y")
+        .expect(0, "2 actors and 0");
+    system.stop().await;
+
+    let system = site.builder().actors::<Witness>().start().await?;
+    let clean = system.actor::<Witness>("clean")?;
+    let lossy = system.actor::<Witness>("lossy")?;
+    assert_eq!(clean.call(()).await?, "Handover");
+    assert_eq!(lossy.call(()).await?, "Checkpoint");
+    site.run("child stop witness lossy -y").expect(0, "stopped");
+    assert_eq!(lossy.call(()).await?, "Handover");
+    assert!(system.stop().await);
+    Ok(())
+}
+
 #[test]
 fn offline_commands_warn_of_a_default_name_and_of_other_files() {
     let site = Site::new();

@@ -76,8 +76,7 @@ impl Instance {
             directory: settings.directory.clone(),
             fence: Fence::of_instance(key, stored),
             was_interrupted: stored.record.extension.was_interrupted
-                || hosts.interrupted.contains(key)
-                || hosts.is_truncated,
+                || child_type.kind().is_on_demand && hosts.may_be_marked(key),
             state: stored.record.state.clone(),
             mailbox: child_type.mailbox,
         };

@@ -49,6 +49,11 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
+    /// Returns `true` unless an actor is known not to be in `interrupted`.
+    pub(super) fn may_be_marked(&self, actor: &Key) -> bool {
+        self.is_truncated || self.interrupted.contains(actor)
+    }
+
     /// Replaces or removes a host. Returns `true` if that may change the node of a child.
     pub(super) fn set(&mut self, lease: LeaseId, host: Option<StoredHost>) -> bool {
         let is_added_or_removed = match host {

@@ -215,7 +215,10 @@ impl Directory {
         let marks: Vec<_> = {
             let view = self.view.lock();
             let records = view.records_of(actor_type, "");
-            let interrupted = records.filter(|(_, stored)| stored.record.may_be_interrupted());
+            // A repeated call continues where the last one has timed out.
+            let interrupted = records.filter(|(key, stored)| {
+                stored.record.may_be_interrupted() && !view.hosts.interrupted.contains(*key)
+            });
             interrupted
                 .map(|(key, _)| record::interrupted_key(key))
                 .collect()

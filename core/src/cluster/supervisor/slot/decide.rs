@@ -218,7 +218,7 @@ impl Slot {
         let record = &env.stored?.record;
         let is_interrupted = match self.exit().map(|it| (&it.termination, it.run.has_run)) {
             Some((Termination::Finished | Termination::Stopped(_), _)) => {
-                let is_marked = env.hosts.interrupted.contains(env.key);
+                let is_marked = env.kind.is_on_demand && env.hosts.may_be_marked(env.key);
                 return is_marked.then_some(Interruption::Clear);
             }
             Some((Termination::Interrupted, _) | (Termination::Failed(_), true)) => true,
