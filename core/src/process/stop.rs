@@ -220,7 +220,8 @@ impl Stop {
 
     fn record_timeout(&self, overdue: Option<Overdue>) {
         let mut state = self.state.lock();
-        state.progress.has_timed_out = true;
+        // A watchdog can outlive a cancelled stop of some trees, and must not affect the next one.
+        state.progress.has_timed_out |= state.stage.limit().is_some();
         // Overlapping callers time out together.
         let overdue = overdue.filter(|new| state.overdue.iter().all(|it| it.path != new.path));
         state.overdue.extend(overdue);
