@@ -16,7 +16,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics};
 use crate::store::workload::{
-    Change, ClientBehavior, ClusterAdmin, HISTORY, Recoverable, register_client, with_short_history,
+    Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, Recoverable, register_client,
+    with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
@@ -104,9 +105,11 @@ async fn remove(world: &World, removed: NodeId) {
     for turn in 0_usize.. {
         let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
         if let Some(turn) = turn.checked_rem(replicas.len()) {
-            let done = replicas[turn].1.remove_node(removed, TIMEOUT);
-            let done = world.within(TIMEOUT * 2, done).await;
-            if done.is_some_and(|done| done.is_ok()) {
+            let (node, replica) = &replicas[turn];
+            let removal = replica.remove_node(removed, TIMEOUT);
+            let calls = LeaderCalls::new(world, *node, replica);
+            // A follower's status can lag behind the removal.
+            if calls.check("remove_node", TIMEOUT, removal, |_| true).await {
                 return;
             }
         }

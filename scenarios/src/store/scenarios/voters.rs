@@ -269,7 +269,7 @@ impl Operator<'_> {
                 let removal = leader.remove_node(step.node, TIMEOUT);
                 let confirmation = AdminCall::Removed(step.node);
                 return self
-                    .call(&calls, "remove_node", removal, confirmation)
+                    .call(&calls, "remove_node", TIMEOUT, removal, confirmation)
                     .await;
             }
             Action::TransferLeadership if id == step.node => return,
@@ -278,7 +278,7 @@ impl Operator<'_> {
                 let transfer = leader.transfer_lead(step.node, TIMEOUT);
                 let confirmation = AdminCall::Transferred(step.node);
                 return self
-                    .call(&calls, "transfer_lead", transfer, confirmation)
+                    .call(&calls, "transfer_lead", TIMEOUT, transfer, confirmation)
                     .await;
             }
         };
@@ -315,7 +315,7 @@ impl Operator<'_> {
     async fn change(&self, calls: &LeaderCalls<'_>, voters: &Nodes, timeout: Duration) {
         let change = calls.replica.change_voters(voters.clone(), timeout);
         let confirmation = AdminCall::Changed(voters.clone());
-        self.call(calls, "change_voters", change, confirmation)
+        self.call(calls, "change_voters", timeout, change, confirmation)
             .await;
     }
 
@@ -324,10 +324,11 @@ impl Operator<'_> {
         &self,
         calls: &LeaderCalls<'_>,
         name: &str,
+        timeout: Duration,
         call: impl Future<Output = Result<(), E>>,
         confirmation: AdminCall,
     ) {
-        if calls.check(name, TIMEOUT * 2, call, |_| true).await {
+        if calls.check(name, timeout, call, |_| true).await {
             self.world.fact(confirmation);
         }
     }

@@ -51,6 +51,22 @@ pub(crate) async fn transfer_lead(
     }
 }
 
+fn may_delay_timers(fault: Fault) -> bool {
+    use Fault::{Crash, Cut, Delay, Drop, Duplicate, Hold, Reorder, TornTail};
+    let is_harmless = matches!(
+        fault,
+        Drop { .. }
+            | Delay(_)
+            | Duplicate { .. }
+            | Reorder { .. }
+            | Hold
+            | Cut { .. }
+            | Crash { .. }
+            | TornTail
+    );
+    fault.extended().is_some() || !is_harmless
+}
+
 /// The checked calls to one incarnation of a leader.
 pub(crate) struct LeaderCalls<'a> {
     world: &'a World,
@@ -76,18 +92,19 @@ impl<'a> LeaderCalls<'a> {
         let mut faults = self.world.plan().episodes.iter().map(|it| it.fault);
         !self.world.is_up(self.node)
             || self.world.incarnation(self.node) != self.incarnation
-            || faults.any(|it| !matches!(it, Fault::Crash { .. } | Fault::Cut { .. }))
+            || faults.any(may_delay_timers)
     }
 
-    /// Awaits a call that must return `within` that time, and returns whether it has succeeded.
+    /// Awaits a call that must return by its `timeout`, and returns whether it has succeeded.
     /// `holds` tests the leader's status after a success.
     pub(crate) async fn check<E: Expected>(
         &self,
         name: &str,
-        within: Duration,
+        timeout: Duration,
         call: impl Future<Output = Result<(), E>>,
         holds: impl FnOnce(RaftStatus) -> bool,
     ) -> bool {
+        let within = timeout + SLACK;
         let Some(result) = self.world.within(within, call).await else {
             let detail = || {
                 format!(
@@ -112,8 +129,7 @@ impl<'a> LeaderCalls<'a> {
             members.any(|member| *member == node)
                 || it.changing_to.is_some_and(|to| to.contains(&node))
         };
-        self.check("add_learner", TIMEOUT + SLACK, call, is_member)
-            .await;
+        self.check("add_learner", TIMEOUT, call, is_member).await;
     }
 
     /// Requests these voters, and returns whether the change was confirmed.
@@ -124,9 +140,7 @@ impl<'a> LeaderCalls<'a> {
         let is_unchanged = self.replica.status().is_some_and(|it| it.voters == *voters);
         let holds =
             |it: RaftStatus| it.voters == *voters || is_unchanged || !voters.contains(&self.node);
-        let done = self
-            .check("change_voters", TIMEOUT + SLACK, call, holds)
-            .await;
+        let done = self.check("change_voters", TIMEOUT, call, holds).await;
         if done {
             let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
             self.world.note(format!("voters: {}", voters.join(" ")));
