@@ -35,6 +35,15 @@ pub(super) struct Table {
 }
 
 impl Table {
+    /// Drops the late copies of a row's last write. The conversion of an active actor must reuse its
+    /// numbers, so the manual states that a copy can undo it.
+    pub(super) fn forget_repetitions(&mut self, key: &str) {
+        if let Some(row) = self.rows.get(key) {
+            let id = |it: &Checkpoint| (it.key.clone(), it.token, it.sequence);
+            self.late.retain(|late| id(late) != id(row));
+        }
+    }
+
     fn write(&mut self, new: &Checkpoint) -> ActorResult {
         let row = self.rows.get_mut(&*new.key).ok_or("no such row")?;
         if (new.token, new.sequence) < (row.token, row.sequence) {

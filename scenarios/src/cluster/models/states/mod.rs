@@ -361,6 +361,9 @@ impl Client {
             Err(ChildError::States(_))
         )?;
         let report = if converts {
+            for key in self.model.active.keys() {
+                self.database.table.lock().forget_repetitions(key);
+            }
             let report = cluster.convert_states(NAME, LIMIT).await;
             if self.model.adoption == Adoption::FirstNode && index == 0 {
                 let what = "a conversion while a node lacks the database";
