@@ -109,6 +109,11 @@ impl Ledger {
         self.ready.iter().any(|it| it.node == node)
     }
 
+    /// Returns whether any incarnation of a node has run the second release.
+    pub(super) fn is_upgraded(&self, node: NodeId) -> bool {
+        self.upgraded.iter().any(|it| it.node == node)
+    }
+
     /// Returns the nodes that have been ready and are certainly not drained, with their drains so far.
     pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
         let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));

@@ -16,6 +16,7 @@ use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
 use crate::system::notes::{Route, Scope};
 use crate::system::programs::Stamp;
 use crate::system::scripts::Step;
+use crate::system::settings::Deployment;
 
 super::operations! {
     actor: call, confirm, stream, overload, flaky, delete, local, audit,
@@ -256,10 +257,15 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         } else {
             let node = caller.any_node();
             let cluster = caller.system.cluster()?;
+            let may_lack_database = caller.settings.deployment == Deployment::AddsDatabase
+                && !caller.ledger.lock().is_upgraded(node);
             let request = cluster.move_child(Wallet::NAME, &*key, node, caller.limit);
             match request.await {
                 // The actor may have been passivated, and the node drained.
                 Ok(()) | Err(ChildError::NotFound(_) | ChildError::UnavailableNode(_)) => {}
+                // Once its state is in the database, only the second release can run it.
+                Err(ChildError::CannotStart { .. })
+                    if may_lack_database && !caller.ledger.lock().upgraded.is_empty() => {}
                 Err(error) => moved = Err(error),
             }
         }

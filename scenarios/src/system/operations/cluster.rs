@@ -412,8 +412,8 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         undrained.retain(|it| still.contains(it));
         if drained.is_err() && caller.settings.deployment == Deployment::AddsDatabase {
             // Once a state is in the database, only the second release can run its actor.
-            let upgraded = caller.ledger.lock().upgraded.clone();
-            undrained.retain(|it| upgraded.is_empty() || upgraded.iter().any(|up| up.node == it.0));
+            let ledger = caller.ledger.lock();
+            undrained.retain(|it| ledger.upgraded.is_empty() || ledger.is_upgraded(it.0));
         }
         let spare = undrained.into_iter().map(|(node, _)| node).collect();
         caller.note(Note::Drained(caller.topic.clone(), result, spare));
