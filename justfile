@@ -54,7 +54,7 @@ mutants *args:
     cargo run -p steadfast-mutants -- {{args}}
 
 # Measure the mutation score of each domain, within four hours after the build.
-mutation-scores draw="7":
+mutation-scores draw="8":
     cargo run --locked -p steadfast-mutants -- --each 20 --draw {{quote(draw)}} --seeds 300 --seconds 50 --jobs "$(getconf _NPROCESSORS_ONLN)"
 
 # Run one fuzz target, or each in turn, for some seconds (needs cargo-fuzz and a C++ compiler).
