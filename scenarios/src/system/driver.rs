@@ -197,7 +197,9 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
             is_wild: kind == Kind::Hostile || !in_calm_phase,
             uses_services: !in_calm_phase,
         };
-        if let Some(system) = system(world, operation.node) {
+        // Waiting would separate the call from its cue, so one that would overload the store is omitted.
+        let has_room = has_room(world, UNBATCHED_CALLS_MAX * 3);
+        if let Some(system) = system(world, operation.node).filter(|_| has_room) {
             caller::start(world, &system, call);
         }
     };
@@ -261,14 +263,18 @@ async fn stop_removed(world: &World, id: NodeId) {
 async fn pace(world: &World) {
     let round_trips = world.plan().topology.delay_max * 4;
     world.sleep(round_trips.max(POLL_INTERVAL / 10)).await;
-    // Fault points can limit the store to one write at a time, so the rate must follow its speed.
+    // Discarded: a call that exceeds this timeout reports that itself.
+    world
+        .until(CALL_MAX, || has_room(world, UNBATCHED_CALLS_MAX))
+        .await;
+}
+
+/// Returns whether another call may start. Fault points can limit the store to one write at a time,
+/// so a plan that has them runs at most `calls_max`.
+fn has_room(world: &World, calls_max: u64) -> bool {
     let mut faults = world.plan().episodes.iter().map(|episode| episode.fault);
-    if faults.any(|fault| fault == ExtendedFault::FaultPoints.into()) {
-        let ledger = world.shared_state::<Mutex<Ledger>>();
-        let has_room = || ledger.lock().calls.1 < UNBATCHED_CALLS_MAX;
-        // Discarded: a call that exceeds this timeout reports that itself.
-        world.until(CALL_MAX, has_room).await;
-    }
+    !faults.any(|fault| fault == ExtendedFault::FaultPoints.into())
+        || world.shared_state::<Mutex<Ledger>>().lock().calls.1 < calls_max
 }
 
 /// Runs every operation to its end, and then calls every object from every node. Compares the
