@@ -343,6 +343,8 @@ pub enum Concern {
     Node(NodeId),
     /// The queued messages of a node that the reporting one has suspended.
     OtherOutbox,
+    /// The messages that the reporting node has queued for a cluster child.
+    Outbox(Key),
 }
 
 /// Evidence about the receivers of failures.

@@ -40,6 +40,24 @@ pub(super) struct Report {
     pub(super) subject: Concern,
     pub(super) states: usize,
     pub(super) messages: usize,
+    /// Whether the messages were in their sender's outbox, and not in a mailbox.
+    is_of_outbox: bool,
+}
+
+impl Report {
+    pub(super) fn new(by: Member, subject: &Concern, states: usize, messages: usize) -> Self {
+        let (subject, is_of_outbox) = match subject {
+            Concern::Outbox(child) => (Concern::Child(child.clone()), true),
+            other => (other.clone(), false),
+        };
+        Self {
+            by,
+            subject,
+            states,
+            messages,
+            is_of_outbox,
+        }
+    }
 }
 
 /// A message that has not been handled.
@@ -68,7 +86,7 @@ struct Instance {
     has_crashed: bool,
     /// Whether a report of lost messages concerns it.
     has_dropped: bool,
-    /// Whether such a report is certainly of its mailbox, and not of an expired cast.
+    /// Whether such a report is of its mailbox, and not of an expired cast.
     has_dropped_mail: bool,
     /// The node of the previous instance of its name.
     came_from: Option<NodeId>,
@@ -397,12 +415,10 @@ impl Losses {
             (is_real, has_cause)
         };
         complain(report, &name, (is_real, has_cause), case);
-        // Each expired cast has a report of its own, which names the child.
-        let casts_max = usize::from(matches!(report.subject, Concern::Child(_)));
         if let Some(process) = process {
             self.update(process, |it| {
                 it.has_dropped |= report.messages > 0;
-                it.has_dropped_mail |= report.messages > casts_max;
+                it.has_dropped_mail |= report.messages > 0 && !report.is_of_outbox;
                 it.precedes_drains_of.clear();
             });
         }

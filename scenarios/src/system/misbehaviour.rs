@@ -59,7 +59,7 @@ impl Misbehaviour {
     pub(super) fn includes_concern(&self, on: Member, concern: &Concern) -> bool {
         match concern {
             Concern::Process(process) => self.includes(*process),
-            Concern::Child(child) => self.includes_child(&name_of(child)),
+            Concern::Child(child) | Concern::Outbox(child) => self.includes_child(&name_of(child)),
             Concern::Unstarted(path) => {
                 let attempt = self
                     .tree

@@ -287,12 +287,7 @@ impl Checker for Oracle {
             messages,
         } = evidence
         {
-            let report = Report {
-                by: *by,
-                subject: subject.clone(),
-                states: *states,
-                messages: *messages,
-            };
+            let report = Report::new(*by, subject, *states, *messages);
             rules.stops.report(&report);
             if rules.losses.report(&report, &mut case) {
                 rules.incidents.cast_expired(*by, report.subject);

@@ -499,7 +499,7 @@ impl State {
         for LostCast { key, node, error } in self.lost.drain(..) {
             self.lost_at = Some(hub.runtime().now());
             hub.node
-                .lose(Concern::Child(key.clone()), Loss::messages(1));
+                .lose(Concern::Outbox(key.clone()), Loss::messages(1));
             effects.lose_cast(node, Some(key), error);
         }
     }

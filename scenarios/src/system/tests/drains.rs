@@ -4,7 +4,7 @@ use super::*;
 use crate::system::drains::DrainResult::{self, Drained, HandoverFailed, NoOtherNode, Undrained};
 use crate::system::drains::{DRAIN_ERROR_HAS_CAUSE as NO_CAUSE, DRAIN_VACATES};
 use crate::system::losses::REPORT_IS_TRUE as FALSE_REPORT;
-use crate::system::notes::{MessageId, Route, Topic};
+use crate::system::notes::{Route, Topic};
 use crate::system::stops::CLEAN_STOP_LOSSLESS as HIDDEN;
 
 fn call(number: u64) -> Topic {
@@ -50,27 +50,22 @@ fn successful_drain_has_no_loss_unless_its_node_was_the_last_resort() {
 
 #[test]
 fn successful_drain_drops_no_message_from_a_mailbox() {
-    let drops = |subject, messages| {
+    let drops = |subject, spare: &[u32]| {
         let run = Run::start().misbehave("wallets/a").drain(1);
-        let run = run.accept(1, "wallets/a", Route::Send);
-        let run = run.accept(2, "wallets/a", Route::FromChild);
-        let run = (messages..2).fold(run, |run, _| run.note(Note::Handles(MessageId(1))));
+        let run = run.accept(1, "wallets/a", Route::FromChild);
         let lost = ExtendedEvidence::Lost {
             by: HOST,
             subject,
             states: 0,
-            messages,
+            messages: 1,
         };
-        run.exit(A, ExitReason::Normal).extended(&lost)
+        let exited = run.exit(A, ExitReason::Normal);
+        exited.extended(&lost).returns(Drained, spare)
     };
-    let child = || Concern::Child(key("wallets/a"));
-    drops(Concern::Process(A), 1)
-        .returns(Drained, &[2])
-        .ends(HIDDEN);
-    drops(Concern::Process(A), 1).returns(Drained, &[]).ends(OK);
-    drops(child(), 2).returns(Drained, &[2]).ends(HIDDEN);
-    // This may be an expired cast.
-    drops(child(), 1).returns(Drained, &[2]).ends(OK);
+    drops(Concern::Process(A), &[2]).ends(HIDDEN);
+    drops(Concern::Process(A), &[]).ends(OK);
+    drops(Concern::Child(key("wallets/a")), &[2]).ends(HIDDEN);
+    drops(Concern::Outbox(key("wallets/a")), &[2]).ends(OK);
 }
 
 #[test]
