@@ -19,8 +19,7 @@ use crate::coordination::workload::{
     ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
 };
 use crate::store::workload::{
-    Availability, ClientBehavior, HISTORY, Recoverable, hold_session, register_client,
-    transfer_lead,
+    Availability, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session, register_client,
 };
 
 /// Duration of the workload.
@@ -112,14 +111,8 @@ async fn shut_down(world: &World, node: NodeId) {
             .is_some_and(|status| status.leader == Some(node))
     {
         // If the transfer fails, the remaining nodes elect a leader after this one stops.
-        transfer_lead(
-            world,
-            replica,
-            target,
-            TRANSFER_TIMEOUT,
-            TRANSFER_TIMEOUT * 2,
-        )
-        .await;
+        let calls = LeaderCalls::new(world, node, replica);
+        calls.transfer_lead(target, TRANSFER_TIMEOUT).await;
     }
     tree::stop_node(world, node, GRACE_PERIOD, GRACE_PERIOD).await;
 }

@@ -1,11 +1,12 @@
 //! An external administrator that changes the voters of a Raft cluster.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::{RaftStatus, RaftStore};
-use steadfast_sim::fault::Fault;
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start};
 use steadfast_sim::{SimRuntime, World};
 
 use crate::common::{Checks as _, Expected, Handles, WITHIN_TIMEOUT, actions, require};
@@ -33,24 +34,6 @@ actions! {
 
 type Replica = RaftStore<SimRuntime>;
 
-/// Transfers leadership with the timeout `limit`, and waits for at most `within`. A confirmed
-/// transfer to another node must have started a new term.
-pub(crate) async fn transfer_lead(
-    world: &World,
-    leader: &Replica,
-    to: NodeId,
-    limit: Duration,
-    within: Duration,
-) {
-    let before = leader.status().filter(|status| status.leader != Some(to));
-    if let Some(result) = world.within(within, leader.transfer_lead(to, limit)).await {
-        world.check("transfer_lead", &result, |()| {
-            let statuses = before.zip(leader.status());
-            statuses.is_none_or(|(before, after)| after.term > before.term)
-        });
-    }
-}
-
 fn may_delay_timers(fault: Fault) -> bool {
     use Fault::{Crash, Cut, Delay, Drop, Duplicate, Hold, Reorder, TornTail};
     let is_harmless = matches!(
@@ -64,7 +47,20 @@ fn may_delay_timers(fault: Fault) -> bool {
             | Crash { .. }
             | TornTail
     );
-    fault.extended().is_some() || !is_harmless
+    fault
+        .extended()
+        .map_or(!is_harmless, |it| it != ExtendedFault::FaultPoints)
+}
+
+/// Returns whether an episode may delay the timers of a node while a call runs.
+fn may_delay(episode: &Episode, node: NodeId, call: &Range<Duration>) -> bool {
+    let overlaps = match episode.start {
+        Start::At(at) => at <= call.end && episode.duration.is_none_or(|it| call.start <= at + it),
+        Start::On { .. } => true,
+    };
+    // A target without nodes is resolved only when the episode starts.
+    let targets = episode.target.nodes();
+    may_delay_timers(episode.fault) && overlaps && (targets.is_empty() || targets.contains(&node))
 }
 
 /// The checked calls to one incarnation of a leader.
@@ -86,13 +82,14 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
-    /// Returns whether a call may overrun its timeout: the leader has crashed, or the plan has a
-    /// fault that may delay its timers.
-    fn may_overrun(&self) -> bool {
-        let mut faults = self.world.plan().episodes.iter().map(|it| it.fault);
+    /// Returns whether a call may overrun its timeout: the leader has crashed, or a fault has
+    /// delayed its timers.
+    fn may_overrun(&self, began: Duration) -> bool {
+        let call = began..self.world.time();
+        let mut episodes = self.world.plan().episodes.iter();
         !self.world.is_up(self.node)
             || self.world.incarnation(self.node) != self.incarnation
-            || faults.any(may_delay_timers)
+            || episodes.any(|episode| may_delay(episode, self.node, &call))
     }
 
     /// Awaits a call that must return by its `timeout`, and returns whether it has succeeded.
@@ -104,6 +101,7 @@ impl<'a> LeaderCalls<'a> {
         call: impl Future<Output = Result<(), E>>,
         holds: impl FnOnce(RaftStatus) -> bool,
     ) -> bool {
+        let began = self.world.time();
         let within = timeout + SLACK;
         let Some(result) = self.world.within(within, call).await else {
             let detail = || {
@@ -113,12 +111,20 @@ impl<'a> LeaderCalls<'a> {
                 )
             };
             self.world
-                .enforce(require(self.may_overrun(), WITHIN_TIMEOUT, detail));
+                .enforce(require(self.may_overrun(began), WITHIN_TIMEOUT, detail));
             return false;
         };
         self.world
             .check(name, &result, |()| self.replica.status().is_none_or(holds));
         result.is_ok()
+    }
+
+    /// Requests a transfer of leadership. One to another node must start a new term.
+    pub(crate) async fn transfer_lead(&self, to: NodeId, timeout: Duration) {
+        let before = self.replica.status().filter(|it| it.leader != Some(to));
+        let call = self.replica.transfer_lead(to, timeout);
+        let holds = |after: RaftStatus| before.is_none_or(|before| after.term > before.term);
+        self.check("transfer_lead", timeout, call, holds).await;
     }
 
     /// Requests a learner.
@@ -185,7 +191,7 @@ impl<'a> ClusterAdmin<'a> {
                 return;
             }
             Change::TransferLeadership => {
-                transfer_lead(self.world, &replica, node, TIMEOUT, TIMEOUT + SLACK).await;
+                calls.transfer_lead(node, TIMEOUT).await;
                 return;
             }
             Change::AddVoter => voters.insert(node),
@@ -212,6 +218,32 @@ impl<'a> ClusterAdmin<'a> {
                 }
             }
             self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast_sim::fault::Target;
+
+    use super::*;
+
+    #[test]
+    fn only_a_fault_of_its_node_during_a_call_may_delay_it() {
+        let time = |start, end| Duration::from_secs(start)..Duration::from_secs(end);
+        let on = |node| Target::Node(NodeId(node));
+        for (fault, target, time_of_fault, expected) in [
+            (Fault::Pause, on(1), time(1, 4), true),
+            (Fault::Pause, Target::Leader, time(4, 9), true),
+            (Fault::Pause, on(2), time(1, 4), false),
+            (Fault::Pause, on(1), time(1, 2), false),
+            (Fault::Pause, on(1), time(6, 9), false),
+            (Fault::Hold, on(1), time(1, 4), false),
+            (ExtendedFault::FaultPoints.into(), on(1), time(1, 4), false),
+        ] {
+            let episode = Episode::during(fault, target, time_of_fault);
+            let is_excused = may_delay(&episode, NodeId(1), &time(3, 5));
+            assert_eq!(is_excused, expected, "{episode:?}");
         }
     }
 }

@@ -25,7 +25,7 @@ mod writers;
 
 pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
 pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
-pub(crate) use cluster_admin::{Change, ClusterAdmin, LeaderCalls, transfer_lead};
+pub(crate) use cluster_admin::{Change, ClusterAdmin, LeaderCalls};
 pub(crate) use follower::{EVERY_CHANGE, Followers, follow};
 pub(crate) use quorum_progress::{AdminCall, QuorumProgress};
 pub(crate) use recoverable::Recoverable;
