@@ -7,7 +7,8 @@ use steadfast::coordination::{BarrierError, CloseError, ReleaseError};
 use steadfast::registry::RegistryError;
 use steadfast::store::{ChangeMembersError, LeaseError, TransferError, Unavailable};
 use steadfast::supervision::{
-    RestartChildError, RestartGroupError, StopError, SupervisorCallError,
+    ReconfigureError, RestartChildError, RestartGroupError, SpecError, StopError,
+    SupervisorCallError,
 };
 use steadfast::{Context, SystemError};
 use steadfast_sim::{SimRuntime, World};
@@ -135,6 +136,16 @@ expected! {
     );
     CloseError => |error| matches!(error, CloseError::Unconfirmed(_));
     LeaseError => |error| !matches!(error, LeaseError::Invalid(_) | LeaseError::Exists { .. });
+    // Valid settings can still conflict with the children that concurrent calls have left.
+    ReconfigureError => |error| matches!(
+        error,
+        ReconfigureError::Call(_)
+            | ReconfigureError::Invalid(
+                SpecError::SignificantUnderNever { .. }
+                    | SpecError::UnknownDependency { .. }
+                    | SpecError::UnknownPeer { .. }
+            )
+    );
     // Only a second release returns this error.
     ReleaseError => |error| !matches!(error, ReleaseError::NotHeld);
     RemoteError => |error| !matches!(

@@ -5,8 +5,8 @@
 
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{
-    ChildInfo, DynamicSupervisorRef, RestartChildError, RestartGroupError, StartChildError,
-    StartedChild, StopError, SupervisorRef, TerminateChildError,
+    ChildInfo, DynamicSupervisorRef, ReconfigureError, RestartChildError, RestartGroupError,
+    StartChildError, StartedChild, StopError, SupervisorRef, TerminateChildError,
 };
 
 use super::outcomes::Fact;
@@ -14,7 +14,7 @@ use super::process::Program;
 use super::specs::{self, IDS};
 use super::timing::{LONG, limit};
 use super::{Group, POOL, TREE};
-use crate::common::{EXPECTED_ERRORS, fail};
+use crate::common::{Checks as _, EXPECTED_ERRORS, fail};
 
 impl Group {
     pub(super) fn check_start(&self, result: Result<StartedChild, StartChildError>) {
@@ -24,6 +24,11 @@ impl Group {
             Err(StartChildError::Invalid(error)) => fail(&self.runtime, EXPECTED_ERRORS, error),
             Err(_) => {}
         }
+    }
+
+    /// Checks the error of a change of settings. The checkers of restarts verify its effect.
+    fn check_change(&self, result: &Result<(), ReconfigureError>) {
+        self.runtime.check_error("reconfigure", result);
     }
 
     fn root(&self) -> Option<SupervisorRef> {
@@ -86,10 +91,8 @@ impl Program {
                 let is_done = tree.delete_child(id).await.is_ok();
                 self.check_ended("delete_child", before.filter(|_| is_done));
             }
-            // Discarded: the checkers of restarts follow the events of the change.
-            9 => drop(tree.upgrade(specs::tree(group, rng, 0)).await),
-            // Discarded: as above.
-            10 => drop(tree.reconfigure(specs::tree(group, rng, 0).flags()).await),
+            9 => group.check_change(&tree.upgrade(specs::tree(group, rng, 0)).await),
+            10 => group.check_change(&tree.reconfigure(specs::tree(group, rng, 0).flags()).await),
             _ => {
                 let limit = limit(rng);
                 let stopped = group.promptly("stop", limit < LONG, tree.stop(limit)).await;
@@ -138,8 +141,7 @@ impl Program {
                 let stopped = group.promptly("stop", limit < LONG, pool.stop(limit)).await;
                 self.check_stop(pool.id(), &stopped);
             }
-            // Discarded: the checkers of restarts follow the events of the change.
-            (7, _) => drop(pool.reconfigure(specs::pool(rng).flags()).await),
+            (7, _) => group.check_change(&pool.reconfigure(specs::pool(rng).flags()).await),
             _ => group.check_start(pool.start_child(specs::child(group, rng, "job", 1)).await),
         }
     }
