@@ -198,8 +198,10 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
             uses_services: !in_calm_phase,
         };
         // Waiting would separate the call from its cue, so one that would overload the store is omitted.
-        let has_room = has_room(world, UNBATCHED_CALLS_MAX * 3);
-        if let Some(system) = system(world, operation.node).filter(|_| has_room) {
+        let is_local = operations::needs(&call.action) == operations::Needs::Node;
+        if !is_local && !has_room(world, UNBATCHED_CALLS_MAX * 3) {
+            world.note(format!("{} is omitted: too many calls run", call.action));
+        } else if let Some(system) = system(world, operation.node) {
             caller::start(world, &system, call);
         }
     };
