@@ -477,6 +477,7 @@ const BANS: &[Ban] = &[
         except: &[
             "scenarios/cli/src/interruption.rs",
             "sim/host/src/linux/linked.rs",
+            "sim/host/src/linux/tracer/listener.rs",
             "sim/host/src/linux/tracer/sys.rs",
             "sim/host/tests/linux/calls/raw.rs",
             "sim/src/run/isolation/allocator.rs",

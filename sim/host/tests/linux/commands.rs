@@ -9,7 +9,7 @@ use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::__private::isolation::relay;
 use steadfast_sim::Test;
 
-use super::calls::raw::forbid_ptrace;
+use super::calls::raw::forbid;
 use super::{
     CRASH, Checked, assert_contains, assert_fails, deterministic, is_missing, test, test_with,
 };
@@ -233,7 +233,7 @@ fn missing_executable_or_file_fails_at_once() {
 #[test]
 fn forbidden_ptrace_fails_with_the_remedy() {
     let checked = relay(|_| {
-        forbid_ptrace();
+        forbid(libc::SYS_ptrace);
         assert_fails(script("true"), &["cannot execute and trace", "SYS_PTRACE"]);
     });
     checked.unwrap();

@@ -13,7 +13,7 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{Checked, MILLISECOND, SECOND, assert_fails, test};
+use super::{Checked, MILLISECOND, SECOND, assert_fails, of_test_file, test};
 
 /// The environment variable that is set in the child execution of a test, which is then killed.
 const VICTIM: &str = "STEADFAST_HOST_VICTIM";
@@ -225,8 +225,33 @@ fn killing_a_host_between_its_turns_fails_its_run() {
         steadfast_tokio::time::sleep(SECOND).await;
         Checked::Ok(())
     };
-    let test = test()
-        .process_host("victim", Process::new::<()>(main))
-        .client("killer", killer);
-    assert_fails(test, &["victim", "was killed from outside the simulation"]);
+    let victim = || Process::new::<()>(main);
+    for victim in [victim(), of_test_file(victim())] {
+        let test = test()
+            .process_host("victim", victim)
+            .client("killer", killer);
+        assert_fails(test, &["victim", "was killed from outside the simulation"]);
+    }
+}
+
+#[test]
+fn real_signal_neither_repeats_nor_interrupts_a_notified_call() {
+    let main = || {
+        thread::spawn(thread::park);
+        let start = Instant::now();
+        thread::sleep(2 * SECOND);
+        assert_eq!(start.elapsed().as_secs(), 2);
+    };
+    let sender = || async {
+        steadfast_tokio::time::sleep(SECOND).await;
+        let host = find_host(std::process::id() as i32).ok_or("no host")?;
+        kill(host, Signal::SIGUSR1)?;
+        // The main thread stops once it has withdrawn its notification.
+        if status(host.as_raw(), "State").is_some_and(|state| !state.starts_with('t')) {
+            waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
+        }
+        Checked::Ok(())
+    };
+    let test = test().process_client("victim", of_test_file(Process::new(main)));
+    test.client("sender", sender).run_programs();
 }

@@ -22,6 +22,7 @@ mod isolation;
 mod legacy;
 mod libraries;
 mod lifecycle;
+mod notifications;
 mod output;
 mod real_io;
 mod servers;
@@ -90,6 +91,11 @@ fn deterministic(test: Test) -> Test {
         return test;
     }
     test.check_determinism()
+}
+
+/// Makes the calls of a process arrive as seccomp notifications, as in a test file.
+const fn of_test_file(process: Process) -> Process {
+    steadfast_host::__private::for_test_file(process, "/usr/bin:/bin")
 }
 
 /// Returns a test of one seed without shrinking.

@@ -49,24 +49,26 @@ fn loop_that_counts_only_in_memory_fails_the_run() {
     );
 }
 
+/// Doubles its work until that takes some time.
+pub(super) fn measure_own_speed() {
+    // Other readings may precede it in the same turn.
+    black_box([(); 21].map(|()| Instant::now()));
+    let mut rounds = 1_u64;
+    loop {
+        let start = Instant::now();
+        for round in 0..rounds {
+            black_box(round);
+        }
+        if start.elapsed() > 200 * MILLISECOND {
+            return println!("{rounds}");
+        }
+        rounds *= 2;
+    }
+}
+
 #[test]
 fn loop_that_measures_its_own_speed_ends() {
-    fn main() {
-        // Other readings may precede it in the same turn.
-        black_box([(); 21].map(|()| Instant::now()));
-        let mut rounds = 1_u64;
-        loop {
-            let start = Instant::now();
-            for round in 0..rounds {
-                black_box(round);
-            }
-            if start.elapsed() > 200 * MILLISECOND {
-                return println!("{rounds}");
-            }
-            rounds *= 2;
-        }
-    }
-    let process = Process::new(main).spin_limit(SECOND);
+    let process = Process::new(measure_own_speed).spin_limit(SECOND);
     deterministic(test())
         .process_client("client", process)
         .run_programs();

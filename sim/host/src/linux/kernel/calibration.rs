@@ -5,9 +5,11 @@
 //! distinguish it from a busy thread. But it keeps a number that grows by the same factor from one
 //! reading to the next but one. Only while there is such a number do the readings take time.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::call::Call;
+use super::turn::is_reading_clock;
 use crate::platform::memory::field;
 
 /// The number of readings before each search. Most turns have fewer.
@@ -117,9 +119,17 @@ impl Calibration {
 
 /// Returns the numbers in the registers that a call preserves, and at the top of the stack.
 fn sample(call: Call<'_>) -> Vec<u32> {
-    let all = call.thread.registers.get();
-    let preserved = [all.rbx, all.rbp, all.r12, all.r13, all.r14, all.r15];
-    let stack = call.memory.read(all.rsp, STACK_LEN).unwrap_or_default();
+    let [preserved @ .., top] = if is_reading_clock(call.thread) {
+        let stored = &call.kernel.program.pages.clocks().preserved;
+        stored.each_ref().map(|register| register.load(Relaxed))
+    } else if let Ok(all) = call.thread.tracee.registers() {
+        [
+            all.rbx, all.rbp, all.r12, all.r13, all.r14, all.r15, all.rsp,
+        ]
+    } else {
+        return Vec::new();
+    };
+    let stack = call.memory.read(top, STACK_LEN).unwrap_or_default();
     let words = stack
         .chunks_exact(4)
         .map(|word| u32::from_ne_bytes(field(word, 0)));

@@ -15,6 +15,7 @@ use super::Kernel;
 use super::descriptor::{self, Description, Object};
 use super::thread::Thread;
 use crate::platform::memory::Memory;
+use crate::platform::tracer::SystemCall;
 
 /// A system call, or a [request](crate::platform::linked::request) of a linked program.
 #[derive(Debug, Clone, Copy)]
@@ -25,12 +26,11 @@ pub(super) struct Request {
 
 impl Request {
     /// Returns the call at which a thread has stopped.
-    pub(super) const fn from_registers(thread: &Thread) -> Self {
-        let all = thread.registers.get();
-        Self {
-            number: all.orig_rax as i64,
-            arguments: [all.rdi, all.rsi, all.rdx, all.r10, all.r8, all.r9],
-        }
+    pub(super) const fn of(thread: &Thread) -> Self {
+        let SystemCall {
+            number, arguments, ..
+        } = thread.tracee.system_call();
+        Self { number, arguments }
     }
 
     pub(super) fn name(self) -> String {

@@ -110,10 +110,12 @@ impl Console {
             self.lines_in_second.set(0);
         }
         let mut lines = self.lines[stream as usize].borrow_mut();
-        if kernel.machine.has(Feature::UnmixedValues) {
+        if kernel.machine.has(Feature::UnmixedValues)
+            && let Ok(registers) = call.thread.tracee.registers()
+        {
             let origin = Origin {
                 process: kernel.id,
-                stack: call.thread.registers.get().rsp,
+                stack: registers.rsp,
             };
             lines.locate(call.thread.id, origin);
         }

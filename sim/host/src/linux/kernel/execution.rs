@@ -205,12 +205,9 @@ pub(super) async fn execute(
         return unsupported("`execve` in a process with several threads");
     }
     execute_real(call, &target, arguments, environment)?;
-    match program::enter(kernel, &thread.tracee, target.file.path, name.as_ref()) {
-        Ok(registers) => thread.registers.set(registers),
-        Err(error) => {
-            kernel.fail(invariants::PROCESS_STARTS, &error.to_string());
-            return Err(Failure::Ended);
-        }
+    if let Err(error) = program::enter(kernel, &thread.tracee, target.file.path, name.as_ref()) {
+        kernel.fail(invariants::PROCESS_STARTS, &error.to_string());
+        return Err(Failure::Ended);
     }
     thread.exit_word.set(0);
     thread.robust_list.set(0);

@@ -7,7 +7,6 @@ use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::unistd::Pid;
 use steadfast_sim::__private::host::spawn_thread;
 
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
@@ -15,7 +14,7 @@ use super::signal::{self, Info};
 use super::thread::{THREADS_MAX, Thread};
 use super::{Exit, Kernel, turn};
 use crate::invariants;
-use crate::platform::tracer::{Registers, Tracee, start_ticks};
+use crate::platform::tracer::{Tracee, start_ticks};
 
 /// The ID of the parent of a first process and of orphans.
 const INIT: i32 = 1;
@@ -138,7 +137,7 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     }
     // Every process is a child of the simulator, which reaps it.
     let real_flags = flags as i32 & REAL_FLAGS | if is_thread { 0 } else { libc::CLONE_PARENT };
-    let (tracee, registers) = match clone_real(call, real_flags, stack, storage) {
+    let tracee = match clone_real(call, real_flags, stack, storage) {
         Ok(started) => started,
         Err(error) => {
             kernel.fail(
@@ -154,7 +153,7 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
         let process = Kernel::add(&kernel.program, Some(kernel));
         (process, call.thread.signals.for_process())
     };
-    let thread = Thread::add(&owner, tracee, registers, signals);
+    let thread = Thread::add(&owner, tracee, signals);
     let id = thread.id;
     // Linux ignores invalid addresses here.
     if has(libc::CLONE_PARENT_SETTID) {
@@ -166,6 +165,7 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     if has(libc::CLONE_CHILD_CLEARTID) {
         thread.exit_word.set(child_word);
     }
+    // The IDs of a process's threads are consecutive.
     let name = match id - owner.id {
         0 => format!("{} process {id}", kernel.program.name),
         ordinal => format!("{} thread {ordinal}", kernel.program.name),
@@ -177,36 +177,24 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     Ok(id.into())
 }
 
-/// Creates the real thread or process, and returns it with its first registers.
+/// Creates the real thread or process.
 fn clone_real(
     call: Call<'_>,
     flags: i32,
     stack: u64,
     storage: u64,
-) -> Result<(Tracee, Registers), Box<dyn std::error::Error>> {
-    let caller = &call.thread.tracee;
+) -> Result<Tracee, Box<dyn std::error::Error>> {
     let is_thread = flags & libc::CLONE_THREAD != 0;
     let flags = if is_thread {
         flags
     } else {
         flags | libc::SIGCHLD
     };
-    let id = caller.call(libc::SYS_clone, [flags as u64, stack, 0, 0, storage, 0])?;
-    let tracee = Tracee::adopt(
-        Pid::from_raw(id as i32),
-        is_thread.then(|| caller.process()),
-    )?;
-    let real = tracee.registers()?;
-    let registers = Registers {
-        rax: 0,
-        rsp: real.rsp,
-        fs_base: real.fs_base,
-        ..call.thread.registers.get()
-    };
+    let tracee = call.thread.tracee.clone_task(flags, stack, storage)?;
     if !is_thread {
         start_ticks(&tracee, &call.kernel.program.pages)?;
     }
-    Ok((tracee, registers))
+    Ok(tracee)
 }
 
 /// Waits until the child of a `vfork` executes a program or ends. No signal interrupts that.

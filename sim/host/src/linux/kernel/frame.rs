@@ -103,7 +103,7 @@ const fn in_context(all: &mut Registers) -> [&mut u64; 18] {
 
 /// Saves the thread's registers on a stack, and makes it resume in a handler.
 pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
-    let mut registers = call.thread.registers.get();
+    let mut registers = call.thread.tracee.registers()?;
     let mut floats = call.thread.tracee.float_registers()?;
     let floats_len = floats.len() as u64;
     // Linux also omits their 8 KiB, for which the usual alternate stack has no room.
@@ -140,14 +140,14 @@ pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
     registers.rsi = context_at + context_len;
     registers.rdx = context_at;
     registers.eflags &= !DIRECTION_FLAG;
-    call.thread.registers.set(registers);
+    call.thread.tracee.set_registers(registers);
     Ok(())
 }
 
 /// Restores the registers that a handler returns to, and returns the saved signal mask. Go's
 /// handlers change the registers to preempt a goroutine.
 pub(super) fn leave(call: Call<'_>) -> nix::Result<u64> {
-    let mut registers = call.thread.registers.get();
+    let mut registers = call.thread.tracee.registers()?;
     let context: [u64; CONTEXT_WORDS] = call.memory.words(registers.rsp)?;
     for (register, saved) in in_context(&mut registers)
         .into_iter()
@@ -159,7 +159,7 @@ pub(super) fn leave(call: Call<'_>) -> nix::Result<u64> {
     let mut floats = call.memory.read(context[FLOATS], stored)?;
     floats.resize(len, 0);
     call.thread.tracee.set_float_registers(&mut floats)?;
-    call.thread.registers.set(registers);
+    call.thread.tracee.set_registers(registers);
     Ok(context[MASK])
 }
 
@@ -178,11 +178,11 @@ pub(super) fn interrupt(call: Call<'_>, function: u64, top: u64) -> nix::Result<
 
 /// Makes the thread resume in a function that never returns, with which backtraces end.
 pub(super) fn call_function(call: Call<'_>, function: u64, arguments: [u64; 2]) -> Outcome<()> {
-    let mut registers = call.thread.registers.get();
+    let mut registers = call.thread.tracee.registers()?;
     registers.rsp = ((registers.rsp - RED_ZONE) & !15) - 8;
     call.memory.write(registers.rsp, &[0; 8])?;
     registers.rip = function;
     [registers.rdi, registers.rsi] = arguments;
-    call.thread.registers.set(registers);
+    call.thread.tracee.set_registers(registers);
     Ok(())
 }

@@ -31,7 +31,7 @@ use super::stop::Stopping;
 use super::thread::Thread;
 use super::{Exit, Kernel, metadata, signal, space, stop, turn};
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
-use crate::platform::tracer::{self, Pages, Registers, Startup, Tracee, mappings};
+use crate::platform::tracer::{self, Pages, Startup, Tracee, mappings};
 use crate::process::Source;
 use crate::workload::{Reader, report_abort, report_unrunnable};
 use crate::{Process, invariants};
@@ -59,6 +59,8 @@ pub(super) struct Program {
     pub(super) hints: Hints,
     pub(super) pages: Pages,
     pub(super) console: Console,
+    /// The number of turns of its threads.
+    pub(super) turns: Cell<u64>,
     /// The last reading of the time stamp counter.
     pub(super) time_stamp: Cell<u64>,
     /// The randomness that does not come from a system call.
@@ -90,14 +92,13 @@ impl Executable {
     }
 }
 
-/// Takes control of a process that has just executed `path` by the name `command`, and returns its
-/// first registers.
+/// Takes control of a process that has just executed `path` by the name `command`.
 pub(super) fn enter(
     kernel: &Kernel,
     tracee: &Tracee,
     path: PathBuf,
     command: &Path,
-) -> Result<Registers, tracer::StartError> {
+) -> Result<(), tracer::StartError> {
     let program = &kernel.program;
     let is_linked = program.image.is_own_executable(&path);
     let high = program.noise.borrow_mut().next_u64();
@@ -159,6 +160,7 @@ fn start(
         hints: Hints::default(),
         pages: Pages::new().map_err(StartError::Memory)?,
         console: Console::default(),
+        turns: Cell::new(0),
         time_stamp: Cell::new(0),
         noise: RefCell::new(runtime.stream(&format!("noise of {name}"))),
         process,
@@ -166,19 +168,23 @@ fn start(
     let running = Running(Kernel::add(&program, None));
     let kernel = &running.0;
     provide_files(kernel)?;
-    let tracee = tracer::spawn(command(&program), &program.pages)?;
+    let mut tracee = tracer::spawn(command(&program), &program.pages)?;
     let started_as = match &program.process.source {
         Source::Linked(_) => Path::new(name),
         Source::Command(path) => path,
     };
-    let registers = enter(
+    enter(
         kernel,
         &tracee,
         program.image.first_executable(),
         started_as,
     )?;
-    tracer::confine(&tracee, &program.pages)?;
-    let thread = Thread::add(kernel, tracee, registers, ThreadSignals::default());
+    tracer::confine(
+        &mut tracee,
+        &program.pages,
+        program.process.is_from_test_file,
+    )?;
+    let thread = Thread::add(kernel, tracee, ThreadSignals::default());
     Ok((running, thread))
 }
 

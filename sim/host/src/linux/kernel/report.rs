@@ -89,6 +89,13 @@ pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     Err(Failure::Ended)
 }
 
+/// Fails the run because the thread no longer exists.
+pub(super) fn killed<T>(call: Call<'_>) -> Outcome<T> {
+    let detail = "was killed from outside the simulation";
+    call.kernel.fail(invariants::NO_PROCESS_DIES, detail);
+    Err(Failure::Ended)
+}
+
 /// Writes a core file of the calling process if the environment asks for one.
 pub(super) fn leave_core_file(call: Call<'_>) {
     let Call { kernel, thread, .. } = call;
@@ -100,7 +107,7 @@ pub(super) fn leave_core_file(call: Call<'_>) {
     let threads = kernel.threads.borrow();
     let mut threads: Vec<_> = threads
         .values()
-        .map(|other| (other.id, other.registers.get()))
+        .filter_map(|other| Some((other.id, other.tracee.registers().ok()?)))
         .collect();
     threads.sort_by_key(|(id, _)| *id != thread.id);
     let written = unmonitored(|| write_core_file(&path, thread.tracee.process(), &threads));
@@ -120,7 +127,7 @@ pub(super) fn leave_core_file(call: Call<'_>) {
 /// Describes where the thread is. It cannot continue afterwards.
 fn locate(call: Call<'_>) -> String {
     leave_core_file(call);
-    let address = call.thread.registers.get().rip;
+    let address = call.thread.tracee.system_call().address;
     let mappings = mappings(call.thread.tracee.process()).unwrap_or_default();
     let function = call.kernel.executable.borrow().backtrace;
     if let Some(text) = function.and_then(|function| backtrace(call, function)) {
@@ -154,7 +161,7 @@ fn backtrace(call: Call<'_>, function: u64) -> Option<String> {
         let Ok(Stop::Call) = turn::run_until_stop(call, BACKTRACE_TIME_MAX) else {
             return None;
         };
-        let request = Request::from_registers(call.thread);
+        let request = Request::of(call.thread);
         if request.number == request::BACKTRACE {
             return call
                 .memory
@@ -170,9 +177,7 @@ fn backtrace(call: Call<'_>, function: u64) -> Option<String> {
                 -i64::from(libc::ENOSYS)
             }
         };
-        let mut registers = call.thread.registers.get();
-        registers.rax = result as u64;
-        call.thread.registers.set(registers);
+        call.thread.tracee.set_result(result);
     }
     None
 }

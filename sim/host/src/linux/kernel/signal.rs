@@ -282,18 +282,19 @@ pub(super) fn finish(call: Call<'_>, completion: Completion) -> Outcome<()> {
     };
     let mut info = next();
     let restarts = |info: Info| process.action(info.signal).has(libc::SA_RESTART);
-    let mut registers = call.thread.registers.get();
+    let tracee = &call.thread.tracee;
     match completion {
-        Completion::Returned(result) => registers.rax = result as u64,
+        Completion::Returned(result) => tracee.set_result(result),
+        // The thread executes the `syscall` instruction again, after any handler.
         Completion::Interrupted(number) if info.is_none_or(restarts) => {
-            // The thread executes the `syscall` instruction again, after any handler.
+            let mut registers = tracee.registers().or_else(|_| report::killed(call))?;
             registers.rax = number as u64;
             registers.rip -= CALL_LEN;
+            tracee.set_registers(registers);
         }
-        Completion::Interrupted(_) => registers.rax = -i64::from(libc::EINTR) as u64,
+        Completion::Interrupted(_) => tracee.set_result(-i64::from(libc::EINTR)),
         Completion::Preempted => {}
     }
-    call.thread.registers.set(registers);
     // Restoring the mask of a call such as `ppoll` can unblock further signals.
     loop {
         if let Some(info) = info {
@@ -338,7 +339,7 @@ pub(super) fn handle_fault(call: Call<'_>, fault: Signal, information: &[u8; 128
 fn enter_handler(call: Call<'_>, signal: i32, information: &[u8; 128]) -> nix::Result<()> {
     let signals = &call.thread.signals;
     let action = call.kernel.signals.action(signal);
-    let pointer = call.thread.registers.get().rsp;
+    let pointer = call.thread.tracee.registers()?.rsp;
     let stack = signals.stack.get();
     let top = if action.has(libc::SA_ONSTACK) && stack.is_enabled() && !stack.contains(pointer) {
         stack.start.wrapping_add(stack.len)
@@ -370,7 +371,7 @@ fn enter_handler(call: Call<'_>, signal: i32, information: &[u8; 128]) -> nix::R
 pub(super) fn sigreturn(call: Call<'_>) -> Outcome {
     call.thread.signals.fault.take();
     set_mask(call, frame::leave(call)?);
-    Ok(call.thread.registers.get().rax as i64)
+    Ok(call.thread.tracee.registers()?.rax as i64)
 }
 
 /// Resets the handlers and the alternate stack, as `execve` does.
@@ -427,7 +428,10 @@ pub(super) fn sigpending(call: Call<'_>, address: u64) -> Outcome {
 
 pub(super) fn sigaltstack(call: Call<'_>, new: u64, old: u64) -> Outcome {
     let signals = &call.thread.signals;
-    let before = signals.stack.get().words(call.thread.registers.get().rsp);
+    let before = signals
+        .stack
+        .get()
+        .words(call.thread.tracee.registers()?.rsp);
     if new != 0 {
         let [start, flags, len] = call.memory.words(new)?;
         let is_disabled = flags as i32 & libc::SS_DISABLE != 0;

@@ -10,7 +10,7 @@ use nix::libc;
 use super::call::{Call, Failure, Outcome, fail, unsupported};
 use super::signal::ThreadSignals;
 use super::{Exit, Kernel};
-use crate::platform::tracer::{Registers, Tracee};
+use crate::platform::tracer::Tracee;
 
 /// The maximum number of threads of a process.
 pub(super) const THREADS_MAX: usize = 1_000;
@@ -20,8 +20,6 @@ pub(super) struct Thread {
     /// The simulated thread ID.
     pub(super) id: i32,
     pub(super) tracee: Tracee,
-    /// The registers with which it resumes.
-    pub(super) registers: Cell<Registers>,
     /// The address of the word that its exit clears, or 0.
     pub(super) exit_word: Cell<u64>,
     /// The address of the list of its robust mutexes, or 0.
@@ -35,18 +33,12 @@ pub(super) struct Thread {
 }
 
 impl Thread {
-    pub(super) fn add(
-        kernel: &Kernel,
-        tracee: Tracee,
-        registers: Registers,
-        signals: ThreadSignals,
-    ) -> Rc<Self> {
+    pub(super) fn add(kernel: &Kernel, tracee: Tracee, signals: ThreadSignals) -> Rc<Self> {
         let ordinal = kernel.threads_started.get();
         kernel.threads_started.set(ordinal + 1);
         let thread = Rc::new(Self {
             id: kernel.id + ordinal,
             tracee,
-            registers: Cell::new(registers),
             exit_word: Cell::new(0),
             robust_list: Cell::new(0),
             name: Cell::default(),

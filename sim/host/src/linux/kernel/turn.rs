@@ -18,12 +18,12 @@ use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
 use super::legacy::Feature;
 use super::plain::is_within;
+use super::program::Program;
 use super::report::Spin;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
 use super::time::{self, Clock};
 use super::{Kernel, frame, hints, moment, report};
-use crate::invariants;
 use crate::platform::linked::request;
 use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, is_stub, trap_own_cpuid};
 use crate::process::Source;
@@ -43,6 +43,9 @@ const TURN_TIME: u64 = 1_000;
 /// The most by which the time stamp counter advances between two readings in a turn. Generators
 /// of jitter entropy refuse a counter that does not vary.
 const JITTER_MAX: u64 = 256;
+
+/// The number of a program's turns after which its threads are [parked](park_threads).
+const PARKING_INTERVAL: u64 = 4_096;
 
 /// The calls that no other thread can observe.
 const PRIVATE_CALLS: [i64; 4] = [
@@ -259,9 +262,27 @@ async fn wait_in_cycle(call: Call<'_>, cycle: &Cycle) -> Outcome<()> {
     Ok(())
 }
 
+/// Moves the threads of a program into ptrace stops. The real kernel scans all pending notifications
+/// at every call, so idle threads would slow down the others.
+fn park_threads(program: &Rc<Program>) {
+    for process in program
+        .machine
+        .select(|it| Rc::ptr_eq(&it.program, program))
+    {
+        for thread in process.threads.borrow().values() {
+            // A thread that has been killed fails at its next turn.
+            let _ = thread.tracee.registers();
+        }
+    }
+}
+
 /// Lets the thread run until its turn ends.
 fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     let Call { kernel, thread, .. } = call;
+    kernel.program.turns.update(|turns| turns + 1);
+    if kernel.program.turns.get().is_multiple_of(PARKING_INTERVAL) {
+        park_threads(&kernel.program);
+    }
     let clocks = kernel.program.pages.clocks();
     let now = time::now(kernel);
     clocks.times[Clock::Monotonic as usize].store(now.monotonic, Relaxed);
@@ -297,17 +318,15 @@ fn run_turn(
     let Call { kernel, thread, .. } = call;
     loop {
         let Ok(stop) = run_until_stop(call, kernel.program.process.spin_limit) else {
-            let detail = "was killed from outside the simulation";
-            kernel.fail(invariants::NO_PROCESS_DIES, detail);
-            return Err(Failure::Ended);
+            return report::killed(call);
         };
         let observed = match stop {
             Stop::Call => match readings.observed {
                 Some(observed) if is_reading_clock(thread) => observed,
-                Some(_) | None => return Ok(Turn::Call(Request::from_registers(thread))),
+                Some(_) | None => return Ok(Turn::Call(Request::of(thread))),
             },
             Stop::TimeStamp => {
-                read_time_stamp(call);
+                read_time_stamp(call).or_else(|_| report::killed(call))?;
                 let stops = readings.count_time_stamp();
                 match readings.observed {
                     _ if !stops => continue,
@@ -375,28 +394,26 @@ impl<'a> Readings<'a> {
 }
 
 /// Returns whether a thread has stopped in the stub because of its number of readings.
-fn is_reading_clock(thread: &Thread) -> bool {
-    let registers = thread.registers.get();
-    registers.orig_rax == libc::SYS_sched_yield as u64 && is_stub(registers.rip)
+pub(super) const fn is_reading_clock(thread: &Thread) -> bool {
+    let call = thread.tracee.system_call();
+    call.number == libc::SYS_sched_yield && is_stub(call.address)
 }
 
 pub(super) fn run_until_stop(call: Call<'_>, limit: Duration) -> nix::Result<Stop> {
-    let mut registers = call.thread.registers.get();
-    let stop = during_turn(|| call.thread.tracee.resume(&mut registers, limit));
-    call.thread.registers.set(registers);
-    stop
+    during_turn(|| call.thread.tracee.resume(limit))
 }
 
 /// Completes `rdtsc`. The counter follows the monotonic clock at 1 GHz.
-fn read_time_stamp(call: Call<'_>) {
+fn read_time_stamp(call: Call<'_>) -> nix::Result<()> {
     let program = &call.kernel.program;
     let jitter = 1 + program.noise.borrow_mut().next_u64() % JITTER_MAX;
     let stamp = program.time_stamp.get().max(call.kernel.runtime.now().0) + jitter;
     program.time_stamp.set(stamp);
-    let mut registers = call.thread.registers.get();
+    let mut registers = call.thread.tracee.registers()?;
     registers.rax = stamp & u64::from(u32::MAX);
     registers.rdx = stamp >> 32;
-    call.thread.registers.set(registers);
+    call.thread.tracee.set_registers(registers);
+    Ok(())
 }
 
 /// Decides when a thread that does not block must let simulated time pass.

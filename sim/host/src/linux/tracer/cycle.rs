@@ -58,7 +58,7 @@ impl Cycle {
     /// point. Otherwise the thread has merely advanced.
     pub(super) fn search(tracee: &Tracee, steps: u32) -> nix::Result<Option<Self>> {
         let memory = tracee.memory();
-        let mut registers = tracee.registers()?;
+        let mut registers = tracee.read_registers()?;
         let first = state(&registers);
         let floats = float_state(tracee)?;
         let mut cycle = Self::default();
@@ -81,7 +81,7 @@ impl Cycle {
             if !has_advanced {
                 break;
             }
-            registers = tracee.registers()?;
+            registers = tracee.read_registers()?;
             if state(&registers) == first
                 && cycle.persists(memory)
                 && float_state(tracee)? == floats

@@ -18,10 +18,23 @@ const ALLOWED: [i64; 6] = [
     libc::SYS_munmap,
 ];
 
+/// The calls that always need a ptrace stop, to access the registers or to inject a real call.
+const TRACED: [i64; 7] = [
+    libc::SYS_clone,
+    libc::SYS_execve,
+    libc::SYS_exit,
+    libc::SYS_fork,
+    libc::SYS_rt_sigreturn,
+    libc::SYS_sigaltstack,
+    libc::SYS_vfork,
+];
+
 /// Returns the instructions of a filter that stops the thread at every call, except for those
 /// that manage private memory and those made from the `len` bytes at `exempt`. The length is a
-/// power of two, and the address a multiple of it.
-pub(super) fn program(exempt: u64, len: u32) -> Vec<u8> {
+/// power of two, and the address a multiple of it. `usual` is the `SECCOMP_RET_*` action for the
+/// calls that are unlikely to need the registers.
+pub(super) fn program(exempt: u64, len: u32, usual: u32) -> Vec<u8> {
+    let trace = finish(libc::SECCOMP_RET_TRACE);
     let allow = finish(libc::SECCOMP_RET_ALLOW);
     // BPF loads 32 bits at a time, so the instruction pointer is compared in halves.
     let pointer = offset_of!(seccomp_data, instruction_pointer);
@@ -38,14 +51,27 @@ pub(super) fn program(exempt: u64, len: u32) -> Vec<u8> {
     for number in ALLOWED {
         native.extend([if_equal(number as u32, 1), allow]);
     }
+    for number in TRACED {
+        native.extend([if_equal(number as u32, 1), trace]);
+    }
     // `mmap` is allowed only if its flags, the fourth argument, request private anonymous memory.
     native.extend([
-        if_equal(libc::SYS_mmap as u32, 4),
+        if_equal(libc::SYS_mmap as u32, 5),
         load(offset_of!(seccomp_data, args) + 3 * size_of::<u64>()),
         mask(libc::MAP_ANONYMOUS | libc::MAP_SHARED | libc::MAP_HUGETLB),
         if_equal(libc::MAP_ANONYMOUS as u32, 1),
         allow,
-        finish(libc::SECCOMP_RET_TRACE),
+        trace,
+    ]);
+    // The console needs the stack pointer of a thread that writes to it.
+    native.extend([
+        if_equal(libc::SYS_write as u32, 5),
+        load(offset_of!(seccomp_data, args)),
+        if_equal(libc::STDOUT_FILENO as u32, 1),
+        trace,
+        if_equal(libc::STDERR_FILENO as u32, 1),
+        trace,
+        finish(usual),
     ]);
     // A call through another ABI has different numbers, and kills the process.
     let mut program = vec![

@@ -5,39 +5,48 @@
 //! signal handler, or make the thread perform a real call in between. No real signal reaches
 //! the program.
 //!
-//! A signal handler inside the process would be faster, but misses static executables and the
-//! dynamic loader, and cannot run on Go's stacks. seccomp's user notifications give no access to
-//! the registers.
+//! Where possible, the calls that need no registers arrive as notifications (`listener.rs`), which
+//! are faster. The program cannot observe the difference.
+//!
+//! A signal handler inside the process would be faster still, but misses static executables and the
+//! dynamic loader, and cannot run on Go's stacks.
 
 mod core_file;
 mod cpuid;
 mod cycle;
 mod filter;
+mod listener;
 mod maps;
 mod pages;
 mod start;
+mod state;
 mod sys;
+mod wait;
 
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::{Pid, getpgid};
 use steadfast_sim::__private::host::unmonitored;
 
 pub(super) use self::core_file::write_core_file;
 use self::cpuid::{CPUID, identify_cpu};
 pub(super) use self::cycle::Cycle;
+use self::listener::Listener;
 pub(super) use self::maps::{Mapping, mappings};
 pub(super) use self::pages::{
     ARGUMENT_MAX, Pages, READINGS_MAX, SIGNAL_RETURN, is_stub, memory_file,
 };
 pub(super) use self::start::{StartError, Startup, confine, prepare, spawn, start_ticks};
+use self::state::State;
+pub(super) use self::state::SystemCall;
 pub(super) use self::sys::trap_own_cpuid;
+use self::wait::Event;
 use super::memory::Memory;
 
 pub(super) type Registers = libc::user_regs_struct;
@@ -51,6 +60,9 @@ const DEBUG_FLAGS: u64 = 0x1_0100;
 /// The encodings of the instructions that read the time stamp counter.
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
+
+/// The result of an interrupted call that the real kernel is about to restart: `-ERESTARTSYS`.
+const RESTARTS: i64 = -512;
 
 /// The signals that the CPU raises.
 const FAULTS: [Signal; 5] = [
@@ -75,13 +87,6 @@ pub(super) enum Stop {
     Timeout,
 }
 
-/// An event of a traced thread.
-enum Event {
-    Call,
-    Signal(Signal),
-    Other,
-}
-
 /// A traced thread. It is stopped, except inside these methods, which fail with `ESRCH` once it
 /// has ended. Dropping it kills its process.
 pub(super) struct Tracee {
@@ -89,6 +94,9 @@ pub(super) struct Tracee {
     process: Pid,
     /// The real process group, which all processes of its program share.
     group: Pid,
+    /// The receiver of that program's notifications, if it has any.
+    listener: Option<Rc<Listener>>,
+    state: Cell<State>,
     /// Whether it has been reaped, after which its ID can come to mean another thread.
     is_reaped: Cell<bool>,
     /// Whether it has tried to create another thread of its process.
@@ -99,17 +107,42 @@ pub(super) struct Tracee {
 
 impl Tracee {
     /// Takes over a new thread of `process`, or a new process, and waits for its first stop.
-    pub(super) fn adopt(id: Pid, process: Option<Pid>) -> nix::Result<Self> {
+    fn adopt(id: Pid, process: Option<Pid>) -> nix::Result<Self> {
         let tracee = Self {
             id,
             process: process.unwrap_or(id),
             group: getpgid(Some(id))?,
+            listener: None,
+            state: Cell::new(State::Stopped(sys::NO_REGISTERS)),
             is_reaped: Cell::new(false),
             has_cloned: Cell::new(false),
             has_cycled: Cell::new(false),
         };
-        tracee.wait()?;
+        // The wait for its creator may have consumed that stop.
+        let registers = tracee.read_registers().or_else(|_| {
+            tracee.wait()?;
+            tracee.read_registers()
+        })?;
+        tracee.set_registers(registers);
         Ok(tracee)
+    }
+
+    /// Makes the thread call `clone`, and takes over the new thread or process, in which the
+    /// program's own call returns 0.
+    pub(super) fn clone_task(&self, flags: i32, stack: u64, storage: u64) -> nix::Result<Self> {
+        let is_thread = flags & libc::CLONE_THREAD != 0;
+        self.has_cloned.update(|has_cloned| has_cloned || is_thread);
+        let id = self.call(libc::SYS_clone, [flags as u64, stack, 0, 0, storage, 0])?;
+        let mut new = Self::adopt(Pid::from_raw(id as i32), is_thread.then_some(self.process))?;
+        new.listener.clone_from(&self.listener);
+        let real = new.registers()?;
+        new.set_registers(Registers {
+            rax: 0,
+            rsp: real.rsp,
+            fs_base: real.fs_base,
+            ..self.registers()?
+        });
+        Ok(new)
     }
 
     /// Returns the real ID of its process.
@@ -121,26 +154,32 @@ impl Tracee {
         Memory::new(self.id)
     }
 
-    /// Lets the thread run from `registers` for at most `limit` of CPU time, and updates them.
-    pub(super) fn resume(&self, registers: &mut Registers, limit: Duration) -> nix::Result<Stop> {
-        // Without a number, the kernel skips the call at which the thread has stopped.
-        registers.orig_rax = u64::MAX;
-        ptrace::setregs(self.id, *registers)?;
+    /// Lets the thread run for at most `limit` of CPU time.
+    pub(super) fn resume(&self, limit: Duration) -> nix::Result<Stop> {
         let mut ticks = 0_u32;
         let mut cpu_start = None;
+        let mut event = self.run_program(|| self.release())?;
         let stop = loop {
-            match self.run()? {
+            match event {
+                Event::Notified(notification) => {
+                    // This is also the result with which a thread enters a ptrace stop.
+                    let result = -i64::from(libc::ENOSYS);
+                    self.state.set(State::Notified(notification, result));
+                    return Ok(Stop::Call);
+                }
                 Event::Call => break Stop::Call,
                 Event::Signal(signal) if FAULTS.contains(&signal) => {
-                    *registers = self.registers()?;
-                    if let Some(stop) = self.fault(signal, registers)? {
+                    let mut registers = self.read_registers()?;
+                    if let Some(stop) = self.fault(signal, &mut registers)? {
+                        self.set_registers(registers);
                         return Ok(stop);
                     }
-                    ptrace::setregs(self.id, *registers)?;
+                    ptrace::setregs(self.id, registers)?;
                 }
                 Event::Signal(Signal::SIGVTALRM) => {
                     ticks += 1;
                     if let Some(steps) = cycle::search_len(ticks, limit, self.has_cycled.get())
+                        && !self.restarts_call()?
                         && let Some(cycle) = Cycle::search(self, steps)?
                     {
                         self.has_cycled.set(true);
@@ -155,9 +194,17 @@ impl Tracee {
                 }
                 Event::Signal(_) | Event::Other => {}
             }
+            event = self.run_program(|| ptrace::cont(self.id, None))?;
         };
-        *registers = self.registers()?;
+        self.set_registers(self.read_registers()?);
         Ok(stop)
+    }
+
+    /// Returns whether a signal has withdrawn a notification. A single step would send it again, and
+    /// never end.
+    fn restarts_call(&self) -> nix::Result<bool> {
+        let registers = self.read_registers()?;
+        Ok(registers.orig_rax != u64::MAX && registers.rax as i64 == RESTARTS)
     }
 
     /// Distinguishes trapped instructions from other faults. Returns `None` if the thread can continue.
@@ -185,9 +232,6 @@ impl Tracee {
 
     /// Makes the thread perform a real system call.
     pub(super) fn call(&self, number: i64, arguments: [u64; 6]) -> nix::Result<u64> {
-        if number == libc::SYS_clone && arguments[0] & libc::CLONE_THREAD as u64 != 0 {
-            self.has_cloned.set(true);
-        }
         self.call_at(pages::CALL, number, arguments)
     }
 
@@ -229,14 +273,15 @@ impl Tracee {
         registers.orig_rax = u64::MAX;
         ptrace::setregs(self.id, registers)?;
         loop {
-            match self.run()? {
+            ptrace::cont(self.id, None)?;
+            match self.wait_after_resuming()? {
                 // A successful `execve` raises it too.
                 Event::Signal(Signal::SIGTRAP) => break,
                 Event::Signal(signal) if FAULTS.contains(&signal) => return Err(Errno::ENOEXEC),
-                Event::Call | Event::Signal(_) | Event::Other => {}
+                Event::Call | Event::Notified(_) | Event::Signal(_) | Event::Other => {}
             }
         }
-        match self.registers()?.rax as i64 {
+        match self.read_registers()?.rax as i64 {
             error @ -4_095..0 => Err(Errno::from_raw(-error as i32)),
             result => Ok(result as u64),
         }
@@ -251,60 +296,6 @@ impl Tracee {
             {
                 return Ok(signal == Signal::SIGTRAP);
             }
-        }
-    }
-
-    fn run(&self) -> nix::Result<Event> {
-        ptrace::cont(self.id, None)?;
-        self.wait_after_resuming()
-    }
-
-    /// Waits for the thread's next event, unless another thread of the program has been killed.
-    ///
-    /// A thread that was killed while it was stopped stops again to announce its exit, and resuming
-    /// it discards that event. If it is a main thread, no other event of it follows until the
-    /// tracer has reaped the rest of its process. Such a thread waits for its whole group.
-    fn wait_after_resuming(&self) -> nix::Result<Event> {
-        if self.id != self.process || !self.has_cloned.get() {
-            return self.wait();
-        }
-        let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
-        loop {
-            return match waitid(Id::PGid(self.group), peek) {
-                Err(Errno::EINTR) => continue,
-                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXIT)) if id != self.id => {
-                    Err(Errno::ESRCH)
-                }
-                // Resuming a thread discards its stop, so the commonest one needs no second call.
-                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_SECCOMP)) => {
-                    if id == self.id {
-                        return Ok(Event::Call);
-                    }
-                    // Another main thread has not been resumed since, and its stop would hide ours.
-                    waitpid(id, Some(WaitPidFlag::WNOHANG | WaitPidFlag::__WALL))?;
-                    continue;
-                }
-                Ok(_) | Err(_) => self.wait(),
-            };
-        }
-    }
-
-    fn wait(&self) -> nix::Result<Event> {
-        loop {
-            return match waitpid(self.id, Some(WaitPidFlag::__WALL)) {
-                Err(Errno::EINTR) => continue,
-                Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)) => Ok(Event::Call),
-                // The end of a main thread is not reported while other threads await the tracer.
-                Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXIT)) => {
-                    ptrace::cont(self.id, None).and(Err(Errno::ESRCH))
-                }
-                Ok(WaitStatus::Stopped(_, signal)) => Ok(Event::Signal(signal)),
-                Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(_) => {
-                    self.is_reaped.set(true);
-                    Err(Errno::ESRCH)
-                }
-                Ok(_) => Ok(Event::Other),
-            };
         }
     }
 
@@ -340,7 +331,8 @@ impl Tracee {
         }
     }
 
-    pub(super) fn registers(&self) -> nix::Result<Registers> {
+    /// Returns the real registers of a thread in a ptrace stop.
+    fn read_registers(&self) -> nix::Result<Registers> {
         let mut registers = ptrace::getregs(self.id)?;
         registers.eflags &= !DEBUG_FLAGS;
         Ok(registers)

@@ -62,6 +62,9 @@ pub(in crate::platform) struct Clocks {
     pub(in crate::platform) was_read: [AtomicBool; 2],
     /// The number of readings during the turn.
     pub(in crate::platform) readings: AtomicU32,
+    /// `rbx`, `rbp`, `r12` to `r15` and `rsp` at the reading at which the thread has yielded. They
+    /// save the cost of a ptrace stop.
+    pub(in crate::platform) preserved: [AtomicU64; 7],
 }
 
 /// The shared pages of one program.

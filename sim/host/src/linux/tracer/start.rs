@@ -3,17 +3,19 @@
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
+use std::rc::Rc;
 use std::time::Duration;
 
 use nix::libc;
-use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 use steadfast_sim::__private::host::warn_once;
 
+use super::listener::{Listener, copy_descriptor};
 use super::pages::{CODE, EXEMPT, EXEMPT_LEN, LEN, SCRATCH, VDSO};
-use super::{Pages, Registers, Tracee, filter, sys};
+use super::{Pages, Tracee, filter, sys};
 
 /// The CPU time after which a running thread is interrupted, which it cannot observe.
 const TICK: Duration = Duration::from_millis(4);
@@ -81,16 +83,13 @@ pub(in crate::platform) fn spawn(
     Ok(tracee)
 }
 
-/// Prepares a program that has just been executed, and returns its first registers.
-pub(in crate::platform) fn prepare(
-    tracee: &Tracee,
-    startup: &Startup,
-) -> Result<Registers, StartError> {
-    let registers = step("read the registers", tracee.registers())?;
+/// Prepares a program that has just been executed.
+pub(in crate::platform) fn prepare(tracee: &Tracee, startup: &Startup) -> Result<(), StartError> {
+    let registers = step("read the registers", tracee.read_registers())?;
+    tracee.set_registers(registers);
     step("map the shared pages", map_pages(tracee, registers.rip))?;
     let replaced = replace_auxiliary_values(tracee, registers.rsp, startup);
-    step("access the process's memory", replaced)?;
-    Ok(registers)
+    step("access the process's memory", replaced)
 }
 
 /// Borrows the program's first instruction for the call that maps the shared pages.
@@ -147,7 +146,13 @@ fn poke(tracee: &Tracee, address: u64, word: u64) -> nix::Result<()> {
 }
 
 /// Installs what all descendants inherit: the filter, and the trap on the time stamp counter.
-pub(in crate::platform) fn confine(tracee: &Tracee, pages: &Pages) -> Result<(), StartError> {
+///
+/// `may_listen` permits a [`Listener`], which takes over `SIGCHLD` in the simulator's process.
+pub(in crate::platform) fn confine(
+    tracee: &mut Tracee,
+    pages: &Pages,
+    may_listen: bool,
+) -> Result<(), StartError> {
     let prctl = |option: i32, value: i32| {
         tracee.call(libc::SYS_prctl, [option as u64, value as u64, 0, 0, 0, 0])
     };
@@ -156,13 +161,46 @@ pub(in crate::platform) fn confine(tracee: &Tracee, pages: &Pages) -> Result<(),
         "trap `rdtsc`",
         prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV),
     )?;
-    let instructions = filter::program(EXEMPT, EXEMPT_LEN);
+    let listening = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+    // The copy needs Linux 5.6. A container may forbid it, or have a listener itself.
+    if may_listen
+        && has_one_cpu(tracee)
+        && copy_descriptor(tracee.process, 0).is_ok()
+        && let Ok(descriptor) = install(tracee, pages, libc::SECCOMP_RET_USER_NOTIF, listening)
+    {
+        step("listen to the filter", listen(tracee, descriptor))?;
+    } else {
+        install(tracee, pages, libc::SECCOMP_RET_TRACE, 0)?;
+    }
+    start_ticks(tracee, pages)
+}
+
+/// Returns whether [`share_cpu`] has succeeded. Linux repeats a notified call if it gets its
+/// response while a real signal is withdrawing it, which is likely only if both happen in parallel.
+fn has_one_cpu(tracee: &Tracee) -> bool {
+    sched_getaffinity(tracee.id).is_ok_and(|cpus| {
+        let allowed = (0..CpuSet::count()).filter(|cpu| cpus.is_set(*cpu) == Ok(true));
+        allowed.count() == 1
+    })
+}
+
+/// Moves the descriptor of a filter from its process to the simulator.
+fn listen(tracee: &mut Tracee, descriptor: u64) -> nix::Result<()> {
+    let listener = Listener::new(copy_descriptor(tracee.process, descriptor)?)?;
+    tracee.call(libc::SYS_close, [descriptor, 0, 0, 0, 0, 0])?;
+    tracee.listener = Some(Rc::new(listener));
+    Ok(())
+}
+
+/// Installs the filter with its usual `action`, and returns the result of `seccomp`.
+fn install(tracee: &Tracee, pages: &Pages, action: u32, flags: u64) -> Result<u64, StartError> {
+    let instructions = filter::program(EXEMPT, EXEMPT_LEN, action);
     // A `sock_fprog`: the number of instructions, and their address, which is just behind it.
     let header = [instructions.len() as u64 / 8, SCRATCH + 16].map(u64::to_ne_bytes);
     let program = pages.argument(&[header.as_flattened(), &instructions].concat());
     let program = step("share memory", program)?;
     // Without the flag, kernels before 5.16 turn on costly speculation mitigations.
-    let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    let flags = flags | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     let arguments = [
         libc::SECCOMP_SET_MODE_FILTER.into(),
         flags,
@@ -172,8 +210,7 @@ pub(in crate::platform) fn confine(tracee: &Tracee, pages: &Pages) -> Result<(),
         0,
     ];
     let installed = tracee.call(libc::SYS_seccomp, arguments);
-    step("install a seccomp filter", installed)?;
-    start_ticks(tracee, pages)
+    step("install a seccomp filter", installed)
 }
 
 /// Makes a process stop after each [`TICK`] of CPU time, which reveals a thread that spins.

@@ -48,6 +48,8 @@ global_asm!(
     // Reads the clock with index r8 into rax (seconds) and rdx, and yields after many readings.
     "2: movabs r9, {data}",
     "inc dword ptr [r9 + {readings}]; cmp dword ptr [r9 + {readings}], {readings_max}; jbe 3f",
+    "lea rax, [r9 + {preserved}]; mov [rax], rbx; mov [rax + 8], rbp; mov [rax + 16], r12",
+    "mov [rax + 24], r13; mov [rax + 32], r14; mov [rax + 40], r15; mov [rax + 48], rsp",
     "mov eax, {sched_yield}; syscall",
     "3: mov byte ptr [r9 + r8 + {was_read}], 1; mov rax, [r9 + 8 * r8]",
     "xor edx, edx; mov ecx, 1000000000; div rcx; ret",
@@ -87,6 +89,7 @@ global_asm!(
     data = const DATA,
     readings = const offset_of!(Clocks, readings),
     was_read = const offset_of!(Clocks, was_read),
+    preserved = const offset_of!(Clocks, preserved),
     readings_max = const READINGS_MAX,
     sched_yield = const libc::SYS_sched_yield,
     sys_clock_gettime = const libc::SYS_clock_gettime,
@@ -121,6 +124,8 @@ pub(super) fn spawn_traced(command: &mut Command) -> io::Result<Pid> {
             STACK_LIMIT.min(stack_max),
             stack_max,
         )?;
+        // The simulator stops threads with real signals, and a mask is inherited.
+        SigSet::empty().thread_set_mask()?;
         prctl::set_pdeathsig(Signal::SIGKILL)?;
         Ok(ptrace::traceme()?)
     };
@@ -178,6 +183,17 @@ pub(super) fn signal_information(thread: Pid) -> nix::Result<[u8; 128]> {
     };
     Errno::result(result).map(|_| bytes)
 }
+
+/// Sends a real signal to one thread.
+pub(super) fn signal_thread(process: Pid, thread: Pid, signal: Signal) -> nix::Result<()> {
+    let (process, thread) = (process.as_raw(), thread.as_raw());
+    // SAFETY: the call accesses no memory.
+    let result = unsafe { libc::syscall(libc::SYS_tgkill, process, thread, signal as i32) };
+    Errno::result(result).map(drop)
+}
+
+// SAFETY: the structure consists of integers.
+pub(super) const NO_REGISTERS: Registers = unsafe { std::mem::zeroed() };
 
 /// Returns the registers in the kernel's order.
 pub(super) fn words_of(registers: &Registers) -> [u64; 27] {

@@ -38,12 +38,14 @@ use std::net::{TcpListener, TcpStream};
 use nix::errno::Errno;
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{Checked, SECOND, seeds, test};
+use super::{Checked, SECOND, of_test_file, seeds, test};
 
 fn check(behaviour: fn() -> Checked) {
-    let test = test().seeds(seeds(3)).duration(100 * SECOND);
-    test.process_client("calls", Process::new(behaviour))
-        .run_programs();
+    let process = || Process::new(behaviour);
+    for (process, seeds) in [(process(), seeds(2)), (of_test_file(process()), 2..3)] {
+        let test = test().seeds(seeds).duration(100 * SECOND);
+        test.process_client("calls", process).run_programs();
+    }
     // In the harness's process, a child of another test could hold a descriptor open.
     let real = steadfast_sim::__private::isolation::relay(|_| {
         behaviour().map_err(|error| error.to_string())

@@ -126,8 +126,8 @@ pub(in crate::linux) fn increment(counter: &std::sync::atomic::AtomicU64) {
     unsafe { std::arch::asm!("lock inc qword ptr [{0}]; cmp {0}, {0}", in(reg) counter.as_ptr()) };
 }
 
-/// Makes `ptrace` fail in the calling thread and its descendants, as a container's filter does.
-pub(in crate::linux) fn forbid_ptrace() {
+/// Makes a system call fail in the calling thread and its descendants, as a container's filter does.
+pub(in crate::linux) fn forbid(number: i64) {
     let instruction = |code: u32, k: u32, jf: u8| libc::sock_filter {
         code: code as u16,
         jt: 0,
@@ -136,7 +136,7 @@ pub(in crate::linux) fn forbid_ptrace() {
     };
     let mut filter = [
         instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-        instruction(libc::BPF_JMP | libc::BPF_JEQ, libc::SYS_ptrace as u32, 1),
+        instruction(libc::BPF_JMP | libc::BPF_JEQ, number as u32, 1),
         instruction(
             libc::BPF_RET,
             libc::SECCOMP_RET_ERRNO | libc::EPERM as u32,

@@ -1,0 +1,96 @@
+//! The registers of a thread between its turns, which are read only when they are needed.
+
+use nix::errno::Errno;
+use nix::sys::ptrace;
+use nix::sys::signal::Signal;
+
+use super::listener::Notification;
+use super::{Registers, Tracee, sys};
+
+/// The call at which a thread has stopped.
+#[derive(Clone, Copy)]
+pub(in crate::platform) struct SystemCall {
+    /// Its number, or -1 if the thread has stopped elsewhere.
+    pub(in crate::platform) number: i64,
+    pub(in crate::platform) arguments: [u64; 6],
+    /// The address of the next instruction.
+    pub(in crate::platform) address: u64,
+}
+
+/// The way in which a thread waits for its next turn.
+#[derive(Clone, Copy)]
+pub(super) enum State {
+    /// It is in a ptrace stop, and resumes with these registers.
+    Stopped(Registers),
+    /// It waits for the response to a call, which will have this result.
+    Notified(Notification, i64),
+}
+
+impl Tracee {
+    pub(in crate::platform) const fn system_call(&self) -> SystemCall {
+        match self.state.get() {
+            State::Stopped(all) => SystemCall {
+                number: all.orig_rax as i64,
+                arguments: [all.rdi, all.rsi, all.rdx, all.r10, all.r8, all.r9],
+                address: all.rip,
+            },
+            State::Notified(notification, _) => notification.call,
+        }
+    }
+
+    /// Sets the result of the call at which the thread has stopped.
+    pub(in crate::platform) fn set_result(&self, result: i64) {
+        let rax = result as u64;
+        self.state.update(|state| match state {
+            State::Stopped(all) => State::Stopped(Registers { rax, ..all }),
+            State::Notified(notification, _) => State::Notified(notification, result),
+        });
+    }
+
+    /// Returns the registers with which the thread resumes. It is then in a ptrace stop.
+    pub(in crate::platform) fn registers(&self) -> nix::Result<Registers> {
+        let (call, result) = match self.state.get() {
+            State::Stopped(registers) => return Ok(registers),
+            State::Notified(..) if self.is_reaped.get() => return Err(Errno::ESRCH),
+            State::Notified(notification, result) => (notification.call, result),
+        };
+        // If the thread has been killed, it must not be awaited a second time.
+        self.set_registers(sys::NO_REGISTERS);
+        // A real signal may have stopped it already.
+        let real = self.read_registers().or_else(|_| {
+            // Resuming the thread discards the signal. Unlike `SIGSTOP`, no other signal cancels it.
+            sys::signal_thread(self.process, self.id, Signal::SIGURG)?;
+            self.wait()?;
+            self.read_registers()
+        })?;
+        // The kernel may be at any step of restarting the call.
+        let registers = Registers {
+            rax: result as u64,
+            orig_rax: call.number as u64,
+            rip: call.address,
+            ..real
+        };
+        self.set_registers(registers);
+        Ok(registers)
+    }
+
+    /// Replaces the result of [`registers`](Self::registers).
+    pub(in crate::platform) fn set_registers(&self, registers: Registers) {
+        self.state.set(State::Stopped(registers));
+    }
+
+    /// Lets the thread run from its state.
+    pub(super) fn release(&self) -> nix::Result<()> {
+        if let State::Notified(notification, result) = self.state.get()
+            && let Some(listener) = &self.listener
+            && listener.respond(&notification, result).is_ok()
+        {
+            return Ok(());
+        }
+        let mut registers = self.registers()?;
+        // Without a number, the kernel skips the call at which the thread has stopped.
+        registers.orig_rax = u64::MAX;
+        ptrace::setregs(self.id, registers)?;
+        ptrace::cont(self.id, None)
+    }
+}
