@@ -44,7 +44,11 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         if is_isolated || wants_admission(&replica) {
             // A hint is followed once: the nodes of another cluster may name each other.
             let followed = hint.take();
-            let target = followed.or_else(|| next_target(&replica, turns.next().unwrap_or(0)));
+            // A seed may be gone, and each request to it would delay a promotion by a whole interval.
+            let leader = replica.leader().filter(|_| had_data && !is_isolated);
+            let target = followed
+                .or(leader)
+                .or_else(|| next_target(&replica, turns.next().unwrap_or(0)));
             match request_join(&replica, target).await {
                 Some(Ok(status)) => set_removed(&replica, status == JoinStatus::Removed),
                 Some(Err(RpcError::NotLeader(leader))) if followed.is_none() => {
