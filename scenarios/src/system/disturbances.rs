@@ -235,6 +235,18 @@ impl<'a> Exposure<'a> {
         self.of(cause).any(|it| it.affects(node))
     }
 
+    /// Returns whether they leave no majority of a Raft store's voters unaffected. The stop that ends
+    /// the quorum suspends all hosts.
+    pub(super) fn may_suspend(self) -> bool {
+        let voters = self
+            .0
+            .voters
+            .iter()
+            .filter(|it| Some(**it) != self.0.removed);
+        let affected = (voters.clone()).filter(|it| self.affects(**it, Cause::PlannedStop));
+        self.0.engine == Some(Engine::Raft) && affected.count() * 2 >= voters.count()
+    }
+
     /// Returns whether they affect this node or its store. One of three or more voters must not
     /// matter unless it is needed, but a client of etcd may be connected to any.
     pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {

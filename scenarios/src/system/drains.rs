@@ -126,7 +126,8 @@ impl Drains {
             case,
             must_exit: if may_outlive_lease { &[] } else { &drain.found },
             must_hand_over: if is_strict { &drain.marked } else { &[] },
-            has_other_host: spare.iter().any(|it| is_up(it) && drain.hosts.contains(it)),
+            has_other_host: !exposure.may_suspend()
+                && spare.iter().any(|it| is_up(it) && drain.hosts.contains(it)),
             // After an accident, a write may arrive once more.
             may_be_undrained: drain.overlaps_undrain
                 || has_accident && self.undrained.contains(&node),

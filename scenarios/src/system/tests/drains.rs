@@ -150,6 +150,12 @@ fn missing_host_needs_a_child_that_fails_or_the_lack_of_a_spare_node() {
     fails(drain(), &[2]).ends(OK);
     fails(drain().note(Note::Stops(member(3, 1))), &[3]).ends(OK);
     fails(drain().note(Note::Stops(member(2, 1))), &[3]).ends(NO_CAUSE);
+    let only_voter = || {
+        let (engine, voters) = (Engine::Raft, vec![NodeId(2)]);
+        drain().note(Note::Store { engine, voters })
+    };
+    fails(only_voter().note(Note::Stops(member(2, 1))), &[3]).ends(OK);
+    fails(only_voter().note(Note::Stops(member(1, 1))), &[3]).ends(NO_CAUSE);
     fails(drain().misbehave("wallets/a"), &[3]).ends(OK);
     fails(drain().misbehave("wallets/b"), &[3]).ends(NO_CAUSE);
     let killed = |run: Run| {
