@@ -23,6 +23,10 @@ invariants! {
 /// The share of the changes, routine or not, that are checked with all images.
 const THOROUGH: f64 = 0.125;
 
+/// The number of files up to which each removal is checked at once. With small segments, a compaction
+/// removes thousands in a row, and each check reads all that remain.
+const FILES_MAX: usize = 256;
+
 /// The checker.
 #[derive(Default)]
 pub(crate) struct Recoverable(SortedMap<(NodeId, Label), Replica>);
@@ -43,6 +47,8 @@ struct Replica {
     /// The inputs of the last check, if it covered the synced data. No other file affects it.
     inputs: Vec<Inputs>,
     checks: u64,
+    /// Whether a removal has not been checked. Its loss would still show at the next other change.
+    has_deferred: bool,
     /// The number of replacements of each file since the store was opened.
     replacements: SortedMap<FileName, u32>,
 }
@@ -70,20 +76,28 @@ impl Replica {
         Some(format!("entry {} is lost", lost.index))
     }
 
-    /// Counts a change, and returns whether a sample of its kind suffices. Replaying the whole log for
+    /// Counts a write, and returns whether a sample of its kind suffices. Replaying the whole log for
     /// each would take quadratic time.
     fn is_routine(&mut self, file: &FileVersions<'_>) -> bool {
-        match (file.synced.bytes, file.latest.bytes) {
-            (_, None) => false,
-            // A new file destroys nothing.
-            (None, Some(_)) => true,
-            // The mark is replaced again and again.
-            (Some(_), Some(_)) => {
-                let count = self.replacements.entry(file.name.clone()).or_default();
-                *count += 1;
-                !count.is_power_of_two()
-            }
+        // A new file destroys nothing.
+        if file.synced.bytes.is_none() {
+            return true;
         }
+        // The mark is replaced again and again.
+        let count = self.replacements.entry(file.name.clone()).or_default();
+        *count += 1;
+        !count.is_power_of_two()
+    }
+
+    /// Returns whether a change of an undamaged disk with this number of files must be checked.
+    fn is_due(&mut self, file: &FileVersions<'_>, files: usize, is_sampled: bool) -> bool {
+        if file.latest.bytes.is_none() {
+            let interval = files.div_ceil(FILES_MAX).pow(2).max(1);
+            self.has_deferred = !self.checks.is_multiple_of(interval as u64);
+            return !self.has_deferred;
+        }
+        let has_deferred = std::mem::take(&mut self.has_deferred);
+        !self.is_routine(file) || is_sampled || has_deferred
     }
 
     /// Returns the description of an image that does not recover.
@@ -100,8 +114,9 @@ impl Replica {
         let changed = files.iter().find(|file| file.name == change.file)?;
         let mut rng = Rng::new(self.checks, change.file.as_str());
         let is_sampled = rng.chance(THOROUGH);
+        let remaining = files.iter().filter(|file| file.latest.bytes.is_some());
         // After a fault, any change can make recovery depend on a damaged file.
-        if self.damages == 0 && self.is_routine(changed) && !is_sampled {
+        if self.damages == 0 && !self.is_due(changed, remaining.count(), is_sampled) {
             return None;
         }
         let [least, worst, random] = images(&files, change, &mut rng);
@@ -257,5 +272,37 @@ impl Checker for Recoverable {
 impl Recoverable {
     fn replica(&mut self, node: NodeId, store: &Label) -> &mut Replica {
         self.0.entry((node, store.clone())).or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast_sim::__private::FileVersion;
+
+    use super::*;
+
+    #[test]
+    fn removal_from_a_large_disk_is_checked_by_the_next_write_at_the_latest() {
+        let name = FileName::new("log").unwrap();
+        let [absent, present] = [None, Some(&[][..])].map(|bytes| FileVersion {
+            bytes,
+            is_damaged: false,
+        });
+        let change = |synced, latest| FileVersions {
+            name: &name,
+            synced,
+            latest,
+        };
+        let (removal, creation) = (change(present, absent), change(absent, present));
+        let mut replica = Replica::default();
+        let mut files_read = 0;
+        for files in (0..5_000).rev() {
+            replica.checks += 1;
+            let is_checked = replica.is_due(&removal, files, false);
+            assert!(is_checked || files > FILES_MAX);
+            assert_eq!(replica.is_due(&creation, files, false), !is_checked);
+            files_read += files * usize::from(is_checked);
+        }
+        assert!(files_read < 5_000 * FILES_MAX, "{files_read}");
     }
 }
