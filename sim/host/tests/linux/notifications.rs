@@ -37,15 +37,17 @@ fn trace_equals_that_of_ptrace_stops() {
     if has_random_addresses() {
         return;
     }
-    let log = |process, seed| {
-        let test = test().duration(10 * SECOND);
-        test.process_host("host", process).event_log(seed)
+    let with = |process| test().seeds(seeds(2)).process_client("client", process);
+    let digests = |process| {
+        with(process).digests(|world| async move {
+            world.sleep(5 * SECOND).await;
+            Ok(())
+        })
     };
-    for seed in seeds(2) {
-        let expected = log(Process::new(mixed_stops), seed);
-        assert!(expected.contains("finished at"), "{expected}");
-        assert_eq!(log(of_test_file(Process::new(mixed_stops)), seed), expected);
-    }
+    let process = || Process::new(mixed_stops);
+    // Two runs that fail in the same way would also have equal digests.
+    with(of_test_file(process())).run_programs();
+    assert_eq!(digests(of_test_file(process())), digests(process()));
 }
 
 /// Runs a process, and checks the number of listeners that the simulator has meanwhile.
