@@ -23,9 +23,9 @@ invariants! {
 /// The share of the changes, routine or not, that are checked with all images.
 const THOROUGH: f64 = 0.125;
 
-/// The number of files up to which each removal is checked at once. With small segments, a compaction
-/// removes thousands in a row, and each check reads all that remain.
-const FILES_MAX: usize = 256;
+/// The size of a disk up to which each removal is checked at once. With small segments, a compaction
+/// removes many files in a row, and each check reads all that remain.
+const DISK_LEN_MAX: usize = 4 << 20;
 
 /// The checker.
 #[derive(Default)]
@@ -89,10 +89,10 @@ impl Replica {
         !count.is_power_of_two()
     }
 
-    /// Returns whether a change of an undamaged disk with this number of files must be checked.
-    fn is_due(&mut self, file: &FileVersions<'_>, files: usize, is_sampled: bool) -> bool {
+    /// Returns whether a change of an undamaged disk with `len` bytes must be checked.
+    fn is_due(&mut self, file: &FileVersions<'_>, len: usize, is_sampled: bool) -> bool {
         if file.latest.bytes.is_none() {
-            let interval = files.div_ceil(FILES_MAX).pow(2).max(1);
+            let interval = len.div_ceil(DISK_LEN_MAX).pow(2).max(1);
             self.has_deferred = !self.checks.is_multiple_of(interval as u64);
             return !self.has_deferred;
         }
@@ -114,9 +114,10 @@ impl Replica {
         let changed = files.iter().find(|file| file.name == change.file)?;
         let mut rng = Rng::new(self.checks, change.file.as_str());
         let is_sampled = rng.chance(THOROUGH);
-        let remaining = files.iter().filter(|file| file.latest.bytes.is_some());
+        let remaining = files.iter().filter_map(|file| file.latest.bytes);
+        let len = remaining.map(<[u8]>::len).sum();
         // After a fault, any change can make recovery depend on a damaged file.
-        if self.damages == 0 && !self.is_due(changed, remaining.count(), is_sampled) {
+        if self.damages == 0 && !self.is_due(changed, len, is_sampled) {
             return None;
         }
         let [least, worst, random] = images(&files, change, &mut rng);
@@ -295,14 +296,14 @@ mod tests {
         };
         let (removal, creation) = (change(present, absent), change(absent, present));
         let mut replica = Replica::default();
-        let mut files_read = 0;
-        for files in (0..5_000).rev() {
+        let mut bytes_read = 0;
+        for len in (0..1_000).rev().map(|files| files << 16) {
             replica.checks += 1;
-            let is_checked = replica.is_due(&removal, files, false);
-            assert!(is_checked || files > FILES_MAX);
-            assert_eq!(replica.is_due(&creation, files, false), !is_checked);
-            files_read += files * usize::from(is_checked);
+            let is_checked = replica.is_due(&removal, len, false);
+            assert!(is_checked || len > DISK_LEN_MAX);
+            assert_eq!(replica.is_due(&creation, len, false), !is_checked);
+            bytes_read += len * usize::from(is_checked);
         }
-        assert!(files_read < 5_000 * FILES_MAX, "{files_read}");
+        assert!(bytes_read < 1_000 * DISK_LEN_MAX, "{bytes_read}");
     }
 }
