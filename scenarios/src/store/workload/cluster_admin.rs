@@ -82,7 +82,7 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
-    /// Returns whether a call may overrun its timeout: the leader has crashed, or a fault has
+    /// Returns whether a call may overrun its timeout: the leader has crashed, or a fault may have
     /// delayed its timers.
     fn may_overrun(&self, began: Duration) -> bool {
         let call = began..self.world.time();

@@ -89,7 +89,7 @@ pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     Err(Failure::Ended)
 }
 
-/// Fails the run because the thread no longer exists.
+/// Fails the run because a real signal has killed the thread.
 pub(super) fn killed<T>(call: Call<'_>) -> Outcome<T> {
     let detail = "was killed from outside the simulation";
     call.kernel.fail(invariants::NO_PROCESS_DIES, detail);
