@@ -9,35 +9,11 @@ use std::task::{Context, Poll};
 use nix::errno::Errno;
 use nix::libc;
 use steadfast::runtime::{Clock as _, Timestamp};
-use syscalls::Sysno;
 
 use super::Kernel;
 use super::descriptor::{self, Description, Object};
 use super::thread::Thread;
 use crate::platform::memory::Memory;
-use crate::platform::tracer::SystemCall;
-
-/// A system call, or a [request](crate::platform::linked::request) of a linked program.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Request {
-    pub(super) number: i64,
-    pub(super) arguments: [u64; 6],
-}
-
-impl Request {
-    /// Returns the call at which a thread has stopped.
-    pub(super) const fn of(thread: &Thread) -> Self {
-        let SystemCall {
-            number, arguments, ..
-        } = thread.tracee.system_call();
-        Self { number, arguments }
-    }
-
-    pub(super) fn name(self) -> String {
-        let known = usize::try_from(self.number).ok().and_then(Sysno::new);
-        known.map_or_else(|| self.number.to_string(), |known| known.name().to_owned())
-    }
-}
 
 /// The reason why a call has no successful result.
 #[derive(Debug)]

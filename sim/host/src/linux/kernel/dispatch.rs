@@ -3,7 +3,7 @@
 use nix::errno::Errno;
 use nix::libc::{self, AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, F_OK};
 
-use super::call::{Call, Failure, Outcome, Request, fail, unsupported};
+use super::call::{Call, Failure, Outcome, fail, unsupported};
 use super::legacy::Feature;
 use super::paths::At;
 use super::time::Layout;
@@ -13,6 +13,7 @@ use super::{
 };
 use crate::platform::linked::request;
 use crate::platform::memory::Buffers;
+use crate::platform::tracer::SystemCall;
 
 /// A call that the `libc` crate does not name.
 const SYS_IO_PGETEVENTS: i64 = 333;
@@ -20,7 +21,7 @@ const SYS_IO_PGETEVENTS: i64 = 333;
 /// Performs a system call.
 #[expect(clippy::too_many_lines, reason = "a table with one entry per call")]
 #[rustfmt::skip]
-pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
+pub(super) async fn dispatch(call: Call<'_>, request: SystemCall) -> Outcome {
     let Call { kernel, memory, .. } = call;
     let arguments @ [a, b, c, d, e, f] = request.arguments;
     // The first argument as an `int`, which is usually a descriptor.

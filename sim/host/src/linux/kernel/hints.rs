@@ -8,11 +8,12 @@ use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::__private::host::{hint, printable, unmonitored};
 
-use super::call::{Call, Outcome, Request, fail};
+use super::call::{Call, Outcome, fail};
 use super::image::is_private;
 use super::paths::{At, Follow};
 use super::plain;
 use super::program::Program;
+use crate::platform::tracer::SystemCall;
 
 /// The number of features, and of paths, that are kept for one program.
 const KEPT_MAX: usize = 64;
@@ -181,7 +182,7 @@ pub(super) fn refuse<T>(call: Call<'_>, feature: &str, error: Errno) -> Outcome<
 }
 
 /// Records the error of a call if it is due to the simulation.
-pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
+pub(super) fn observe(call: Call<'_>, request: SystemCall, error: Errno) {
     let program = &call.kernel.program;
     let [a, b, c, ..] = request.arguments;
     if error == Errno::ENOENT {
@@ -213,7 +214,7 @@ pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
 }
 
 /// Records the path of a call that has failed with `ENOENT`.
-fn observe_missing_path(call: Call<'_>, request: Request) {
+fn observe_missing_path(call: Call<'_>, request: SystemCall) {
     let program = &call.kernel.program;
     let [a, b, c, ..] = request.arguments;
     let at = match request.number {

@@ -3,14 +3,15 @@
 use nix::libc;
 use steadfast_sim::__private::host::Moment;
 
-use super::call::{Call, Request};
+use super::call::Call;
 use super::descriptor::Object;
 use super::paths::{At, Follow, Place};
 use super::socket::Protocol;
+use crate::platform::tracer::SystemCall;
 
 /// Returns the moment that a call reaches if it succeeds. It must not have been performed yet,
 /// because it may change the meaning of its arguments.
-pub(super) fn of(call: Call<'_>, request: Request) -> Option<Moment> {
+pub(super) fn of(call: Call<'_>, request: SystemCall) -> Option<Moment> {
     if !call.kernel.machine.has_moments {
         return None;
     }

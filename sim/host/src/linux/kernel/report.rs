@@ -11,12 +11,12 @@ use steadfast_sim::__private::host::{
     call_site, fail_with_panic, ignores_lost_panics, seed, unmonitored, warn_once,
 };
 
-use super::call::{Call, Failure, Outcome, Request};
+use super::call::{Call, Failure, Outcome};
 use super::dispatch::dispatch;
 use super::{Exit, frame, turn};
 use crate::invariants;
 use crate::platform::linked::request;
-use crate::platform::tracer::{STACK_LIMIT, Stop, mappings, write_core_file};
+use crate::platform::tracer::{STACK_LIMIT, Stop, SystemCall, mappings, write_core_file};
 
 /// The environment variable that names a directory for core files.
 const CORE_VARIABLE: &str = "STEADFAST_CORE_DIR";
@@ -25,7 +25,7 @@ const CORE_VARIABLE: &str = "STEADFAST_CORE_DIR";
 const BACKTRACE_TIME_MAX: Duration = Duration::from_secs(20);
 const BACKTRACE_CALLS_MAX: u32 = 10_000;
 
-pub(super) fn unsupported<T>(call: Call<'_>, request: Request, feature: &str) -> Outcome<T> {
+pub(super) fn unsupported<T>(call: Call<'_>, request: SystemCall, feature: &str) -> Outcome<T> {
     let name = request.name();
     let site = locate(call);
     let detail = format!(
@@ -161,7 +161,7 @@ fn backtrace(call: Call<'_>, function: u64) -> Option<String> {
         let Ok(Stop::Call) = turn::run_until_stop(call, BACKTRACE_TIME_MAX) else {
             return None;
         };
-        let request = Request::of(call.thread);
+        let request = call.thread.tracee.system_call();
         if request.number == request::BACKTRACE {
             return call
                 .memory

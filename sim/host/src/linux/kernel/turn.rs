@@ -13,7 +13,7 @@ use steadfast::runtime::Clock as _;
 use steadfast_sim::__private::host::{during_turn, is_fault_due, mark_as_thread, reach_moment};
 
 use super::calibration::{Calibration, Verdict};
-use super::call::{Call, Failure, Outcome, Request};
+use super::call::{Call, Failure, Outcome};
 use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
 use super::legacy::Feature;
@@ -25,7 +25,7 @@ use super::thread::Thread;
 use super::time::{self, Clock};
 use super::{Kernel, frame, hints, moment, report};
 use crate::platform::linked::request;
-use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, is_stub, trap_own_cpuid};
+use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, SystemCall, is_stub, trap_own_cpuid};
 use crate::process::Source;
 
 /// The number of calls after which a thread sleeps. Timers fire and packets arrive only while
@@ -67,7 +67,7 @@ const READING_CALLS: [i64; 6] = [
 
 /// The reason why a thread's turn has ended.
 enum Turn {
-    Call(Request),
+    Call(SystemCall),
     /// It has read the time stamp counter many times, or has entered the handler of a fault.
     Yield,
     /// It measures its own speed, and its reading of a clock takes this time.
@@ -177,7 +177,7 @@ async fn serve(call: Call<'_>) -> Outcome<()> {
 
 /// Sends a linked program to its `main` instead of the test harness. That happens at the runtime's
 /// first `poll`, which is then not performed. Returns whether this call is that one.
-fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
+fn divert(call: Call<'_>, request: SystemCall) -> Outcome<bool> {
     if request.number != libc::SYS_poll {
         return Ok(false);
     }
@@ -191,7 +191,7 @@ fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
 }
 
 /// Serves a call, and then lets other tasks run if its [`Cost`] requires that.
-async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<Completion> {
+async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcome<Completion> {
     // Earlier, the C library's many uses of `cpuid` would each stop the thread.
     let has_called = std::mem::replace(&mut call.kernel.executable.borrow_mut().has_called, true);
     if !has_called && call.kernel.machine.has(Feature::HiddenRandomness) {
@@ -323,7 +323,7 @@ fn run_turn(
         let observed = match stop {
             Stop::Call => match readings.observed {
                 Some(observed) if is_reading_clock(thread) => observed,
-                Some(_) | None => return Ok(Turn::Call(Request::of(thread))),
+                Some(_) | None => return Ok(Turn::Call(thread.tracee.system_call())),
             },
             Stop::TimeStamp => {
                 read_time_stamp(call).or_else(|_| report::killed(call))?;
@@ -429,7 +429,7 @@ struct Pace {
 impl Pace {
     /// Returns the cost of a call. At most [`BURST`] consecutive calls are free, so that a thread
     /// which polls such a file lets time pass.
-    fn charge(&mut self, call: Call<'_>, request: Request) -> Cost {
+    fn charge(&mut self, call: Call<'_>, request: SystemCall) -> Cost {
         let is_in_proc = |description: Rc<Description>| {
             let Object::Installed(file) = &description.object else {
                 return false;

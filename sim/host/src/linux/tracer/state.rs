@@ -3,11 +3,13 @@
 use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::Signal;
+use syscalls::Sysno;
 
 use super::listener::Notification;
 use super::{Registers, Tracee, sys};
 
-/// The call at which a thread has stopped.
+/// The call at which a thread has stopped, which can be a
+/// [request](crate::platform::linked::request) of a linked program.
 #[derive(Clone, Copy)]
 pub(in crate::platform) struct SystemCall {
     /// Its number, or -1 if the thread has stopped elsewhere.
@@ -15,6 +17,13 @@ pub(in crate::platform) struct SystemCall {
     pub(in crate::platform) arguments: [u64; 6],
     /// The address of the next instruction.
     pub(in crate::platform) address: u64,
+}
+
+impl SystemCall {
+    pub(in crate::platform) fn name(self) -> String {
+        let known = usize::try_from(self.number).ok().and_then(Sysno::new);
+        known.map_or_else(|| self.number.to_string(), |known| known.name().to_owned())
+    }
 }
 
 /// The way in which a thread waits for its next turn.
