@@ -113,17 +113,13 @@ impl Tracee {
             process: process.unwrap_or(id),
             group: getpgid(Some(id))?,
             listener: None,
-            state: Cell::new(State::Stopped(sys::NO_REGISTERS)),
+            state: Cell::new(State::Killed),
             is_reaped: Cell::new(false),
             has_cloned: Cell::new(false),
             has_cycled: Cell::new(false),
         };
         // The wait for its creator may have consumed that stop.
-        let registers = tracee.read_registers().or_else(|_| {
-            tracee.wait()?;
-            tracee.read_registers()
-        })?;
-        tracee.set_registers(registers);
+        tracee.set_registers(tracee.ensure_stopped(None)?);
         Ok(tracee)
     }
 

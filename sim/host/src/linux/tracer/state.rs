@@ -33,6 +33,8 @@ pub(super) enum State {
     Stopped(Registers),
     /// It waits for the response to a call, which will have this result.
     Notified(Notification, i64),
+    /// It was killed before its registers could be read.
+    Killed,
 }
 
 impl Tracee {
@@ -44,6 +46,11 @@ impl Tracee {
                 address: all.rip,
             },
             State::Notified(notification, _) => notification.call,
+            State::Killed => SystemCall {
+                number: -1,
+                arguments: [0; 6],
+                address: 0,
+            },
         }
     }
 
@@ -53,6 +60,7 @@ impl Tracee {
         self.state.update(|state| match state {
             State::Stopped(all) => State::Stopped(Registers { rax, ..all }),
             State::Notified(notification, _) => State::Notified(notification, result),
+            State::Killed => State::Killed,
         });
     }
 
@@ -60,18 +68,15 @@ impl Tracee {
     pub(in crate::platform) fn registers(&self) -> nix::Result<Registers> {
         let (call, result) = match self.state.get() {
             State::Stopped(registers) => return Ok(registers),
-            State::Notified(..) if self.is_reaped.get() => return Err(Errno::ESRCH),
-            State::Notified(notification, result) => (notification.call, result),
+            State::Notified(notification, result) if !self.is_reaped.get() => {
+                (notification.call, result)
+            }
+            State::Notified(..) | State::Killed => return Err(Errno::ESRCH),
         };
-        // If the thread has been killed, it must not be awaited a second time.
-        self.set_registers(sys::NO_REGISTERS);
-        // A real signal may have stopped it already.
-        let real = self.read_registers().or_else(|_| {
-            // Resuming the thread discards the signal. Unlike `SIGSTOP`, no other signal cancels it.
-            sys::signal_thread(self.process, self.id, Signal::SIGURG)?;
-            self.wait()?;
-            self.read_registers()
-        })?;
+        // If the wait fails, the thread must not be awaited a second time.
+        self.state.set(State::Killed);
+        // Resuming the thread discards the signal. Unlike `SIGSTOP`, no other signal cancels it.
+        let real = self.ensure_stopped(Some(Signal::SIGURG))?;
         // The kernel may be at any step of restarting the call.
         let registers = Registers {
             rax: result as u64,
@@ -81,6 +86,18 @@ impl Tracee {
         };
         self.set_registers(registers);
         Ok(registers)
+    }
+
+    /// Returns the real registers. Unless the thread is in a ptrace stop already, this first sends
+    /// it `signal` and waits for one.
+    pub(super) fn ensure_stopped(&self, signal: Option<Signal>) -> nix::Result<Registers> {
+        self.read_registers().or_else(|_| {
+            if let Some(signal) = signal {
+                sys::signal_thread(self.process, self.id, signal)?;
+            }
+            self.wait()?;
+            self.read_registers()
+        })
     }
 
     /// Replaces the result of [`registers`](Self::registers).

@@ -192,9 +192,6 @@ pub(super) fn signal_thread(process: Pid, thread: Pid, signal: Signal) -> nix::R
     Errno::result(result).map(drop)
 }
 
-// SAFETY: the structure consists of integers.
-pub(super) const NO_REGISTERS: Registers = unsafe { std::mem::zeroed() };
-
 /// Returns the registers in the kernel's order.
 pub(super) fn words_of(registers: &Registers) -> [u64; 27] {
     // SAFETY: the structure consists of these integers.
