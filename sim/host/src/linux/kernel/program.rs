@@ -67,6 +67,13 @@ pub(super) struct Program {
     pub(super) noise: RefCell<EntropyStream>,
 }
 
+impl Program {
+    pub(super) fn processes(self: &Rc<Self>) -> Vec<Rc<Kernel>> {
+        self.machine
+            .select(|kernel| Rc::ptr_eq(&kernel.program, self))
+    }
+}
+
 /// The file that a process is executing.
 #[derive(Clone, Default)]
 pub(super) struct Executable {
@@ -132,14 +139,12 @@ struct Running(Rc<Kernel>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let Kernel {
-            program, machine, ..
-        } = &*self.0;
-        for kernel in machine.select(|kernel| Rc::ptr_eq(&kernel.program, program)) {
+        let program = &self.0.program;
+        for kernel in program.processes() {
             kernel.end(Exit::KILLED);
         }
         program.console.flush(&self.0);
-        program.image.report_dependencies(&machine.runtime);
+        program.image.report_dependencies(&program.machine.runtime);
         program.hints.report(program);
     }
 }
@@ -168,6 +173,7 @@ fn start(
     let running = Running(Kernel::add(&program, None));
     let kernel = &running.0;
     provide_files(kernel)?;
+    let shares_cpu = tracer::share_cpu();
     let mut tracee = tracer::spawn(command(&program), &program.pages)?;
     let started_as = match &program.process.source {
         Source::Linked(_) => Path::new(name),
@@ -179,11 +185,8 @@ fn start(
         program.image.first_executable(),
         started_as,
     )?;
-    tracer::confine(
-        &mut tracee,
-        &program.pages,
-        program.process.is_from_test_file,
-    )?;
+    let may_listen = shares_cpu && program.process.is_from_test_file;
+    tracer::confine(&mut tracee, &program.pages, may_listen)?;
     let thread = Thread::add(kernel, tracee, ThreadSignals::default());
     Ok((running, thread))
 }

@@ -265,10 +265,7 @@ async fn wait_in_cycle(call: Call<'_>, cycle: &Cycle) -> Outcome<()> {
 /// Moves the threads of a program into ptrace stops. The real kernel scans all pending notifications
 /// at every call, so idle threads would slow down the others.
 fn park_threads(program: &Rc<Program>) {
-    for process in program
-        .machine
-        .select(|it| Rc::ptr_eq(&it.program, program))
-    {
+    for process in program.processes() {
         for thread in process.threads.borrow().values() {
             // A thread that has been killed fails at its next turn.
             let _ = thread.tracee.registers();
@@ -280,7 +277,7 @@ fn park_threads(program: &Rc<Program>) {
 fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     let Call { kernel, thread, .. } = call;
     kernel.program.turns.update(|turns| turns + 1);
-    if kernel.program.turns.get().is_multiple_of(PARKING_INTERVAL) {
+    if thread.tracee.has_listener() && kernel.program.turns.get().is_multiple_of(PARKING_INTERVAL) {
         park_threads(&kernel.program);
     }
     let clocks = kernel.program.pages.clocks();

@@ -42,7 +42,9 @@ pub(super) use self::maps::{Mapping, mappings};
 pub(super) use self::pages::{
     ARGUMENT_MAX, Pages, READINGS_MAX, SIGNAL_RETURN, is_stub, memory_file,
 };
-pub(super) use self::start::{StartError, Startup, confine, prepare, spawn, start_ticks};
+pub(super) use self::start::{
+    StartError, Startup, confine, prepare, share_cpu, spawn, start_ticks,
+};
 use self::state::State;
 pub(super) use self::state::SystemCall;
 pub(super) use self::sys::trap_own_cpuid;
@@ -144,6 +146,10 @@ impl Tracee {
     /// Returns the real ID of its process.
     pub(super) const fn process(&self) -> Pid {
         self.process
+    }
+
+    pub(super) const fn has_listener(&self) -> bool {
+        self.listener.is_some()
     }
 
     pub(super) const fn memory(&self) -> Memory {

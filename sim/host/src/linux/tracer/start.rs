@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use nix::libc;
-use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
 use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
@@ -63,7 +63,6 @@ pub(in crate::platform) fn spawn(
     mut command: Command,
     pages: &Pages,
 ) -> Result<Tracee, StartError> {
-    share_cpu();
     // The program never sees its real descriptors, so the first stays valid across `execve`.
     command
         .stdin(step("share memory", pages.file.try_clone())?)
@@ -148,6 +147,8 @@ fn poke(tracee: &Tracee, address: u64, word: u64) -> nix::Result<()> {
 /// Installs what all descendants inherit: the filter, and the trap on the time stamp counter.
 ///
 /// `may_listen` permits a [`Listener`], which takes over `SIGCHLD` in the simulator's process.
+/// It requires that [`share_cpu`] has succeeded: Linux repeats a notified call if it gets its
+/// response while a real signal is withdrawing it, which is likely only if both happen in parallel.
 pub(in crate::platform) fn confine(
     tracee: &mut Tracee,
     pages: &Pages,
@@ -164,7 +165,6 @@ pub(in crate::platform) fn confine(
     let listening = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     // The copy needs Linux 5.6. A container may forbid it, or have a listener itself.
     if may_listen
-        && has_one_cpu(tracee)
         && copy_descriptor(tracee.process, 0).is_ok()
         && let Ok(descriptor) = install(tracee, pages, libc::SECCOMP_RET_USER_NOTIF, listening)
     {
@@ -173,15 +173,6 @@ pub(in crate::platform) fn confine(
         install(tracee, pages, libc::SECCOMP_RET_TRACE, 0)?;
     }
     start_ticks(tracee, pages)
-}
-
-/// Returns whether [`share_cpu`] has succeeded. Linux repeats a notified call if it gets its
-/// response while a real signal is withdrawing it, which is likely only if both happen in parallel.
-fn has_one_cpu(tracee: &Tracee) -> bool {
-    sched_getaffinity(tracee.id).is_ok_and(|cpus| {
-        let allowed = (0..CpuSet::count()).filter(|cpu| cpus.is_set(*cpu) == Ok(true));
-        allowed.count() == 1
-    })
 }
 
 /// Moves the descriptor of a filter from its process to the simulator.
@@ -224,12 +215,13 @@ pub(in crate::platform) fn start_ticks(tracee: &Tracee, pages: &Pages) -> Result
 
 /// Keeps the run's thread, and the processes that it starts, on the current CPU. Only one of
 /// them runs at a time, and waking a thread on another CPU costs several times as much.
-fn share_cpu() {
+///
+/// Returns whether it has succeeded. A failure only makes the run slower.
+pub(in crate::platform) fn share_cpu() -> bool {
     let mut cpus = CpuSet::new();
     let current = sched_getcpu().and_then(|cpu| cpus.set(cpu));
-    // A failure only makes the run slower.
     let pinned = current.and_then(|()| sched_setaffinity(Pid::from_raw(0), &cpus));
-    pinned.unwrap_or_default();
+    pinned.is_ok()
 }
 
 /// Runs `spawn` such that the new process has the same addresses in every execution.
