@@ -165,7 +165,7 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     if has(libc::CLONE_CHILD_CLEARTID) {
         thread.exit_word.set(child_word);
     }
-    // The IDs of a process's threads are consecutive.
+    // Traces contain the line number of `spawn_thread` below, so moving it changes digests.
     let name = match id - owner.id {
         0 => format!("{} process {id}", kernel.program.name),
         ordinal => format!("{} thread {ordinal}", kernel.program.name),
