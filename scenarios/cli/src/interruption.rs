@@ -1,9 +1,10 @@
-//! Handling of SIGINT and SIGTERM.
+//! Handling of SIGINT, SIGTERM and SIGCHLD.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::low_level;
 use steadfast_sim::__private::isolation::Stopwatch;
@@ -52,5 +53,47 @@ impl Interruption {
     /// Returns the flag that the first signal sets.
     pub(crate) fn flag(&self) -> Arc<AtomicBool> {
         self.0.clone()
+    }
+}
+
+/// Resets SIGCHLD if it is ignored, which a process inherits from its parent. The kernel would
+/// otherwise reap the forked runs, and waiting for them would fail. A handler stays installed.
+#[expect(unsafe_code, reason = "no safe function restores a default action")]
+pub(crate) fn reset_ignored_sigchld() -> nix::Result<()> {
+    let default = SigAction::new(SigHandler::SigDfl, SaFlags::empty(), SigSet::empty());
+    // SAFETY: the default action runs no code, and the process had the other one before.
+    unsafe {
+        let previous = sigaction(Signal::SIGCHLD, &default)?;
+        if !matches!(previous.handler(), SigHandler::SigIgn) {
+            sigaction(Signal::SIGCHLD, &previous)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use clap::Parser as _;
+    use nix::sys::signal::{SigHandler, Signal, signal};
+    use steadfast_sim::__private::isolation::relay;
+
+    use crate::catalogue::{Builtins, Catalogue};
+    use crate::commands::{Arguments, execute};
+
+    #[test]
+    #[expect(unsafe_code, reason = "no safe function ignores a signal")]
+    fn command_that_starts_with_sigchld_ignored_can_wait_for_children() {
+        // The other tests must not share the process.
+        let checked = relay(|_| {
+            // SAFETY: the action runs no code.
+            unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }.unwrap();
+            let arguments = Arguments::parse_from(["steadfast", "list"]);
+            let catalogue = Catalogue::new(Vec::new(), Vec::new(), Builtins::default());
+            assert!(execute(&arguments.command, &catalogue).is_ok());
+            assert!(Command::new("true").status().unwrap().success());
+        });
+        checked.unwrap();
     }
 }

@@ -20,6 +20,7 @@ use clap::{Parser, Subcommand};
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::interruption::reset_ignored_sigchld;
 use crate::output::Output;
 
 /// Runs seeded fault-injection scenarios in a deterministic simulation and replays
@@ -79,6 +80,8 @@ pub(crate) enum Command {
 
 /// Executes a command and returns its exit code.
 pub(crate) fn execute(command: &Command, catalogue: &Catalogue) -> Result<ExitCode, CommandError> {
+    reset_ignored_sigchld()
+        .map_err(|error| CommandError::internal("cannot reset SIGCHLD", &error))?;
     let mut output = Output::stdout();
     let code = match command {
         Command::List(arguments) => list::list(arguments, catalogue, &mut output),
