@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpgid};
 use steadfast_host::{Process, ProcessHosts as _};
 
 use super::{Checked, MILLISECOND, SECOND, assert_fails, of_test_file, test};
@@ -93,12 +93,32 @@ fn ancestry(mut process: i32, ancestor: i32) -> Option<Vec<i32>> {
     Some(chain)
 }
 
+/// Returns the IDs of the processes or threads in a directory of `/proc`.
+fn ids_in(directory: &str) -> impl Iterator<Item = i32> + use<> {
+    let entries = fs::read_dir(directory).unwrap().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+}
+
+fn is_in_ptrace_stop(thread: i32) -> bool {
+    status(thread, "State").is_some_and(|state| state.starts_with('t'))
+}
+
+/// Sends a real signal to a process of a host, and waits until its main thread has withdrawn its
+/// notification and stopped. The simulator still receives that stop.
+fn interrupt(process: Pid) -> Checked {
+    kill(process, Signal::SIGUSR1)?;
+    if !is_in_ptrace_stop(process.as_raw()) {
+        waitid(
+            Id::Pid(process),
+            WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT,
+        )?;
+    }
+    Ok(())
+}
+
 /// Returns the ancestry of the running host that descends from `test`, starting with the host.
 fn host_ancestry(test: i32) -> Option<Vec<i32>> {
-    fs::read_dir("/proc")
-        .unwrap()
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+    ids_in("/proc")
         .filter(|process| is_running_host(*process))
         .find_map(|host| ancestry(host, test))
 }
@@ -211,7 +231,7 @@ fn killing_a_host_from_outside_fails_its_run() {
 #[test]
 fn killing_a_host_between_its_turns_fails_its_run() {
     let main = || {
-        thread::spawn(thread::park);
+        thread::spawn(|| Command::new("/bin/sleep").arg("1000").status());
         loop {
             thread::sleep(MILLISECOND);
         }
@@ -219,6 +239,10 @@ fn killing_a_host_between_its_turns_fails_its_run() {
     let killer = || async {
         steadfast_tokio::time::sleep(SECOND).await;
         let host = find_host(std::process::id() as i32).ok_or("no host")?;
+        // The pending stop of another process of the program must not hide the exit.
+        let is_child = |id: &Pid| *id != host && getpgid(Some(*id)) == Ok(host);
+        let child = ids_in("/proc").map(Pid::from_raw).find(is_child);
+        interrupt(child.ok_or("no child")?)?;
         kill(host, Signal::SIGKILL)?;
         // The main thread stops to announce its exit before the simulator resumes it.
         waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
@@ -234,6 +258,7 @@ fn killing_a_host_between_its_turns_fails_its_run() {
     }
 }
 
+/// The freezer of a cgroup needs the same interruptible wait as this signal.
 #[test]
 fn real_signal_neither_repeats_nor_interrupts_a_notified_call() {
     let main = || {
@@ -245,13 +270,34 @@ fn real_signal_neither_repeats_nor_interrupts_a_notified_call() {
     let sender = || async {
         steadfast_tokio::time::sleep(SECOND).await;
         let host = find_host(std::process::id() as i32).ok_or("no host")?;
-        kill(host, Signal::SIGUSR1)?;
-        // The main thread stops once it has withdrawn its notification.
-        if status(host.as_raw(), "State").is_some_and(|state| !state.starts_with('t')) {
-            waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
-        }
-        Checked::Ok(())
+        interrupt(host)
     };
     let test = test().process_client("victim", of_test_file(Process::new(main)));
     test.client("sender", sender).run_programs();
+}
+
+/// Each pending notification would slow down the calls of the busy thread.
+#[test]
+fn idle_threads_of_a_busy_program_move_into_ptrace_stops() {
+    const IDLE: usize = 16;
+    let main = || {
+        for _ in 0..IDLE {
+            thread::spawn(thread::park);
+        }
+        thread::sleep(100 * MILLISECOND);
+        // These calls exceed the parking interval.
+        for _ in 0..5_000 {
+            std::hint::black_box(Pid::this());
+        }
+        thread::sleep(2 * SECOND);
+    };
+    let counter = || async {
+        steadfast_tokio::time::sleep(SECOND).await;
+        let host = find_host(std::process::id() as i32).ok_or("no host")?;
+        let idle = ids_in(&format!("/proc/{host}/task")).filter(|id| *id != host.as_raw());
+        assert_eq!(idle.filter(|id| is_in_ptrace_stop(*id)).count(), IDLE);
+        Checked::Ok(())
+    };
+    let test = test().process_client("victim", of_test_file(Process::new(main)));
+    test.client("counter", counter).run_programs();
 }
