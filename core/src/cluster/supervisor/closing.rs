@@ -10,9 +10,12 @@
 use std::time::Duration;
 
 use super::directory::Directory;
+use super::record;
 use super::view::{Closing, View};
 use crate::cluster::messaging::Hub;
-use crate::runtime::Clock as _;
+use crate::failure::Severity;
+use crate::runtime::{Clock as _, Identity as _};
+use crate::store::{Compare, Operation, Reserve, Revision, Transaction};
 
 /// The number of consecutive rounds after which children that keep each other busy are left to the
 /// exit of the host.
@@ -69,6 +72,32 @@ impl Directory {
     pub(super) fn loses_casts(&self, hub: &Hub) -> bool {
         let began_at = self.view.lock().closing.began_at;
         hub.outbox.holds_casts() || began_at.is_some_and(|time| hub.outbox.has_lost_since(time))
+    }
+
+    /// Marks the loss of queued messages, for the voter that waits for this suspended host.
+    pub(super) async fn mark_queued_casts(&self) {
+        let key = record::lost_key(self.runtime().node());
+        let mut earlier = (Revision::NONE, "".into());
+        // An earlier mark may name a child whose loss a drain must still return. If the second
+        // attempt fails too, another mark was written during the suspension.
+        for _ in 0..2 {
+            let mark = Transaction::when([Compare::mod_revision(&key, earlier.0)])
+                .then([Operation::put(&key, earlier.1)])
+                .otherwise([Operation::read(&key)]);
+            let done = match self
+                .store()
+                .transact_with_reserve(Reserve::Records, mark)
+                .await
+            {
+                Ok(done) if done.succeeded => return,
+                Ok(done) => done,
+                Err(error) => return self.node().failure(error).report(Severity::Warning),
+            };
+            earlier = match done.readings().find_map(|reading| reading.entries.first()) {
+                Some(mark) => (mark.mod_revision, mark.value.clone()),
+                None => (Revision::NONE, "".into()),
+            };
+        }
     }
 
     fn begin_round(&self) {

@@ -245,31 +245,3 @@ async fn suspend(
         .collect();
     Ok(Waited { marked, has_quorum })
 }
-
-impl Directory {
-    /// Marks the loss of queued messages, for the voter that waits for this suspended host.
-    pub(super) async fn mark_queued_casts(&self) {
-        let key = record::lost_key(self.runtime().node());
-        let mut earlier = (Revision::NONE, "".into());
-        // An earlier mark may name a child whose loss a drain must still return. If the second
-        // attempt fails too, another mark was written during the suspension.
-        for _ in 0..2 {
-            let mark = Transaction::when([Compare::mod_revision(&key, earlier.0)])
-                .then([Operation::put(&key, earlier.1)])
-                .otherwise([Operation::read(&key)]);
-            let done = match self
-                .store()
-                .transact_with_reserve(Reserve::Records, mark)
-                .await
-            {
-                Ok(done) if done.succeeded => return,
-                Ok(done) => done,
-                Err(error) => return self.node().failure(error).report(Severity::Warning),
-            };
-            earlier = match done.readings().find_map(|reading| reading.entries.first()) {
-                Some(mark) => (mark.mod_revision, mark.value.clone()),
-                None => (Revision::NONE, "".into()),
-            };
-        }
-    }
-}
