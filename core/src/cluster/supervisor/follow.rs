@@ -39,126 +39,131 @@ enum Source {
     Watch,
 }
 
-impl Directory {
-    fn attest_view(&self, view: &View, is_loaded: bool) {
-        if view.records.watched.len() > ATTESTED_MAX {
-            return;
-        }
-        let runtime = self.runtime();
-        runtime.attest(|| {
-            let children = view.records.watched.iter();
-            let children = children.map(|(key, stored)| (key.to_string(), stored.modified.0));
-            let hosts = view
-                .hosts
-                .leases()
-                .map(|lease| (format!("host {lease}"), 0));
-            let contents = children.chain(hosts);
-            Evidence::Cluster(ClusterEvidence::View {
-                from: Member {
-                    node: runtime.node(),
-                    incarnation: runtime.incarnation(),
-                },
-                revision: view.watched_at().0,
-                is_loaded,
-                contents: contents.map(|(name, at)| (name.into(), at)).collect(),
-            })
-        });
+fn attest_view(directory: &Directory, view: &View, is_loaded: bool) {
+    if view.records.watched.len() > ATTESTED_MAX {
+        return;
     }
+    let runtime = directory.runtime();
+    runtime.attest(|| {
+        let children = view.records.watched.iter();
+        let children = children.map(|(key, stored)| (key.to_string(), stored.modified.0));
+        let hosts = view
+            .hosts
+            .leases()
+            .map(|lease| (format!("host {lease}"), 0));
+        let contents = children.chain(hosts);
+        Evidence::Cluster(ClusterEvidence::View {
+            from: Member {
+                node: runtime.node(),
+                incarnation: runtime.incarnation(),
+            },
+            revision: view.watched_at().0,
+            is_loaded,
+            contents: contents.map(|(name, at)| (name.into(), at)).collect(),
+        })
+    });
+}
 
-    /// Changes the view atomically, and reports the children that cannot run.
-    fn update(&self, source: Source, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
-        let put = self.change(|view| {
-            let was_omitted = view.records.watched.len() > ATTESTED_MAX;
-            let put = change(view);
-            view.is_cut_off = false;
-            // After states that were not attested, this one does not follow from the last that was.
-            self.attest_view(view, source == Source::Load || was_omitted);
-            put
-        });
-        for (key, stored) in put {
-            self.attest(&key, stored.modified, stored.record.phase == Phase::Active);
-            let error = match stored.record.phase {
-                Phase::Active | Phase::Stopping => continue,
-                // Its host reports each failure, and all nodes report the first give-up.
-                Phase::GivenUp(_) if stored.record.extension.retries > 0 => continue,
-                Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
-                Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
-            };
-            let failure = self.coordinator.node().failure(error);
-            failure.about([Concern::Child(key)]).report(Severity::Error);
-        }
-    }
-
-    /// Replaces the view with the store's current contents, and returns their revision.
-    async fn load(&self) -> Result<Revision, ReadError> {
-        let all = KeyRange::prefix(record::ROOT);
-        let runtime = self.runtime();
-        let page_len = runtime.threshold("cluster.directory.page", PAGE);
-        let mut page = self
-            .store()
-            .read(Read::new(all.clone()).limit(page_len))
-            .await?;
-        let revision = page.revision;
-        let mut entries = Vec::new();
-        loop {
-            entries.append(&mut page.entries);
-            let Some(last) = entries.last().filter(|_| page.more) else {
-                break;
-            };
-            let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
-            page = self.store().read(read).await?;
-        }
-        self.update(Source::Load, |view| {
-            let before = std::mem::take(&mut view.records.watched);
-            runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
-            view.hosts = Arc::default();
-            view.is_suspended = false;
-            if let Some(changed) = &mut view.changed {
-                changed.hosts = true;
-                changed.children.extend(before.keys().cloned());
-                changed.children.extend(view.records.ahead.keys().cloned());
-            }
-            view.records.advance(revision);
-            let put = entries
-                .iter()
-                .filter_map(|entry| view.apply(&entry.key, Some(entry)));
-            put.filter(|(key, child)| before.get(key) != Some(child))
-                .collect()
-        });
-        Ok(revision)
-    }
-
-    /// Clears [`View::is_cut_off`] once a new watch has lasted, because there may be no change that
-    /// shows its recovery. Never returns.
-    async fn detect_recovery<T>(&self) -> T {
-        if self.view.lock().is_cut_off {
-            self.runtime().sleep(RETRY_DELAY).await;
-            self.view.lock().is_cut_off = false;
-            self.changed.notify_all();
-        }
-        std::future::pending().await
-    }
-
-    /// Applies the store's changes from `next` on, after loading the view if that is `None`.
-    async fn watch(&self, next: &mut Option<Revision>) -> Result<Infallible, DirectoryError> {
-        let from = match *next {
-            Some(revision) => revision,
-            None => *next.insert(Revision(self.load().await?.0 + 1)),
+/// Changes the view atomically, and reports the children that cannot run.
+fn update(
+    directory: &Directory,
+    source: Source,
+    change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>,
+) {
+    let put = directory.change(|view| {
+        let was_omitted = view.records.watched.len() > ATTESTED_MAX;
+        let put = change(view);
+        view.is_cut_off = false;
+        // After states that were not attested, this one does not follow from the last that was.
+        attest_view(directory, view, source == Source::Load || was_omitted);
+        put
+    });
+    for (key, stored) in put {
+        directory.attest(&key, stored.modified, stored.record.phase == Phase::Active);
+        let error = match stored.record.phase {
+            Phase::Active | Phase::Stopping => continue,
+            // Its host reports each failure, and all nodes report the first give-up.
+            Phase::GivenUp(_) if stored.record.extension.retries > 0 => continue,
+            Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
+            Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
         };
-        let all = KeyRange::prefix(record::ROOT);
-        let mut watch = self.store().watch_from(all, from).await?;
-        loop {
-            let changes = first(watch.next(), self.detect_recovery()).await?;
-            *next = Some(Revision(changes.revision.0 + 1));
-            self.update(Source::Watch, |view| {
-                view.records.advance(changes.revision);
-                let put = changes.changes.iter().filter_map(|change| match change {
-                    Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),
-                    Change::Deleted { key, .. } => view.apply(key, None),
-                });
-                put.collect()
-            });
+        let failure = directory.coordinator.node().failure(error);
+        failure.about([Concern::Child(key)]).report(Severity::Error);
+    }
+}
+
+/// Replaces the view with the store's current contents, and returns their revision.
+async fn load(directory: &Directory) -> Result<Revision, ReadError> {
+    let all = KeyRange::prefix(record::ROOT);
+    let runtime = directory.runtime();
+    let page_len = runtime.threshold("cluster.directory.page", PAGE);
+    let mut page = directory
+        .store()
+        .read(Read::new(all.clone()).limit(page_len))
+        .await?;
+    let revision = page.revision;
+    let mut entries = Vec::new();
+    loop {
+        entries.append(&mut page.entries);
+        let Some(last) = entries.last().filter(|_| page.more) else {
+            break;
+        };
+        let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
+        page = directory.store().read(read).await?;
+    }
+    update(directory, Source::Load, |view| {
+        let before = std::mem::take(&mut view.records.watched);
+        runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
+        view.hosts = Arc::default();
+        view.is_suspended = false;
+        if let Some(changed) = &mut view.changed {
+            changed.hosts = true;
+            changed.children.extend(before.keys().cloned());
+            changed.children.extend(view.records.ahead.keys().cloned());
         }
+        view.records.advance(revision);
+        let put = entries
+            .iter()
+            .filter_map(|entry| view.apply(&entry.key, Some(entry)));
+        put.filter(|(key, child)| before.get(key) != Some(child))
+            .collect()
+    });
+    Ok(revision)
+}
+
+/// Clears [`View::is_cut_off`] once a new watch has lasted, because there may be no change that
+/// shows its recovery. Never returns.
+async fn detect_recovery<T>(directory: &Directory) -> T {
+    if directory.view.lock().is_cut_off {
+        directory.runtime().sleep(RETRY_DELAY).await;
+        directory.view.lock().is_cut_off = false;
+        directory.changed.notify_all();
+    }
+    std::future::pending().await
+}
+
+/// Applies the store's changes from `next` on, after loading the view if that is `None`.
+async fn watch(
+    directory: &Directory,
+    next: &mut Option<Revision>,
+) -> Result<Infallible, DirectoryError> {
+    let from = match *next {
+        Some(revision) => revision,
+        None => *next.insert(Revision(load(directory).await?.0 + 1)),
+    };
+    let all = KeyRange::prefix(record::ROOT);
+    let mut watch = directory.store().watch_from(all, from).await?;
+    loop {
+        let changes = first(watch.next(), detect_recovery(directory)).await?;
+        *next = Some(Revision(changes.revision.0 + 1));
+        update(directory, Source::Watch, |view| {
+            view.records.advance(changes.revision);
+            let put = changes.changes.iter().filter_map(|change| match change {
+                Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),
+                Change::Deleted { key, .. } => view.apply(key, None),
+            });
+            put.collect()
+        });
     }
 }
 
@@ -193,7 +198,7 @@ async fn follow(context: &Context, directory: &Directory) -> Infallible {
     let mut next = None;
     let mut reported = None;
     loop {
-        let Err(error) = directory.watch(&mut next).await;
+        let Err(error) = watch(directory, &mut next).await;
         if let DirectoryError::Watch(WatchError::Unavailable(Unavailable::Failed { .. })) = error {
             directory.view.lock().is_cut_off = true;
             directory.changed.notify_all();
