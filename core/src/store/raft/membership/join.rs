@@ -31,7 +31,7 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
     let started_at = runtime.now();
     let mut hint = None;
     let mut has_warned = false;
-    let mut turns = 0..;
+    let mut turn = 0;
     let mut last_contact = started_at;
     loop {
         let had_data = replica.has_data();
@@ -44,11 +44,10 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         if is_isolated || wants_admission(&replica) {
             // A hint is followed once: the nodes of another cluster may name each other.
             let followed = hint.take();
-            // A seed may be gone, and each request to it would delay a promotion by a whole interval.
-            let leader = replica.leader().filter(|_| had_data && !is_isolated);
-            let target = followed
-                .or(leader)
-                .or_else(|| next_target(&replica, turns.next().unwrap_or(0)));
+            let target = followed.or_else(|| {
+                let is_following = had_data && !is_isolated;
+                next_target(replica.leader(), is_following, &peers(&replica), &mut turn)
+            });
             match request_join(&replica, target).await {
                 Some(Ok(status)) => set_removed(&replica, status == JoinStatus::Removed),
                 Some(Err(RpcError::NotLeader(leader))) if followed.is_none() => {
@@ -78,8 +77,10 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
 
 /// Queries a member, and returns `true` if the leader confirms that this node has been removed.
 /// Successive values of `turn` select different members.
-pub(crate) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
-    let mut status = request_join(replica, next_target(replica, turn)).await;
+pub(crate) async fn confirm_removal(replica: &Replica, mut turn: usize) -> bool {
+    let is_following = false;
+    let target = next_target(replica.leader(), is_following, &peers(replica), &mut turn);
+    let mut status = request_join(replica, target).await;
     if let Some(Err(RpcError::NotLeader(leader))) = status {
         status = request_join(replica, leader.filter(|leader| *leader != replica.id())).await;
     }
@@ -110,18 +111,33 @@ fn wants_admission(replica: &Replica) -> bool {
     })
 }
 
-/// Returns the next node to contact, alternating between the leader and, in case it is
-/// down, each of the seeds and other voters.
-fn next_target(replica: &Replica, turn: usize) -> Option<u32> {
-    let leader = replica.leader();
-    if leader.is_some() && turn.is_multiple_of(2) {
-        return leader;
-    }
+/// Returns the seeds and the other voters.
+fn peers(replica: &Replica) -> BTreeSet<u32> {
     let mut known: BTreeSet<u32> = replica.membership().membership().voter_ids().collect();
     known.extend(replica.joining.iter().flat_map(|joining| &joining.seeds));
     known.remove(&replica.id());
+    known
+}
+
+/// Returns the next node to contact: the leader, if this node is following its log. Otherwise,
+/// successive turns alternate between the leader and, in case it is down, each of the peers.
+fn next_target(
+    leader: Option<u32>,
+    is_following: bool,
+    peers: &BTreeSet<u32>,
+    next_turn: &mut usize,
+) -> Option<u32> {
+    // A seed may be gone, and each request to it would delay a promotion by a whole interval.
+    if leader.is_some() && is_following {
+        return leader;
+    }
+    let turn = *next_turn;
+    *next_turn += 1;
+    if leader.is_some() && turn.is_multiple_of(2) {
+        return leader;
+    }
     let turn = if leader.is_some() { turn / 2 } else { turn };
-    known.iter().nth(turn.checked_rem(known.len())?).copied()
+    peers.iter().nth(turn.checked_rem(peers.len())?).copied()
 }
 
 /// Sends a join request. A removal that the response confirms completes this node's last change.
@@ -152,4 +168,25 @@ async fn request_join(
         *replica.changes.removal_entry.lock() = *membership.log_id();
     }
     Some(status)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_take_turns_unless_the_node_follows_a_known_leader() {
+        let peers = BTreeSet::from([1, 2, 3]);
+        for (leader, is_following, expected, turns) in [
+            (Some(7), true, [7, 7, 7, 7], 0),
+            (Some(7), false, [7, 1, 7, 2], 4),
+            (None, true, [1, 2, 3, 1], 4),
+            (None, false, [1, 2, 3, 1], 4),
+        ] {
+            let mut turn = 0;
+            let targets = [(); 4].map(|()| next_target(leader, is_following, &peers, &mut turn));
+            assert_eq!((targets, turn), (expected.map(Some), turns));
+        }
+        assert_eq!(next_target(None, true, &BTreeSet::new(), &mut 0), None);
+    }
 }
