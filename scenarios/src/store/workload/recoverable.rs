@@ -47,33 +47,103 @@ struct Replica {
     /// The inputs of the last check, if it covered the synced data. No other file affects it.
     inputs: Vec<Inputs>,
     checks: u64,
-    /// Whether a removal has not been checked. Its loss would still show at the next other change.
-    has_deferred: bool,
+    deferred: Option<Deferred>,
     /// The number of replacements of each file since the store was opened.
     replacements: SortedMap<FileName, u32>,
 }
 
-impl Replica {
-    /// Describes the durable data that a recovery lacks.
-    fn loss(&self, recovered: &Recovered) -> Option<String> {
-        let found = match recovered {
-            Ok(Some(found)) => found,
-            // A node also abandons its data if the leader reveals that a fault has removed some.
-            Ok(None) if !self.has_joined || self.damages > self.repaired => return None,
-            Ok(None) => return Some("the node has abandoned its data".to_owned()),
-            Err(error) => return Some(error.to_string()),
-        };
-        let durable = &self.durable;
-        if let Some((term, _)) = durable.vote.filter(|vote| Some(*vote) > found.vote) {
-            return Some(format!("the vote of term {term} is lost"));
+/// Describes the durable data that a recovery lacks. With `may_wait`, it may wait for a snapshot.
+fn loss(durable: &Recovery, may_wait: bool, recovered: &Recovered) -> Option<String> {
+    let found = match recovered {
+        Ok(Some(found)) => found,
+        Ok(None) if may_wait => return None,
+        Ok(None) => return Some("the node has abandoned its data".to_owned()),
+        Err(error) => return Some(error.to_string()),
+    };
+    if let Some((term, _)) = durable.vote.filter(|vote| Some(*vote) > found.vote) {
+        return Some(format!("the vote of term {term} is lost"));
+    }
+    let is_kept = |entry: &LogPosition| {
+        found.snapshot.is_some_and(|last| entry.index <= last.index)
+            || found.entries.binary_search(entry).is_ok()
+    };
+    let mut needed = durable.snapshot.iter().chain(&durable.entries);
+    let lost = needed.find(|entry| !is_kept(entry))?;
+    Some(format!("entry {} is lost", lost.index))
+}
+
+/// The synced data after a series of unchecked removals. A needed file is still missing after the
+/// last of them, so one recovery at the end of the series suffices.
+#[derive(Default)]
+struct Deferred {
+    image: SortedMap<FileName, Vec<u8>>,
+    /// The files with an unsynced replacement. Its sync could hide a loss, so it ends the series.
+    replaced: Vec<FileName>,
+    durable: Recovery,
+    may_wait: bool,
+}
+
+impl Deferred {
+    fn new(files: &[FileVersions<'_>]) -> Self {
+        let replaced = files.iter().filter(|file| is_replaced(file));
+        Self {
+            replaced: replaced.map(|file| file.name.clone()).collect(),
+            ..Self::default()
         }
-        let is_kept = |entry: &LogPosition| {
-            found.snapshot.is_some_and(|last| entry.index <= last.index)
-                || found.entries.binary_search(entry).is_ok()
+    }
+
+    fn can_continue(&self, files: &[FileVersions<'_>]) -> bool {
+        let mut replaced = files
+            .iter()
+            .filter(|file| self.replaced.contains(file.name));
+        replaced.all(is_replaced)
+    }
+
+    /// Updates the image. Within a series, a file with the same length has the same contents.
+    fn copy(&mut self, files: &[FileVersions<'_>]) {
+        for file in files {
+            let Some(bytes) = file.latest.bytes.and(file.synced.bytes) else {
+                self.image.remove(file.name);
+                continue;
+            };
+            if self.image.get(file.name).map(Vec::len) != Some(bytes.len()) {
+                self.image.insert(file.name.clone(), bytes.to_vec());
+            }
+        }
+    }
+}
+
+/// Returns whether the creation or replacement of a file is not synced.
+fn is_replaced(file: &FileVersions<'_>) -> bool {
+    let differs = |latest: &[u8]| file.synced.bytes.is_none_or(|it| !latest.starts_with(it));
+    file.latest.bytes.is_some_and(differs)
+}
+
+impl Replica {
+    const fn may_wait(&self) -> bool {
+        // A node also abandons its data if the leader reveals that a fault has removed some.
+        !self.has_joined || self.damages > self.repaired
+    }
+
+    fn defer(&mut self, files: &[FileVersions<'_>]) {
+        let may_wait = self.may_wait();
+        let deferred = self.deferred.get_or_insert_with(|| Deferred::new(files));
+        deferred.copy(files);
+        deferred.durable.clone_from(&self.durable);
+        deferred.may_wait = may_wait;
+    }
+
+    /// Ends a series of removals, and checks those that were deferred.
+    fn end_series(&mut self, node: NodeId, store: &Label, findings: &mut Findings) {
+        let Some(deferred) = self.deferred.take() else {
+            return;
         };
-        let mut needed = durable.snapshot.iter().chain(&durable.entries);
-        let lost = needed.find(|entry| !is_kept(entry))?;
-        Some(format!("entry {} is lost", lost.index))
+        let (recovered, _) = load(store, deferred.image);
+        if let Some(loss) = loss(&deferred.durable, deferred.may_wait, &recovered) {
+            let detail =
+                format!("{node} has removed a series of files, and after a power failure, {loss}");
+            findings.violated(RECOVERS, detail);
+        }
     }
 
     /// Counts a write, and returns whether a sample of its kind suffices. Replaying the whole log for
@@ -89,19 +159,23 @@ impl Replica {
         !count.is_power_of_two()
     }
 
-    /// Returns whether a change of an undamaged disk with `len` bytes must be checked.
+    /// Returns whether a change of an undamaged disk with `len` bytes must be checked at once.
     fn is_due(&mut self, file: &FileVersions<'_>, len: usize, is_sampled: bool) -> bool {
         if file.latest.bytes.is_none() {
             let interval = len.div_ceil(DISK_LEN_MAX).pow(2).max(1);
-            self.has_deferred = !self.checks.is_multiple_of(interval as u64);
-            return !self.has_deferred;
+            return self.checks.is_multiple_of(interval as u64);
         }
-        let has_deferred = std::mem::take(&mut self.has_deferred);
-        !self.is_routine(file) || is_sampled || has_deferred
+        !self.is_routine(file) || is_sampled
     }
 
-    /// Returns the description of an image that does not recover.
-    fn check(&mut self, store: &Label, change: &DiskChange<'_>) -> Option<String> {
+    /// Returns the description of an image that does not recover. Reports the loss of a series of
+    /// removals that the change ends.
+    fn check(
+        &mut self,
+        store: &Label,
+        change: &DiskChange<'_>,
+        findings: &mut Findings,
+    ) -> Option<String> {
         self.is_damaged |= self.damages != change.damages;
         self.damages = change.damages;
         let is_input = |inputs: &Inputs| inputs.contains(change.file);
@@ -112,14 +186,24 @@ impl Replica {
         self.checks += 1;
         let files = (change.files)();
         let changed = files.iter().find(|file| file.name == change.file)?;
+        let is_removal = changed.latest.bytes.is_none();
+        let can_continue = |deferred: &Deferred| deferred.can_continue(&files);
+        if !is_removal || self.damages > 0 || !self.deferred.as_ref().is_some_and(can_continue) {
+            self.end_series(change.node, store, findings);
+        }
         let mut rng = Rng::new(self.checks, change.file.as_str());
         let is_sampled = rng.chance(THOROUGH);
         let remaining = files.iter().filter_map(|file| file.latest.bytes);
         let len = remaining.map(<[u8]>::len).sum();
         // After a fault, any change can make recovery depend on a damaged file.
         if self.damages == 0 && !self.is_due(changed, len, is_sampled) {
+            if is_removal {
+                self.defer(&files);
+            }
             return None;
         }
+        // This check covers the earlier removals of its series.
+        self.deferred = None;
         let [least, worst, random] = images(&files, change, &mut rng);
         let is_thorough = self.damages > 0 || !self.has_joined || is_sampled;
         let mut images = if is_thorough {
@@ -144,7 +228,7 @@ impl Replica {
             if is_thorough || least == worst {
                 self.inputs.push(inputs);
             }
-            let loss = self.loss(&recovered);
+            let loss = loss(&self.durable, self.may_wait(), &recovered);
             if reads_damage {
                 self.is_damaged = true;
             } else if let Some(loss) = loss {
@@ -209,7 +293,7 @@ impl Checker for Recoverable {
         false
     }
 
-    fn observe(&mut self, record: &Record, _findings: &mut Findings) {
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (Some(node), TraceEvent::Core(Event::Store(event))) = (record.node, &record.event)
         else {
             return;
@@ -222,6 +306,7 @@ impl Checker for Recoverable {
                 entries,
             } => {
                 let replica = self.replica(node, store);
+                replica.end_series(node, store, findings);
                 replica.durable = Recovery {
                     vote: (*term > 0).then_some((*term, NodeId(0))),
                     snapshot: *snapshot,
@@ -260,12 +345,18 @@ impl Checker for Recoverable {
     fn inspect_disk(&mut self, change: &DiskChange<'_>, findings: &mut Findings) {
         for ((node, store), replica) in &mut self.0 {
             if *node == change.node
-                && let Some(problem) = replica.check(store, change)
+                && let Some(problem) = replica.check(store, change, findings)
             {
                 let file = change.file;
                 let detail = format!("{node} has removed or replaced {file}, and {problem}");
                 findings.violated(RECOVERS, detail);
             }
+        }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        for ((node, store), replica) in &mut self.0 {
+            replica.end_series(*node, store, findings);
         }
     }
 }
@@ -282,26 +373,80 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn removal_from_a_large_disk_is_checked_by_the_next_write_at_the_latest() {
-        let name = FileName::new("log").unwrap();
-        let [absent, present] = [None, Some(&[][..])].map(|bytes| FileVersion {
+    const NODE: NodeId = NodeId(1);
+
+    /// A log in format 1 whose only record is a vote for `NODE` in term 1.
+    const LOG: &[u8] = b"\xa5rl\x5a\x04\0\0\0\x77\xb4\x64\x86\xda\x51\xc5\x51\0\x01\x01\x01";
+
+    fn version(bytes: Option<&[u8]>) -> FileVersion<'_> {
+        FileVersion {
             bytes,
             is_damaged: false,
-        });
-        let change = |synced, latest| FileVersions {
-            name: &name,
-            synced,
-            latest,
+        }
+    }
+
+    /// Returns whether steps on a large disk pass. Each removes (`-`), writes (`+`) or syncs (`=`) a
+    /// file. Only `log` has the vote at first.
+    fn passes(steps: &str) -> bool {
+        let name = |name: &str| FileName::new(format!("store/{name}")).unwrap();
+        let names = ["a", "b", "large", "log", "log-1"].map(name);
+        let large = vec![0_u8; 2 * DISK_LEN_MAX + 1];
+        let contents = [Some(LOG), Some(LOG), Some(&large[..]), Some(LOG), None].map(version);
+        let mut files = Vec::from_iter(names.iter().zip(contents).map(|(name, it)| FileVersions {
+            name,
+            synced: it,
+            latest: it,
+        }));
+        let mut checker = Recoverable::default();
+        let mut findings = Findings::new();
+        checker.replica(NODE, &Label::from("store")).durable.vote = Some((1, NODE));
+        for step in steps.split(' ') {
+            let (action, changed) = (&step[..1], name(&step[1..]));
+            let file = files.iter_mut().find(|it| *it.name == changed).unwrap();
+            if action == "=" {
+                file.synced = file.latest;
+                continue;
+            }
+            file.latest = version((action == "+").then_some(LOG));
+            let change = DiskChange {
+                node: NODE,
+                file: &changed,
+                damages: 0,
+                files: &|| files.clone(),
+            };
+            checker.inspect_disk(&change, &mut findings);
+        }
+        checker.finish(&mut findings);
+        findings.violations().is_empty()
+    }
+
+    #[test]
+    fn removal_of_a_needed_file_fails_anywhere_in_a_series() {
+        for (steps, expected) in [
+            ("-a -b", true),
+            ("-a -log -b", false),
+            ("-a -b -log", false),
+            ("-a -log +log-1", false),
+            ("+log-1 -a -log =log-1 -b", false),
+            ("+log-1 -a =log-1 -log -b", true),
+        ] {
+            assert_eq!(passes(steps), expected, "{steps}");
+        }
+    }
+
+    #[test]
+    fn checks_of_a_long_series_of_removals_take_linear_time() {
+        let removal = FileVersions {
+            name: &FileName::new("log").unwrap(),
+            synced: version(Some(LOG)),
+            latest: version(None),
         };
-        let (removal, creation) = (change(present, absent), change(absent, present));
         let mut replica = Replica::default();
         let mut bytes_read = 0;
         for len in (0..1_000).rev().map(|files| files << 16) {
             replica.checks += 1;
             let is_checked = replica.is_due(&removal, len, false);
             assert!(is_checked || len > DISK_LEN_MAX);
-            assert_eq!(replica.is_due(&creation, len, false), !is_checked);
             bytes_read += len * usize::from(is_checked);
         }
         assert!(bytes_read < 1_000 * DISK_LEN_MAX, "{bytes_read}");
