@@ -16,8 +16,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics};
 use crate::store::workload::{
-    Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, Recoverable, register_client,
-    with_short_history,
+    CallTimeouts, Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, QuorumProgress,
+    Recoverable, register_client, with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
@@ -154,6 +154,8 @@ pub(crate) fn build(
         .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
         .checker(Recoverable::default)
+        .checker(CallTimeouts::default)
+        .checker(QuorumProgress::confirmations_only)
         .boot(move |node, _plan| boot(node, mode))
         .drive(drive)
         .settle(settle)

@@ -19,7 +19,8 @@ use crate::coordination::workload::{
     ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
 };
 use crate::store::workload::{
-    Availability, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session, register_client,
+    Availability, CallTimeouts, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session,
+    register_client,
 };
 
 /// Duration of the workload.
@@ -157,6 +158,7 @@ pub(crate) fn build(
         })
         .simulated_only("its driver transfers leadership away from a node before restarting it")
         .checker(Recoverable::default)
+        .checker(CallTimeouts::default)
         .boot(|node, plan| async move { boot(node, &plan).await })
         .drive(drive)
         .settle(|world| async move { Fixture::settle(&world, can_lock).await })

@@ -13,8 +13,8 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
-    AdminCall, CRASH, CUT, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas, SAFETY,
-    boot_replica, scripted,
+    AdminCall, CRASH, CUT, CallTimeouts, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas,
+    SAFETY, boot_replica, scripted,
 };
 
 type Nodes = BTreeSet<NodeId>;
@@ -94,6 +94,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .boot(|node, plan| boot(node, initial_voters(&plan)))
     .drive(drive)
     .checker(|| QuorumProgress::new(PROGRESS_MAX))
+    .checker(CallTimeouts::default)
     .build()
 }
 

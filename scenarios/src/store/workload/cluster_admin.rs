@@ -1,15 +1,15 @@
 //! An external administrator that changes the voters of a Raft cluster.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::{RaftStatus, RaftStore};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start};
 use steadfast_sim::{SimRuntime, World};
 
-use crate::common::{Checks as _, Expected, Handles, WITHIN_TIMEOUT, actions, require};
+use super::call_timeouts::TimedCall;
+use super::quorum_progress::AdminCall;
+use crate::common::{Checks as _, Expected, Handles, actions};
 
 /// Timeout of one membership change. A change that times out may still be in progress when
 /// the next one is requested.
@@ -34,36 +34,24 @@ actions! {
 
 type Replica = RaftStore<SimRuntime>;
 
-fn may_delay_timers(fault: Fault) -> bool {
-    use Fault::{Crash, Cut, Delay, Drop, Duplicate, Hold, Reorder, TornTail};
-    let is_harmless = matches!(
-        fault,
-        Drop { .. }
-            | Delay(_)
-            | Duplicate { .. }
-            | Reorder { .. }
-            | Hold
-            | Cut { .. }
-            | Crash { .. }
-            | TornTail
-    );
-    fault
-        .extended()
-        .map_or(!is_harmless, |it| it != ExtendedFault::FaultPoints)
+/// Returns whether `leader` may report the voters `found` after a successful request for `wanted`.
+fn is_changed(
+    leader: NodeId,
+    wanted: &BTreeSet<NodeId>,
+    found: &BTreeSet<NodeId>,
+    is_repeated: bool,
+) -> bool {
+    if wanted.contains(&leader) {
+        // A node that joins may be promoted while the unchanged voters are committed.
+        found == wanted || is_repeated
+    } else {
+        // Its successor may have changed the other voters.
+        !found.contains(&leader)
+    }
 }
 
-/// Returns whether an episode may delay the timers of a node while a call runs.
-fn may_delay(episode: &Episode, node: NodeId, call: &Range<Duration>) -> bool {
-    let overlaps = match episode.start {
-        Start::At(at) => at <= call.end && episode.duration.is_none_or(|it| call.start <= at + it),
-        Start::On { .. } => true,
-    };
-    // A target without nodes is resolved only when the episode starts.
-    let targets = episode.target.nodes();
-    may_delay_timers(episode.fault) && overlaps && (targets.is_empty() || targets.contains(&node))
-}
-
-/// The checked calls to one incarnation of a leader.
+/// The checked calls to one incarnation of a leader. The scenario needs the checker
+/// [`CallTimeouts`](super::CallTimeouts).
 pub(crate) struct LeaderCalls<'a> {
     world: &'a World,
     node: NodeId,
@@ -82,16 +70,6 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
-    /// Returns whether a call may overrun its timeout: the leader has crashed, or a fault may have
-    /// delayed its timers.
-    fn may_overrun(&self, began: Duration) -> bool {
-        let call = began..self.world.time();
-        let mut episodes = self.world.plan().episodes.iter();
-        !self.world.is_up(self.node)
-            || self.world.incarnation(self.node) != self.incarnation
-            || episodes.any(|episode| may_delay(episode, self.node, &call))
-    }
-
     /// Awaits a call that must return by its `timeout`, and returns whether it has succeeded.
     /// `holds` tests the leader's status after a success.
     pub(crate) async fn check<E: Expected>(
@@ -101,17 +79,14 @@ impl<'a> LeaderCalls<'a> {
         call: impl Future<Output = Result<(), E>>,
         holds: impl FnOnce(RaftStatus) -> bool,
     ) -> bool {
-        let began = self.world.time();
+        let node = self.node;
+        self.world.fact(TimedCall::Began(node, name.to_owned()));
         let within = timeout + SLACK;
         let Some(result) = self.world.within(within, call).await else {
-            let detail = || {
-                format!(
-                    "`{name}` on {} has not returned within {within:?}",
-                    self.node
-                )
-            };
-            self.world
-                .enforce(require(self.may_overrun(began), WITHIN_TIMEOUT, detail));
+            if self.world.is_up(node) && self.world.incarnation(node) == self.incarnation {
+                self.world
+                    .fact(TimedCall::Overran(node, name.to_owned(), within));
+            }
             return false;
         };
         self.world
@@ -141,13 +116,14 @@ impl<'a> LeaderCalls<'a> {
     /// Requests these voters, and returns whether the change was confirmed.
     async fn change_voters(&self, voters: &BTreeSet<NodeId>) -> bool {
         let call = self.replica.change_voters(voters.iter().copied(), TIMEOUT);
-        // A removed leader does not receive the last entry, and a node that joins may be promoted
-        // while the unchanged voters are committed.
-        let is_unchanged = self.replica.status().is_some_and(|it| it.voters == *voters);
-        let holds =
-            |it: RaftStatus| it.voters == *voters || is_unchanged || !voters.contains(&self.node);
+        let is_repeated = self.replica.status().is_some_and(|it| it.voters == *voters);
+        let holds = |it: RaftStatus| is_changed(self.node, voters, &it.voters, is_repeated);
         let done = self.check("change_voters", TIMEOUT, call, holds).await;
         if done {
+            if !voters.contains(&self.node) {
+                // It does not receive the last entry, so only other nodes' events show the commit.
+                self.world.fact(AdminCall::Removed(self.node));
+            }
             let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
             self.world.note(format!("voters: {}", voters.join(" ")));
         }
@@ -224,26 +200,21 @@ impl<'a> ClusterAdmin<'a> {
 
 #[cfg(test)]
 mod tests {
-    use steadfast_sim::fault::Target;
-
     use super::*;
 
     #[test]
-    fn only_a_fault_of_its_node_during_a_call_may_delay_it() {
-        let time = |start, end| Duration::from_secs(start)..Duration::from_secs(end);
-        let on = |node| Target::Node(NodeId(node));
-        for (fault, target, time_of_fault, expected) in [
-            (Fault::Pause, on(1), time(1, 4), true),
-            (Fault::Pause, Target::Leader, time(4, 9), true),
-            (Fault::Pause, on(2), time(1, 4), false),
-            (Fault::Pause, on(1), time(1, 2), false),
-            (Fault::Pause, on(1), time(6, 9), false),
-            (Fault::Hold, on(1), time(1, 4), false),
-            (ExtendedFault::FaultPoints.into(), on(1), time(1, 4), false),
+    fn other_voters_may_differ_only_after_a_removal_of_the_leader_or_a_repetition() {
+        for (wanted, found, is_repeated, expected) in [
+            ([1, 2], [1, 2], false, true),
+            ([1, 2], [1, 3], false, false),
+            ([1, 2], [1, 3], true, true),
+            ([2, 3], [2, 4], false, true),
+            ([2, 3], [1, 3], false, false),
+            ([2, 3], [1, 3], true, false),
         ] {
-            let episode = Episode::during(fault, target, time_of_fault);
-            let is_excused = may_delay(&episode, NodeId(1), &time(3, 5));
-            assert_eq!(is_excused, expected, "{episode:?}");
+            let [wanted, found] = [wanted, found].map(|ids| BTreeSet::from(ids.map(NodeId)));
+            let holds = is_changed(NodeId(1), &wanted, &found, is_repeated);
+            assert_eq!(holds, expected, "{wanted:?} {found:?}");
         }
     }
 }

@@ -29,7 +29,7 @@ type Nodes = BTreeSet<NodeId>;
 pub(crate) enum AdminCall {
     /// `change_voters` has succeeded.
     Changed(Nodes),
-    /// `remove_node` has succeeded.
+    /// `remove_node` has succeeded, or `change_voters` on the leader that it removes.
     Removed(NodeId),
     /// `transfer_lead` is about to be called.
     Transfers,
@@ -90,6 +90,11 @@ impl QuorumProgress {
             elected: Nodes::new(),
             is_finished: false,
         }
+    }
+
+    /// Returns a checker of each [`AdminCall`] that requires no progress, and so allows more faults.
+    pub(crate) const fn confirmations_only() -> Self {
+        Self::new(Duration::MAX)
     }
 
     fn observe_call(&mut self, call: &AdminCall, findings: &mut Findings) {
