@@ -30,7 +30,8 @@ impl<R: Runtime> Context<R> {
     /// Panics if `capacity` is zero.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        Mailbox::open(capacity, policy, Some(self.discard_callback()))
+        let (address, mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
+        (address, mailbox.with_fault_point(self.runtime()))
     }
 
     /// Waits for the next signal or message.
