@@ -18,7 +18,7 @@ use crate::cluster::{Fence, batch_len_max};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
-use crate::runtime::{AnyRuntime, BoxFuture, timeout};
+use crate::runtime::{AnyRuntime, BoxFuture, Observer, timeout};
 use crate::store::{
     self, Compare, Entry, Operation, Reserve, Revision, Store, TransactError, Transaction, Unknown,
     Value,
@@ -149,6 +149,10 @@ impl Saver {
     ) -> Result<(), ExitReason> {
         let runtime = context.runtime();
         let mut requests = mailbox.lend(&context)?;
+        if runtime.fault_point("actor.saves.queue") {
+            // This leaves room for one request instead of `QUEUED_MAX`.
+            requests.limit_bytes(1, |_| 1);
+        }
         // Writes to the database that have exceeded `SLOW`. They are polled during every later
         // wait.
         let mut slow = FuturesUnordered::new();

@@ -11,7 +11,7 @@ use super::caller::Caller;
 use super::endpoint::Endpoints;
 use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
 use super::letter::Body;
-use super::link::{Epoch, Link};
+use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
 use super::outbox::{Outbox, QueueId};
 use super::peer::{Outcome, PENDING_MAX, Peer, QUEUED_MAX};
 use super::task::Task;
@@ -137,7 +137,11 @@ impl State {
             self.last_number += 1;
             let epoch = Epoch(runtime.incarnation(), self.last_number);
             let queued_max = runtime.tuned("cluster.link.queue", QUEUED_MAX, 1 << 10);
-            Peer::new(node, Link::new(epoch, runtime.now()), queued_max)
+            let mut link = Link::new(epoch, runtime.now());
+            link.ack_delay = runtime.interval("cluster.link.ack", ACK_DELAY);
+            // It must stay well above the peer's `ACK_DELAY`.
+            link.retry_min = runtime.tuned("cluster.link.retry", RETRY_MIN, RETRY_MIN / 2);
+            Peer::new(node, link, queued_max)
         })
     }
 }

@@ -23,8 +23,8 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
 const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The time for which an acknowledgement waits for a segment to travel with.
 pub(crate) const ACK_DELAY: Duration = Duration::from_millis(20);
-const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_millis(800);
+/// The delay before the first retransmission. It doubles three times.
+pub(crate) const RETRY_MIN: Duration = Duration::from_millis(100);
 /// The maximum number of unacknowledged bytes. Raft shares the connection, so this bounds
 /// the delay of its heartbeats: 52 ms at 10 Mbit/s.
 const WINDOW: usize = 64 << 10;
@@ -88,6 +88,8 @@ pub(crate) struct Link {
     in_flight_len: usize,
     segments_max: usize,
     segment_len_max: usize,
+    pub(super) ack_delay: Duration,
+    pub(super) retry_min: Duration,
     acked: u64,
     heartbeat_at: Timestamp,
     retry_at: Timestamp,
@@ -118,6 +120,8 @@ impl Link {
             in_flight_len: 0,
             segments_max: SEGMENTS_MAX,
             segment_len_max: SEGMENT_LEN_MAX,
+            ack_delay: ACK_DELAY,
+            retry_min: RETRY_MIN,
             acked: 0,
             heartbeat_at: now,
             retry_at: now,
@@ -200,7 +204,7 @@ impl Link {
             self.unacked_len = WINDOW;
         }
         let is_urgent = self.unacked_len >= WINDOW / 4;
-        self.schedule_ack(if is_urgent { now } else { now + ACK_DELAY });
+        self.schedule_ack(if is_urgent { now } else { now + self.ack_delay });
     }
 
     /// Schedules an acknowledgement for `at` at the latest.
@@ -225,7 +229,7 @@ impl Link {
     }
 
     fn retry_delay(&self) -> Duration {
-        let backoff = (RETRY_MIN * (1 << self.retries.min(3))).min(RETRY_MAX);
+        let backoff = self.retry_min * (1 << self.retries.min(3));
         backoff.max(self.round_trip * 2)
     }
 

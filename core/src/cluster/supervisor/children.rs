@@ -8,7 +8,7 @@ use super::child::ChildType;
 use super::exit::Problem;
 use super::instances::{Instance, Parent};
 use super::mode::Mode;
-use super::moves::{Moves, WAVE_INTERVAL, WAVE_LEN};
+use super::moves::{Moves, STALL_MAX, WAVE_INTERVAL, WAVE_LEN};
 use super::placement;
 use super::record::{Record, StoredRecord};
 use super::rounds::Rounds;
@@ -116,9 +116,13 @@ impl<'a> Children<'a> {
         let half = self.moves.required().div_ceil(2).min(WAVE_LEN);
         let wave_len = runtime.tuned("cluster.host.wave", WAVE_LEN, half);
         let interval = runtime.interval("cluster.host.wave.interval", WAVE_INTERVAL);
+        let stall_max = runtime.interval("cluster.host.wave.stall", STALL_MAX);
         let stopping_max = runtime.tuned("cluster.host.stopping", STOPPING_MAX, 4);
         let is_backlogged = self.writes.is_congested() || self.stopping >= stopping_max;
-        for (key, is_optional) in self.moves.take(now, wave_len, interval, is_backlogged) {
+        let due = self
+            .moves
+            .take(now, wave_len, interval, stall_max, is_backlogged);
+        for (key, is_optional) in due {
             self.step(mode, now, &key, Input::Turn { is_optional });
         }
         let turn = runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN);

@@ -12,7 +12,7 @@ use crate::types::Key;
 pub(super) const WAVE_LEN: usize = 126;
 pub(super) const WAVE_INTERVAL: Duration = Duration::from_millis(20);
 /// The time without progress after which a wave no longer waits for the earlier ones.
-const STALL_MAX: Duration = Duration::from_millis(500);
+pub(super) const STALL_MAX: Duration = Duration::from_millis(500);
 /// The number of times per second at which a type is rebalanced.
 const REBALANCE_TICKS: u32 = 10;
 
@@ -78,10 +78,11 @@ impl Moves {
         now: Timestamp,
         wave_len: usize,
         interval: Duration,
+        stall_max: Duration,
         is_backlogged: bool,
     ) -> Vec<(Key, bool)> {
         let mut keys = Vec::new();
-        if !is_backlogged && self.required.is_empty() || now >= self.progress_at + STALL_MAX {
+        if !is_backlogged && self.required.is_empty() || now >= self.progress_at + stall_max {
             // A child that has stayed on this host is never released.
             self.unsettled.clear();
         }
@@ -131,19 +132,19 @@ mod tests {
             moves.require(key.clone());
         }
         assert_eq!(
-            moves.take(at(0), 1, WAVE_INTERVAL, true),
+            moves.take(at(0), 1, WAVE_INTERVAL, STALL_MAX, true),
             [(first.clone(), false)]
         );
-        assert_eq!(moves.take(at(50), 1, WAVE_INTERVAL, true), []);
+        assert_eq!(moves.take(at(50), 1, WAVE_INTERVAL, STALL_MAX, true), []);
         moves.settle(&first, at(100));
         moves.require(first);
         assert_eq!(
-            moves.take(at(100), 1, WAVE_INTERVAL, true),
+            moves.take(at(100), 1, WAVE_INTERVAL, STALL_MAX, true),
             [(second, false)]
         );
         moves.settle(&other, at(500));
         assert_eq!(
-            moves.take(at(600), 1, WAVE_INTERVAL, true),
+            moves.take(at(600), 1, WAVE_INTERVAL, STALL_MAX, true),
             [(third, false)]
         );
     }
@@ -160,7 +161,7 @@ mod tests {
             let times = (0..2_000).map(|millis| Timestamp::ZERO + Duration::from_millis(millis));
             let moved = times.map(|now| {
                 moves
-                    .take(now, WAVE_LEN, WAVE_INTERVAL, is_backlogged)
+                    .take(now, WAVE_LEN, WAVE_INTERVAL, STALL_MAX, is_backlogged)
                     .len()
             });
             assert_eq!(moved.sum::<usize>(), expected);
