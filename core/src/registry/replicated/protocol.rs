@@ -434,7 +434,7 @@ impl Replica {
                 }
             }
         } else if reassembly.has_all_requested() {
-            let parts = reassembly.request_missing(Self::WINDOW);
+            let parts = reassembly.request_missing(self.window);
             let body = Body::PullParts {
                 origin,
                 sequence,
@@ -784,11 +784,11 @@ impl Replica {
         }
         *pull = now;
         if let (Some(origin), Some(reassembly)) = (peer.origin(), &mut peer.reassembly)
-            && reassembly.retry()
+            && reassembly.retry(self.part_retries)
         {
             let sender = reassembly.sender;
             let sequence = reassembly.sequence;
-            let parts = reassembly.request_missing(Self::WINDOW);
+            let parts = reassembly.request_missing(self.window);
 
             let body = Body::PullParts {
                 origin,

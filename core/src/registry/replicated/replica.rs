@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::config::{OnConflict, ReplicatedConfig};
 use super::conflict::Claim;
@@ -15,7 +16,7 @@ use super::meta::{Meta, Written};
 use super::peer::{Arrival, Departure, Peer};
 use super::protocol::DeferredPull;
 use super::row::{Origin, Record, Row, ScopeClaim, Step};
-use super::snapshot::{SnapshotCache, Splitter};
+use super::snapshot::{Reassembly, SnapshotCache, Splitter};
 use super::view::{Contender, View};
 use super::wire::Body;
 use crate::event::RegistryEvent;
@@ -61,6 +62,12 @@ pub(super) struct Replica {
     pub(super) payload_max: usize,
     /// See [`PULLS_BEFORE_RELAY`](Self::PULLS_BEFORE_RELAY).
     pub(super) pulls_before_relay: u32,
+    /// The number of snapshot parts per request, at most [`WINDOW`](Self::WINDOW).
+    pub(super) window: usize,
+    /// See [`Reassembly::RETRIES_MAX`].
+    pub(super) part_retries: u32,
+    /// See [`SNAPSHOT_REUSE`](Self::SNAPSHOT_REUSE).
+    pub(super) snapshot_reuse: Duration,
     pub(super) own: Holdings,
     /// Local row numbers, by process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
@@ -121,6 +128,9 @@ impl Replica {
             config,
             payload_max,
             pulls_before_relay: Self::PULLS_BEFORE_RELAY,
+            window: Self::WINDOW,
+            part_retries: Reassembly::RETRIES_MAX,
+            snapshot_reuse: Self::SNAPSHOT_REUSE,
             own: Holdings::default(),
             held: BTreeMap::new(),
             pushed: 0,

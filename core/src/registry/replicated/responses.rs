@@ -12,7 +12,7 @@ use crate::runtime::{NodeId, Timestamp};
 impl Replica {
     /// Time for which a snapshot is reused, provided that the log still has all later steps
     /// and none is a removal.
-    const SNAPSHOT_REUSE: Duration = Duration::from_secs(1);
+    pub(super) const SNAPSHOT_REUSE: Duration = Duration::from_secs(1);
 
     /// Responds to a pull with the changes of `of` since `from`.
     pub(super) fn serve_pull(
@@ -86,7 +86,7 @@ impl Replica {
         let log = &self.log;
         let is_own = origin == self.me;
         let is_usable = |sequence: u64, created_at: Timestamp| {
-            let fresh = now.since(created_at) < Self::SNAPSHOT_REUSE;
+            let fresh = now.since(created_at) < self.snapshot_reuse;
             // A restarted requester resolves conflicts against this snapshot, and must not
             // lose to a claim that was released before its request.
             sequence == current

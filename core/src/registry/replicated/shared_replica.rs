@@ -15,6 +15,7 @@ use super::feed::MemberFeed;
 use super::inspection::{self, PeerStats};
 use super::replica::Replica;
 use super::row::Origin;
+use super::snapshot::Reassembly;
 use super::wire::{self, Body, Codec, Packet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -173,7 +174,11 @@ impl Replicated {
         // It stays constant, so that a snapshot that is split again has the same parts.
         let payload_max = runtime.tuned("registry.message", payload_max, 100);
         let mut replica = Replica::new(me, registry, config.clone(), payload_max);
-        replica.pulls_before_relay = runtime.tuned("registry.relay", replica.pulls_before_relay, 1);
+        replica.pulls_before_relay =
+            runtime.tuned("registry.relay", Replica::PULLS_BEFORE_RELAY, 1);
+        replica.window = runtime.tuned("registry.parts", Replica::WINDOW, 4);
+        replica.part_retries = runtime.tuned("registry.parts.retries", Reassembly::RETRIES_MAX, 1);
+        replica.snapshot_reuse = runtime.interval("registry.reuse", Replica::SNAPSHOT_REUSE);
         let state = Mutex::new(State {
             replica,
             table,

@@ -25,7 +25,7 @@ pub(super) struct Reassembly {
 impl Reassembly {
     /// Maximum number of retries for missing parts before the whole snapshot is requested
     /// again.
-    const RETRIES_MAX: u32 = 3;
+    pub(super) const RETRIES_MAX: u32 = 3;
 
     /// Starts a reassembly with `awaited` parts in flight. Returns `None` if `parts` is
     /// zero or too large.
@@ -74,9 +74,9 @@ impl Reassembly {
     }
 
     /// Counts a retry. Returns `false` if the retries are exhausted.
-    pub(super) fn retry(&mut self) -> bool {
+    pub(super) fn retry(&mut self, retries_max: u32) -> bool {
         self.retries += 1;
-        self.retries <= Self::RETRIES_MAX
+        self.retries <= retries_max
     }
 
     /// Returns all records in order. The snapshot should be complete.
