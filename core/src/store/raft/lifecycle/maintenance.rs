@@ -117,10 +117,10 @@ fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
 pub(crate) async fn clear_suspicion(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitReason {
     let runtime = replica.runtime();
     let election = replica.timeouts.election;
-    let limit = election * CATCH_UP_ELECTIONS;
+    let limit = || election * runtime.tuned("store.catch_up", CATCH_UP_ELECTIONS, 10);
     // The second entry makes the log record the outcome.
     for _ in 0..2 {
-        while !engine.barrier(limit).await {
+        while !engine.barrier(limit()).await {
             runtime.sleep(election).await;
         }
         replica.log.clear_suspicion();

@@ -143,11 +143,14 @@ async fn complete(replica: &Replica, joint: &Membership) -> bool {
 fn begin_handover(replica: &Replica, joint: &Membership) -> bool {
     let now = replica.runtime().now();
     let entry = *joint.log_id();
+    let pause_max = replica
+        .runtime()
+        .tuned("store.handover.pause", HANDOVER_PAUSE_MAX, 8);
     let mut handover = replica.changes.handover.lock();
     let pause = match handover.filter(|last| last.entry == entry) {
         None => 1,
         Some(last) if now < last.next_at => return false,
-        Some(last) => (last.pause * 2).min(HANDOVER_PAUSE_MAX),
+        Some(last) => (last.pause * 2).min(pause_max),
     };
     let next_at = now + replica.timeouts.election * (2 + pause);
     *handover = Some(Handover {

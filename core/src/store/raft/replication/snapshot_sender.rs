@@ -147,7 +147,8 @@ impl SnapshotTransfer<'_> {
         let limit = if is_piece { election } else { election * 5 };
         let mut failures = 0;
         let mut busy = 0;
-        while failures < ATTEMPTS_MAX && busy < PIECE_ELECTIONS_MAX * 4 {
+        let attempts_max = runtime.tuned("store.transfer.attempts", ATTEMPTS_MAX, 4);
+        while failures < attempts_max && busy < PIECE_ELECTIONS_MAX * 4 {
             if let Some(latest) = peers.superseded(self.vote)? {
                 return Ok(Some(latest));
             }
