@@ -132,7 +132,7 @@ impl<A: Actor> Runner<A> {
                 self.mailbox.close();
             }
             let received = match self.intake.next_read() {
-                Read::Wait => self.mailbox.poll_for_actor(task),
+                Read::Wait => self.mailbox.poll_receive(task),
                 Read::Remaining => Poll::Ready(self.mailbox.try_receive()),
                 Read::Ended => Poll::Ready(None),
             };

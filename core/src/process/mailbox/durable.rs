@@ -76,7 +76,7 @@ impl<M> DurableMailbox<M> {
     pub fn lend<R: Runtime>(&self, context: &Context<R>) -> Result<Mailbox<M>, LendError> {
         let queue = &self.address.0;
         queue.lend(Some(context.discard_callback()))?;
-        Ok(Mailbox::new(queue.clone()).with_fault_point(context.runtime()))
+        Ok(Mailbox::new(queue.clone()))
     }
 }
 

@@ -30,8 +30,7 @@ impl<R: Runtime> Context<R> {
     /// Panics if `capacity` is zero.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        let (address, mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
-        (address, mailbox.with_fault_point(self.runtime()))
+        Mailbox::open(capacity, policy, Some(self.discard_callback()))
     }
 
     /// Waits for the next signal or message.

@@ -5,7 +5,6 @@ use std::task::{Context, Poll};
 
 use super::address::Address;
 use super::queue::{DiscardCallback, FullPolicy, Queue};
-use crate::runtime::Observer;
 
 /// Receives the messages of one mailbox.
 ///
@@ -45,7 +44,6 @@ use crate::runtime::Observer;
 pub struct Mailbox<M> {
     queue: Queue<M>,
     burst: u32,
-    burst_max: u32,
 }
 
 /// Creates a mailbox that holds up to `capacity` messages, and its first address.
@@ -76,19 +74,7 @@ impl<M> Mailbox<M> {
     }
 
     pub(super) const fn new(queue: Queue<M>) -> Self {
-        Self {
-            queue,
-            burst: 0,
-            burst_max: Self::BURST_MAX,
-        }
-    }
-
-    /// Shortens the bursts at a fault point, which is evaluated once and not for each message.
-    pub(super) fn with_fault_point(mut self, runtime: &impl Observer) -> Self {
-        if runtime.fault_point("process.mailbox.burst") {
-            self.burst_max = 2;
-        }
-        self
+        Self { queue, burst: 0 }
     }
 
     /// Waits for the next message. Returns `None` once the queue is empty and the mailbox
@@ -170,17 +156,8 @@ impl<M> Mailbox<M> {
         self.queue.discarded()
     }
 
-    pub(super) fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Option<M>> {
-        self.poll_burst(context, self.burst_max)
-    }
-
-    /// Ignores the fault point, at which the timers of an actor would take the mailbox's turns.
-    pub(crate) fn poll_for_actor(&mut self, context: &mut Context<'_>) -> Poll<Option<M>> {
-        self.poll_burst(context, Self::BURST_MAX)
-    }
-
-    fn poll_burst(&mut self, context: &mut Context<'_>, burst_max: u32) -> Poll<Option<M>> {
-        if self.burst >= burst_max {
+    pub(crate) fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Option<M>> {
+        if self.burst >= Self::BURST_MAX {
             self.burst = 0;
             context.waker().wake_by_ref();
             return Poll::Pending;
