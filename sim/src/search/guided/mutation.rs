@@ -25,9 +25,9 @@ pub(super) fn mutate(plan: &Plan, key: Key) -> Plan {
     for change in 0..1 + key.with_text("changes").below(CHANGES_MAX) {
         let key = key.with(change);
         match key.below(10) {
-            0 => remove_random(&mut mutated.episodes, key),
+            0 => remove_random(&mut mutated.episodes, key, is_required),
             1..=6 => change_episode(&mut mutated.episodes, &plan.episodes, key),
-            7 => remove_random(&mut mutated.operations, key),
+            7 => remove_random(&mut mutated.operations, key, |_| false),
             8 => move_operation(&mut mutated, key),
             _ => mutated.scheduler_seed = key.with_text("scheduler").bits() >> 1,
         }
@@ -43,8 +43,8 @@ fn any<T>(items: &[T], key: Key) -> Option<usize> {
     (!items.is_empty()).then(|| key.with_text("which").below(items.len() as u64) as usize)
 }
 
-fn remove_random<T>(items: &mut Vec<T>, key: Key) {
-    if let Some(index) = any(items, key) {
+fn remove_random<T>(items: &mut Vec<T>, key: Key, is_kept: fn(&T) -> bool) {
+    if let Some(index) = any(items, key).filter(|index| !is_kept(&items[*index])) {
         items.remove(index);
     }
 }
@@ -62,6 +62,12 @@ fn step(episode: &Episode) -> Option<&Trigger> {
         Start::On { event, .. } => matches!(event, Trigger::Note(_)).then_some(event),
         Start::At(_) => None,
     }
+}
+
+/// Returns whether an episode is a step at a note that may occur only once. The checks that follow
+/// it, such as those of a final restart, would be lost with it.
+fn is_required(episode: &Episode) -> bool {
+    step(episode).is_some() && matches!(episode.start, Start::On { count: 1, .. })
 }
 
 /// Returns whether `original` shows that the scenario permits the target and duration of `episode`.
@@ -128,6 +134,7 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     match change {
         EpisodeChange::Retarget => retarget(&mut episode, &alike, key),
         EpisodeChange::Stretch => stretch(&mut episode, &alike, key),
+        EpisodeChange::Move if is_required(&episode) => return,
         EpisodeChange::Move | EpisodeChange::Repeat => move_episode(&mut episode, &alike, key),
     }
     if !alike.iter().any(|other| is_permitted_by(&episode, other)) {

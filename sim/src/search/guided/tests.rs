@@ -137,6 +137,25 @@ fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
 }
 
 #[test]
+fn mutation_keeps_the_steps_of_the_driver() {
+    let start = Start::On {
+        event: crate::fault::Trigger::Note("the workload has ended".into()),
+        count: 1,
+    };
+    let mut plan = Plan::new("guided", 0, 3);
+    plan.episodes = vec![Episode {
+        fault: Fault::Crash { wipe_disk: false },
+        target: Target::All,
+        start: start.clone(),
+        duration: Some(Duration::from_secs(1)),
+    }];
+    for seed in 0..200 {
+        let episodes = mutate(&plan, Key::new(seed, "test")).episodes;
+        assert!(episodes.iter().any(|it| it.start == start), "seed {seed}");
+    }
+}
+
+#[test]
 fn plans_with_new_coverage_are_kept_and_mutated() {
     let mut guide = Guide::new(7);
     let mut plans = Vec::new();
