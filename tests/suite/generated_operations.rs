@@ -69,19 +69,6 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         "has a result only for a process that the caller controls; see `processes`",
     ),
     (
-        &["registry::Registry::drain", "registry::Registry::switch_to"],
-        "needs all nodes to act together; see `registry_handover` and `registry_migration`",
-    ),
-    (
-        &[
-            "store::RaftStore::add_learner",
-            "store::RaftStore::change_voters",
-            "store::RaftStore::remove_learner",
-            "store::RaftStore::remove_node",
-        ],
-        "leaves nodes outside the cluster, which cannot run a system; see `store_voters`",
-    ),
-    (
         &[
             "store::RaftStore::backup_stopped",
             "store::RaftStore::restore",
@@ -155,6 +142,7 @@ fn every_public_operation_is_generated_or_excluded() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     calls.visit_folder(&root.join("../scenarios/src/system"));
     calls.visit_folder(&root.join("../scenarios/src/coordination/calls"));
+    calls.visit_folder(&root.join("../scenarios/src/registry/workload/exerciser"));
     let items = include_str!("public_items.txt").lines();
     let operations = items.filter_map(|item| item.strip_prefix("async fn steadfast::"));
     let operations = Vec::from_iter(operations.filter_map(|item| item.split(['(', '<']).next()));

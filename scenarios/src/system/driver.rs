@@ -1,8 +1,6 @@
 //! The phases of a run: random calls among accidents, a calm phase, a round of all operations, a
 //! power failure, and the last stop.
 
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -15,12 +13,13 @@ use super::caller::{self, CALL_MAX, CHANGE_IN_EFFECT, Call};
 use super::calm::{CALM_PHASE, Kind};
 use super::disturbances::Cause;
 use super::ledger::{Ledger, member};
-use super::node::{Main, NODE_STARTS};
+use super::node::NODE_STARTS;
 use super::notes::{Note, Scope, Topic};
 use super::plan::{BUSY_UNTIL, EVENTS, backlog_lead};
+use super::removal::remove;
 use super::settings::{Deployment, Engine, Settings};
 use super::settle::{QUIET_MAX, await_calls, check_roles, compare_views, settle};
-use super::variations::is_variation;
+use super::variations::{Variation, is_variation};
 use super::{calm, inspection, operations};
 use crate::common::cues::{self, Planned};
 use crate::common::{Handles, Mutex, Rng, invariants};
@@ -31,7 +30,7 @@ invariants! {
 }
 
 /// The time within which all nodes must learn of a change.
-const PROPAGATION: Duration = Duration::from_secs(1);
+pub(super) const PROPAGATION: Duration = Duration::from_secs(1);
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -135,6 +134,7 @@ pub(super) fn are_ready(world: &World) -> bool {
 async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
     let mut stops = calm::steps(world.plan()).peekable();
     let has_promotions = Settings::generate(world.plan()).roles.has_promotions();
+    let mut drains = Variation::DrainNames.of(world.plan());
     let may_begin = || are_ready(world) && (!has_promotions || check_roles(world).is_ok());
     loop {
         if !world.until(STEP_MAX, may_begin).await {
@@ -155,6 +155,9 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
             world.fact(Note::Step(episode));
             world.note(note.to_owned());
             world.sleep(POLL_INTERVAL / 20).await;
+            if let Some(rng) = &mut drains {
+                drain_names(world, rng);
+            }
         } else {
             return;
         }
@@ -226,39 +229,17 @@ async fn aim_step(world: &World, limit: Duration, rng: &mut Rng) {
     }
 }
 
-/// Removes a node as the manual describes: from the store first, and then it is stopped.
-async fn remove(world: &World, node: NodeId, cause: Cause) {
-    world.fact(Note::Disturbs(cause));
-    loop {
-        for (_, system) in Handles::<System>::running(world) {
-            let removal = System::remove_node(&system, node.0);
-            let removed = world.within(PROPAGATION * 2, removal).await;
-            if let Some(Ok(())) = removed {
-                world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
-                world.fact(Note::Removed(node));
-                // Discarded: the node passes the result of its stop to the oracle.
-                world.within(CALL_MAX, stop_removed(world, node)).await;
-                return;
-            }
-        }
-        world.sleep(POLL_INTERVAL).await;
+/// Drains the registries of the nodes that are stopping.
+fn drain_names(world: &World, rng: &mut Rng) {
+    let nodes = members(world);
+    for system in nodes.iter().filter_map(|node| system(world, *node)) {
+        let seed = rng.between(0, u32::MAX.into());
+        caller::start(
+            world,
+            &system,
+            Call::last(operations::DRAIN_NAMES, seed, &nodes),
+        );
     }
-}
-
-/// Stops a node, and returns when it has stopped or crashed.
-async fn stop_removed(world: &World, id: NodeId) {
-    let mut running = Handles::<Arc<Main>>::running(world).into_iter();
-    let Some((_, main)) = running.find(|(node, _)| *node == id) else {
-        return;
-    };
-    let stop = main.terminate(Settings::generate(world.plan()).stop_limit());
-    let incarnation = world.incarnation(id);
-    let watch = async {
-        while world.is_up(id) && world.incarnation(id) == incarnation {
-            world.sleep(PROPAGATION / 2).await;
-        }
-    };
-    futures_util::future::select(pin!(stop), pin!(watch)).await;
 }
 
 /// Waits before the next call of the last round, so that the calls do not overload the store.

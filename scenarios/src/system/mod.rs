@@ -9,14 +9,14 @@
 //! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
 //! | `variations.rs` | the options that only some plans use |
 //! | `roles.rs`, `placement.rs`, `give_up.rs`, `failover.rs` | the options for voters, children and the registry, with their checks |
-//! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
+//! | `node.rs`, `removal.rs`, `driver.rs` | the start and stop of a node; its removal; the phases of a run |
 //! | `inspection.rs` | the last stop, and the restart that checks the states which it has stored |
 //! | `caller.rs`, `cancellation.rs` | one call of an operation; its abandonment at an `await` |
 //! | `operations/` | the operations, by component |
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
 //! | `actors.rs`, `scripts.rs`, `database.rs` | an actor, its random programs, and a database for its states |
 //! | `ledger.rs`, `history.rs` | what the nodes have been promised so far |
-//! | `messages.rs` | the order and the at-most-once delivery of the messages to actors |
+//! | `messages.rs` | the order and the at-most-once delivery of messages |
 //! | `notes.rs` | what the workload passes to the checkers |
 //! | `calm.rs`, `settle.rs` | the kinds of plan and their planned stops; the wait for a settled state |
 //! | `oracle.rs` | the checker that matches errors with their causes |
@@ -59,6 +59,7 @@ mod oracle;
 mod placement;
 mod plan;
 mod programs;
+mod removal;
 mod roles;
 mod scripts;
 mod settings;

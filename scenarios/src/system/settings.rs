@@ -194,8 +194,10 @@ impl Settings {
     pub(super) fn allows(&self, variation: Variation, nodes: u32) -> bool {
         match variation {
             Variation::EtcdPrefix => self.engine == Engine::Etcd,
-            Variation::Voters | Variation::Join => self.engine == Engine::Raft && nodes > 1,
-            Variation::Election => self.engine == Engine::Raft,
+            Variation::Voters | Variation::Join | Variation::RaftCalls => {
+                self.engine == Engine::Raft && nodes > 1
+            }
+            Variation::Election | Variation::DrainNames => self.engine == Engine::Raft,
             Variation::FailOver => nodes == 1,
             Variation::Placement => nodes > 1,
             Variation::Restarts => true,

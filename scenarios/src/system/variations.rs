@@ -31,10 +31,14 @@ pub(super) enum Variation {
     GiveUp,
     /// One node bootstraps the store before it starts, and all join it.
     Bootstrap,
+    /// A node drains its registry during each planned stop.
+    DrainNames,
+    /// The operator removes a node with the calls of the Raft store.
+    RaftCalls,
 }
 
 impl Variation {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::EtcdPrefix,
         Self::Voters,
         Self::Join,
@@ -44,6 +48,8 @@ impl Variation {
         Self::Restarts,
         Self::GiveUp,
         Self::Bootstrap,
+        Self::DrainNames,
+        Self::RaftCalls,
     ];
 
     /// Returns its name, and its share of the plans to which it applies.
@@ -58,6 +64,8 @@ impl Variation {
             Self::Restarts => ("restarts", 0.3),
             Self::GiveUp => ("give_up", 0.3),
             Self::Bootstrap => ("bootstrap", 0.2),
+            Self::DrainNames => ("drain_names", 0.3),
+            Self::RaftCalls => ("raft_calls", 0.5),
         }
     }
 

@@ -29,6 +29,9 @@ pub(super) const INSPECT: &str = "cluster.inspect";
 /// The operation that runs a child until it is given up, if the nodes have its type.
 pub(super) const GIVE_UP: &str = "cluster.give_up";
 
+/// The operation that drains the registry of a node that is stopping.
+pub(super) const DRAIN_NAMES: &str = "registry.drain";
+
 /// The operation that shows whether a node has settled.
 pub(super) const PROBE: &str = "cluster.probe";
 
@@ -112,6 +115,7 @@ pub(super) fn names() -> Vec<&'static str> {
             AUDIT,
             INSPECT,
             GIVE_UP,
+            DRAIN_NAMES,
             PROBE,
             FILL_THE_STORE,
             BACKLOG,

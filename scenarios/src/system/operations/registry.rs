@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::{join, try_join};
 use steadfast::process::{Address, FullPolicy, Reply};
 use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistrySubscription, Removal, SwitchOptions,
@@ -12,7 +13,7 @@ use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::{Handles, invariants};
+use crate::common::{Handles, Rng, invariants};
 use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, options};
 use crate::system::caller::Caller;
 use crate::system::driver::POLL_INTERVAL;
@@ -21,7 +22,7 @@ use crate::system::notes::{Note, Program};
 use crate::system::programs::{LookUp, NAMES};
 
 super::operations! {
-    registry: register, register_many, watch, lock, scope, via, contend, replicate,
+    registry: register, register_many, watch, lock, scope, via, contend, replicate, drain,
 }
 
 invariants! {
@@ -94,6 +95,18 @@ pub(super) async fn replicate(caller: &mut Caller) -> Outcome {
     }
     exerciser(caller)?.read_all();
     Ok(())
+}
+
+/// Gives up the node's names while more are being registered. Only a restart undoes that.
+pub(super) async fn drain(caller: &mut Caller) -> Outcome {
+    if !caller.ledger.lock().is_stopping(simulator(&caller.context)) {
+        return Ok(());
+    }
+    let (exerciser, limit) = (exerciser(caller)?, caller.limit);
+    let mut rng = Rng::new(caller.rng.between(0, u32::MAX.into()), "drain");
+    let (written, drained) = join(contend(caller), exerciser.drain(limit, &mut rng)).await;
+    drained?;
+    written
 }
 
 pub(super) async fn register(caller: &mut Caller) -> Outcome {
@@ -212,6 +225,6 @@ pub(super) async fn via(caller: &mut Caller) -> Outcome {
         }
         Ok(())
     };
-    futures_util::future::try_join(send, receive).await?;
+    try_join(send, receive).await?;
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use steadfast::registry::{
-    BackendSpec, Handle, Keys, Metadata, Registration, RegistryError, RegistryKey, Removal,
-    SwitchError, SwitchOptions,
+    BackendSpec, Handle, Keys, Metadata, Registration, Registry, RegistryError, RegistryKey,
+    Removal, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::Reading;
@@ -299,10 +299,35 @@ impl Exerciser {
         options: SwitchOptions,
     ) -> Result<(), SwitchError> {
         self.begin();
-        let result = self.registry.switch_to(backend, options).await;
+        let result = Registry::switch_to(&self.registry, backend, options).await;
         self.end();
         self.read_all();
         result.map(drop)
+    }
+
+    /// Drains the registry, which must then have no entry of this node, and accept none.
+    pub(crate) async fn drain(&self, limit: Duration, rng: &mut Rng) -> Checked {
+        let registry = self.registry.clone().with_limit(limit);
+        self.begin();
+        let result = Registry::drain(&registry).await;
+        if let Err(RegistryError::Unsupported { .. }) = result {
+            let is_local = matches!(registry.backend_kind(), "memory" | "partitioned");
+            self.ensure(is_local, WRITE_AS_SPECIFIED, result);
+        } else {
+            result?;
+            let left = self.own_entries();
+            self.ensure(left.is_empty(), CONFIRMED_HOLDS, left);
+            let late = Registration::new(SCOPES[0].0, "drained", self.holder(rng)?);
+            let late = registry.register(late).await;
+            let left = self.own_entries();
+            self.ensure(
+                late.is_err() && left.is_empty(),
+                CONFIRMED_HOLDS,
+                (late, left),
+            );
+        }
+        self.end();
+        Ok(())
     }
 }
 
