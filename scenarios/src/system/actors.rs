@@ -14,9 +14,11 @@ use steadfast::runtime::{Clock as _, Identity as _, Observer as _, Timestamp, ti
 
 use super::history::{self, Balances, History, State};
 use super::ledger::{ledger, member, simulator};
-use super::messages::{Ticket, announce, check_handled, check_sent, next_id};
+use super::messages::{
+    Stamp, Ticket, announce, check_handled, check_once, check_order, check_sent, next_id,
+};
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
-use super::programs::{Stamp, check_order, run_shape};
+use super::programs::run_shape;
 use super::scripts::{Clerk, HEALTHY_LEN_MAX, Script, Step, padding};
 use super::settings::is_second_release;
 use crate::common::{Handles, invariants};
@@ -351,7 +353,7 @@ impl Wallet {
             } => self.revert(context, limit, has_checkpoint).await?,
             Order::Confirm => self.checkpoint(context),
             Order::Serve(time, stamp) => {
-                ledger(context).lock().record_handled(stamp);
+                check_once(context, stamp);
                 context.sleep(time).await;
             }
             Order::Run(steps) => self.run(&steps, context).await?,

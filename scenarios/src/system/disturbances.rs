@@ -235,29 +235,30 @@ impl<'a> Exposure<'a> {
         self.of(cause).any(|it| it.affects(node))
     }
 
-    /// Returns whether they leave no majority of a Raft store's voters unaffected. The stop that ends
-    /// the quorum suspends all hosts.
-    pub(super) fn may_suspend(self) -> bool {
-        let voters = self
-            .0
-            .voters
-            .iter()
-            .filter(|it| Some(**it) != self.0.removed);
-        let affected = (voters.clone()).filter(|it| self.affects(**it, Cause::PlannedStop));
-        self.0.engine == Some(Engine::Raft) && affected.count() * 2 >= voters.count()
-    }
-
-    /// Returns whether they affect this node or its store. One of three or more voters must not
-    /// matter unless it is needed, but a client of etcd may be connected to any.
-    pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {
+    /// Returns the number of the store's voters that they affect, and that of all its voters.
+    fn count_voters(self) -> (usize, usize) {
         let Disturbances { is_up, removed, .. } = self.0;
         let is_raft = self.0.engine == Some(Engine::Raft);
         let members = is_up.keys().filter(|it| Some(**it) != *removed);
         // The quorum of Raft does not include its learners.
         let voters = members.filter(|it| !is_raft || self.0.voters.contains(it));
-        let has_spare = is_raft && voters.clone().count() > 2;
-        let affected = voters.filter(|it| self.affects(**it, Cause::PlannedStop));
-        let lacks_quorum = affected.count() > usize::from(has_spare);
+        let affected = (voters.clone()).filter(|it| self.affects(**it, Cause::PlannedStop));
+        (affected.count(), voters.count())
+    }
+
+    /// Returns whether they leave no majority of a Raft store's voters unaffected. The stop that ends
+    /// the quorum suspends all hosts.
+    pub(super) fn may_suspend(self) -> bool {
+        let (affected, voters) = self.count_voters();
+        self.0.engine == Some(Engine::Raft) && affected * 2 >= voters
+    }
+
+    /// Returns whether they affect this node or its store. One of three or more voters must not
+    /// matter unless it is needed, but a client of etcd may be connected to any.
+    pub(super) fn affects_store_of(self, node: NodeId, cause: Cause) -> bool {
+        let (affected, voters) = self.count_voters();
+        let has_spare = self.0.engine == Some(Engine::Raft) && voters > 2;
+        let lacks_quorum = affected > usize::from(has_spare);
         self.of(cause)
             .any(|it| lacks_quorum || it.is_needed || it.affects(node))
     }

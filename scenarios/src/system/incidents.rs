@@ -11,7 +11,7 @@ use steadfast::process::ProcessId;
 
 use super::calm::NO_ERROR;
 use super::disturbances::Cause;
-use super::losses::LOSS_IS_REPORTED;
+use super::losses::{LOSS_IS_REPORTED, Losses};
 use super::misbehaviour::{CHILDREN, name_of};
 use super::notes::Note;
 use super::oracle::Case;
@@ -38,6 +38,8 @@ pub(super) struct Incidents {
     silent: SortedMap<Member, SortedSet<Concern>>,
     /// The process that has received each unsettled failure.
     holders: SortedMap<FailureId, ProcessId>,
+    /// The programs that have waited for another one, which may be on any node.
+    callers: SortedSet<ProcessId>,
     /// An incident that waits for the evidence of the process that has reported it.
     pending: Option<Incident>,
     /// The actors whose last save has failed in the database.
@@ -65,6 +67,9 @@ impl Incidents {
         if matches!(note, Note::Settled) {
             // An incident that has covered several receivers leaves no excuse for a later one.
             (self.expired_casts).retain(|(by, _)| self.silent.contains_key(by));
+        }
+        if let Note::CallsOthers(process) = note {
+            self.callers.insert(*process);
         }
         if let Note::Bootstrapped(member) = note {
             self.unclaimed = Some(*member);
@@ -100,7 +105,7 @@ impl Incidents {
     }
 
     /// Checks the latest incident, unless that is done. `by` is the process that has reported it.
-    pub(super) fn check(&mut self, by: Option<ProcessId>, case: &mut Case<'_>) {
+    pub(super) fn check(&mut self, by: Option<ProcessId>, losses: &Losses, case: &mut Case<'_>) {
         let Some(incident) = self.pending.take() else {
             return;
         };
@@ -146,11 +151,13 @@ impl Incidents {
         );
         let is_disturbed = if names_node {
             is_affected(on.node)
-        } else if concerns.is_empty() {
-            exposure.affects_store_of(on.node, cause)
         } else {
-            // A healthy program may call any node. `losses.rs` knows whether it has.
-            exposure.has(cause)
+            let mut programs = concerns.iter().flat_map(|it| processes(it, *on, losses));
+            exposure.affects_store_of(on.node, cause)
+                || programs.any(|process| {
+                    exposure.affects(process.node, cause)
+                        || self.callers.contains(&process) && exposure.has(cause)
+                })
         };
         if has_own_cause || is_disturbed {
             return;
@@ -159,5 +166,17 @@ impl Incidents {
         let invariant = [INCIDENT_EXPLAINED, NO_ERROR][usize::from(is_calm_error)];
         let detail = format!("{what}; neither a fault nor a misbehaving program explains this");
         case.violated(invariant, detail, None);
+    }
+}
+
+/// Returns the processes that a node's incident concerns. A node also reports a child that another
+/// has given up.
+fn processes(concern: &Concern, on: Member, losses: &Losses) -> Vec<ProcessId> {
+    if let Concern::Process(process) = concern {
+        vec![*process]
+    } else if let Concern::Child(child) = concern {
+        losses.latest(on, name_of(child))
+    } else {
+        Vec::new()
     }
 }

@@ -14,7 +14,6 @@ use steadfast_sim::SimRuntime;
 
 use super::history::History;
 use super::messages::Messages;
-use super::programs::Stamp;
 use super::scripts::Script;
 use crate::common::Mutex;
 
@@ -30,8 +29,6 @@ pub(super) struct Ledger {
     pub(super) ready: SortedSet<Member>,
     /// The nodes whose probes of the cluster have succeeded.
     pub(super) probed: SortedSet<NodeId>,
-    /// The numbers of the messages that were handled, by the call that sent them.
-    pub(super) handled: SortedMap<u64, Vec<u64>>,
     /// The healthy cluster children, by name.
     pub(super) accounts: SortedMap<String, Account>,
     /// Those of them that a call starts in order to stop them.
@@ -99,11 +96,6 @@ pub(super) struct Account {
 }
 
 impl Ledger {
-    pub(super) fn record_handled(&mut self, stamp: Stamp) {
-        let handled = self.handled.entry(stamp.call).or_default();
-        handled.push(stamp.number);
-    }
-
     /// Returns whether any incarnation of a node has been ready, so that it has the store's data.
     pub(super) fn has_been_ready(&self, node: NodeId) -> bool {
         self.ready.iter().any(|it| it.node == node)

@@ -48,7 +48,7 @@ impl Report {
     pub(super) fn new(by: Member, subject: &Concern, states: usize, messages: usize) -> Self {
         let (subject, is_of_outbox) = match subject {
             Concern::Outbox(child) => (Concern::Child(child.clone()), true),
-            other => (other.clone(), false),
+            other => (other.clone(), *other == Concern::OtherOutbox),
         };
         Self {
             by,
@@ -307,6 +307,13 @@ impl Losses {
         children.map(|(process, _)| process.node).collect()
     }
 
+    /// Returns the latest instances of a child: on this incarnation, and on any.
+    pub(super) fn latest(&self, on: Member, name: Label) -> Vec<ProcessId> {
+        let newest = self.newest.get(&name.to_string());
+        let own = self.latest.get(&(on, name));
+        own.into_iter().chain(newest).copied().collect()
+    }
+
     pub(super) fn name(&self, process: ProcessId) -> Option<Label> {
         Some(self.instances.get(&process)?.name.as_str().into())
     }
@@ -390,7 +397,7 @@ impl Losses {
         let (name, process) = self.subject_of(report, case);
         let instance = process.and_then(|process| self.instances.get(&process));
         let misbehaves = case.programs.includes_concern(report.by, &report.subject);
-        let is_cast = report.states == 0 && report.messages > 0 && !is_actor(&name);
+        let is_cast = report.is_of_outbox && !is_actor(&name);
         let exposure = case.disturbances.current();
         let is_in_doubt = exposure.affects_store_of(report.by.node, Cause::Accident);
         let is_held = instance

@@ -1,4 +1,4 @@
-//! The order of the messages and calls that actors receive, and their at-most-once delivery.
+//! The order of the messages and calls that programs receive, and their at-most-once delivery.
 
 use std::fmt::{self, Display};
 
@@ -12,8 +12,8 @@ use steadfast_sim::SimRuntime;
 
 use super::ledger::{ledger, simulator};
 use super::notes::{MessageId, Note, Route, Scope, Topic};
-use super::programs::ONCE_AND_IN_ORDER;
-use crate::common::{Checks as _, Deliveries, Order};
+use super::programs::{CONCURRENT_IN_ORDER, ONCE_AND_IN_ORDER};
+use crate::common::{Checks as _, Deliveries, Order, Verdict};
 
 /// The messages of one process to one receiver.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,12 +30,24 @@ impl Display for Stream {
     }
 }
 
+/// Identifies a message among those of one call, which go to one receiver.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    pub(super) call: u64,
+    pub(super) number: u64,
+    /// Whether it was sent before its predecessor was accepted.
+    pub(super) is_concurrent: bool,
+}
+
 /// The messages of a run.
 #[derive(Default)]
 pub(super) struct Messages {
     streams: SortedMap<MessageId, Stream>,
     order: Order<Stream>,
     deliveries: Deliveries<ProcessId>,
+    /// The stamped ones, by their call.
+    stamp_order: Order<u64>,
+    stamp_deliveries: Deliveries<u64>,
 }
 
 /// Returns the ID of a message or call. IDs define the expected order, so the operation that sends it
@@ -98,12 +110,7 @@ pub(super) fn check_handled(context: &Context, id: MessageId) {
         )
     };
     context.enforce(delivery);
-    if let Err(violation) = order {
-        // Two instances that run at the same time do not keep an order.
-        let scope = Scope::LeaseOf(context.id());
-        let topic = Topic::Process(context.id());
-        simulator(context).fact(scope.complaint(violation.invariant, &topic, violation.detail));
-    }
+    enforce_order(context, &Topic::Process(context.id()), order);
 }
 
 /// Checks the result that the sender of a message has received.
@@ -114,5 +121,38 @@ pub(super) fn check_sent<T>(context: &Context, id: MessageId, result: &Result<T,
         let key = (context.id(), id.0);
         let verdict = ledger.lock().messages.deliveries.rejected(key);
         context.enforce(verdict);
+    }
+}
+
+/// Checks that the stamped message that the process is about to handle is not a repetition.
+pub(super) fn check_once(context: &Context, stamp: Stamp) {
+    let ledger = ledger(context);
+    let id = (stamp.call, stamp.number);
+    let delivery = ledger.lock().messages.stamp_deliveries.handled(id);
+    context.enforce(delivery);
+}
+
+/// Like [`check_once`], and checks that no later message of its call has been handled.
+pub(super) fn check_order(context: &Context, stamp: Stamp) {
+    check_once(context, stamp);
+    let Stamp { call, number, .. } = stamp;
+    let invariant = [ONCE_AND_IN_ORDER, CONCURRENT_IN_ORDER][usize::from(stamp.is_concurrent)];
+    let ledger = ledger(context);
+    let order = (ledger.lock().messages.stamp_order).increases(invariant, &call, number);
+    enforce_order(context, &Topic::Messages(call), order);
+}
+
+/// Returns whether a receiver has handled the message of a call with this number.
+pub(super) fn is_handled(context: &Context, call: u64, number: u64) -> bool {
+    let ledger = ledger(context);
+    let deliveries = &ledger.lock().messages.stamp_deliveries;
+    deliveries.confirmed((call, number)).is_ok()
+}
+
+fn enforce_order(context: &Context, topic: &Topic, order: Verdict) {
+    if let Err(violation) = order {
+        // Two instances that run at the same time do not keep an order.
+        let scope = Scope::LeaseOf(context.id());
+        simulator(context).fact(scope.complaint(violation.invariant, topic, violation.detail));
     }
 }

@@ -59,7 +59,7 @@ impl Misbehaviour {
     pub(super) fn includes_concern(&self, on: Member, concern: &Concern) -> bool {
         match concern {
             Concern::Process(process) => self.includes(*process),
-            Concern::Child(child) | Concern::Outbox(child) => self.includes_child(&name_of(child)),
+            Concern::Child(child) => self.includes_child(&name_of(child)),
             Concern::Unstarted(path) => {
                 let attempt = self
                     .tree
@@ -69,7 +69,7 @@ impl Misbehaviour {
                 self.includes_name(on, path)
                     || attempt.is_some_and(|(process, _)| self.includes(*process))
             }
-            Concern::Node(_) | Concern::OtherOutbox | _ => false,
+            Concern::Node(_) | Concern::Outbox(_) | Concern::OtherOutbox | _ => false,
         }
     }
 

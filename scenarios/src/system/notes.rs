@@ -211,7 +211,7 @@ pub(super) enum Note {
     Serves(ProcessId, RegistryKey),
     /// An actor has begun its first message, or a plain child its body.
     Works(ProcessId),
-    /// It is about to wait for another actor or child.
+    /// It, or a task, is about to wait for another program.
     CallsOthers(ProcessId),
     /// It has completed its `stop` hook or its body.
     Finishes(ProcessId),

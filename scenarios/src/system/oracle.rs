@@ -254,7 +254,7 @@ impl Checker for Oracle {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (rules, mut case) = self.split();
-        rules.incidents.check(None, &mut case);
+        rules.incidents.check(None, &rules.losses, &mut case);
         self.disturbances.observe(record);
         if let Some(note) = findings.fact::<Note>(record) {
             self.disturbances.note(&note);
@@ -272,7 +272,7 @@ impl Checker for Oracle {
     fn audit(&mut self, _time: u64, evidence: &Evidence) {
         let (rules, mut case) = self.split();
         if let Evidence::Failure(FailureEvidence::Settling { by, .. }) = evidence {
-            rules.incidents.check(*by, &mut case);
+            rules.incidents.check(*by, &rules.losses, &mut case);
         }
     }
 
@@ -297,7 +297,7 @@ impl Checker for Oracle {
 
     fn finish(&mut self, findings: &mut Findings) {
         let (rules, mut case) = self.split();
-        rules.incidents.check(None, &mut case);
+        rules.incidents.check(None, &rules.losses, &mut case);
         rules.losses.finish(&mut case);
         rules.drains.finish(&mut case);
         rules.failovers.finish(&mut case);

@@ -14,7 +14,7 @@ use steadfast_sim::TestError;
 use super::caller::AMPLE;
 use super::history::{NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, member, simulator};
-use super::messages::Ticket;
+use super::messages::{Stamp, Ticket, check_order};
 use super::notes::{Expected, Note, Program, Scope, Topic};
 use crate::common::panics::PanicOnDrop;
 use crate::common::{Checks as _, Rng, invariants};
@@ -22,7 +22,7 @@ use crate::common::{Checks as _, Rng, invariants};
 invariants! {
     pub(super) ONCE_AND_IN_ORDER = "messages_arrive_once_and_in_order":
         "messages are delivered at most once and in order";
-    CONCURRENT_IN_ORDER = "concurrent_messages_stay_in_order":
+    pub(super) CONCURRENT_IN_ORDER = "concurrent_messages_stay_in_order":
         "concurrently sent messages stay in order";
     pub(super) REMOVAL_HANDS_OVER = "a_removed_node_hands_over_its_children":
         "a removed node hands over its children";
@@ -167,6 +167,7 @@ impl Task for LookUp {
 
 pub(super) async fn look_up(context: Context, name: LookUp) -> Result<ProcessId, TestError> {
     let system = context.system()?;
+    simulator(&context).fact(Note::CallsOthers(context.id()));
     let entry = Registry::await_registered(system.registry()?, NAMES, name.0, AMPLE).await?;
     Ok(entry.process)
 }
@@ -190,15 +191,6 @@ pub(super) async fn kill(context: Context, Kill(process): Kill) -> Result<(), Te
         context.sleep(Duration::from_millis(1)).await;
     }
     Ok(())
-}
-
-/// Identifies a message among those of one call, which go to one receiver.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Stamp {
-    pub(super) call: u64,
-    pub(super) number: u64,
-    /// Whether it was sent before its predecessor was accepted.
-    pub(super) is_concurrent: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -229,41 +221,6 @@ pub(super) struct Ping;
 
 impl Message for Ping {
     const NAME: &str = "ping";
-}
-
-/// Unlike `common::Order`, this distinguishes a repetition from a reordering, which a revoked lease
-/// permits.
-pub(super) fn check_order(context: &Context, stamp: Stamp) {
-    let ledger = ledger(context);
-    let (last, is_repeated) = {
-        let mut ledger = ledger.lock();
-        let handled = ledger
-            .handled
-            .get(&stamp.call)
-            .map_or(&[][..], Vec::as_slice);
-        let before = (handled.last().copied(), handled.contains(&stamp.number));
-        ledger.record_handled(stamp);
-        before
-    };
-    if is_repeated || last > Some(stamp.number) {
-        let invariant = if stamp.is_concurrent && !is_repeated {
-            CONCURRENT_IN_ORDER
-        } else {
-            ONCE_AND_IN_ORDER
-        };
-        // Two instances that run at the same time do not keep an order.
-        let scope = if is_repeated {
-            Scope::Always
-        } else {
-            Scope::LeaseOf(context.id())
-        };
-        let detail = format!(
-            "{} receives message {} after {last:?}",
-            context.id(),
-            stamp.number
-        );
-        simulator(context).fact(scope.complaint(invariant, &Topic::Messages(stamp.call), detail));
-    }
 }
 
 /// Returns the topic of the account with this name.

@@ -13,8 +13,8 @@ use crate::common::{Checks as _, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
 use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
+use crate::system::messages::{Stamp, is_handled};
 use crate::system::notes::{Route, Scope};
-use crate::system::programs::Stamp;
 use crate::system::scripts::Step;
 use crate::system::settings::Deployment;
 
@@ -169,15 +169,8 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         .into_iter()
         .collect::<Result<(), _>>()?;
     checked_call(caller, &key, Order::Read).await?;
-    let handled = caller
-        .ledger
-        .lock()
-        .handled
-        .get(&call)
-        .cloned()
-        .unwrap_or_default();
-    if handled.len() < 8 {
-        let detail = format!("only {handled:?} of 8 messages are handled");
+    if let Some(number) = (0..8).find(|it| !is_handled(&caller.context, call, *it)) {
+        let detail = format!("message {number} is missing");
         caller.complain(Scope::NoAccident, ACCEPTED_IS_HANDLED, detail);
     }
     Ok(())
@@ -211,13 +204,8 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
     }))
     .await;
     Wallet::call(context, &address, to, Order::Read).await?;
-    let handled = caller.ledger.lock().handled.get(&caller.id).cloned();
-    for (number, result) in (0..CALLS).zip(&results) {
-        let is_handled = handled
-            .iter()
-            .flatten()
-            .any(|other| *other == u64::from(number));
-        if result.is_ok() && !is_handled {
+    for (number, result) in (0..).zip(&results) {
+        if result.is_ok() && !is_handled(context, caller.id, number) {
             let detail = format!("message {number} is missing");
             caller.complain(Scope::NoAccident, ACCEPTED_IS_HANDLED, detail);
         }

@@ -21,13 +21,13 @@ use crate::system::actors::Wallet;
 use crate::system::caller::{CALL_MAX, CHANGE_IN_EFFECT, Caller};
 use crate::system::drains::DrainResult;
 use crate::system::ledger::simulator;
-use crate::system::messages::announce;
+use crate::system::messages::{Stamp, announce, is_handled};
 use crate::system::misbehaviour::name_of;
 use crate::system::notes::{Note, Route, Scope, Topic};
 use crate::system::placement::{PLACEMENT_APPLIES, was_selected};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
-    Stamp, echo_name,
+    echo_name,
 };
 use crate::system::scripts::Script;
 use crate::system::settings::Deployment;
@@ -273,16 +273,15 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     }
     // The receiver handles this call after the messages.
     address.call(limit, Request::Deposit).await?;
-    let handled = caller.ledger.lock().handled.get(&call).cloned();
     for (index, result) in (0..).zip(&results) {
-        let is_handled = handled.iter().flatten().any(|number| *number == index);
+        let is_handled = is_handled(context, call, index);
         if result.is_ok() && !is_handled {
             let scope = if number > KEPT {
                 Scope::Calm
             } else {
                 Scope::NoAccident
             };
-            let detail = format!("message {index} is missing from {handled:?}");
+            let detail = format!("message {index} is missing");
             caller.complain(scope, ACCEPTED_IS_HANDLED, detail);
         }
         let is_denied = is_handled && matches!(result, Err(RemoteError::NotDelivered(_)));

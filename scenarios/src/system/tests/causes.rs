@@ -165,6 +165,31 @@ fn incident_needs_a_disturbance_of_its_peer_and_an_error_needs_an_accident() {
 }
 
 #[test]
+fn incident_about_a_healthy_program_needs_a_disturbance_of_a_node_that_it_needs() {
+    let other = process(1, 2);
+    for concern in [Concern::Child(key("wallets/a")), Concern::Process(A)] {
+        let warn = |run: Run| {
+            run.about(concern.clone())
+                .incident(Severity::Warning, "stuck")
+        };
+        let start = || Run::start().spawn(other, "wallets/b");
+        warn(start().pause(1)).ends(OK);
+        warn(start().pause(2)).ends(OK);
+        warn(start().pause(3)).ends(INCIDENT);
+        warn(stop(start(), 3)).ends(INCIDENT);
+        warn(start().note(Note::CallsOthers(A))).ends(INCIDENT);
+        warn(start().note(Note::CallsOthers(A)).pause(3)).ends(OK);
+        warn(start().note(Note::CallsOthers(other)).pause(3)).ends(INCIDENT);
+    }
+    for (name, expected) in [("wallets/a", OK), ("wallets/b", INCIDENT)] {
+        let run = Run::start().spawn(process(3, 1), name).pause(3);
+        run.about(Concern::Child(key("wallets/a")))
+            .incident(Severity::Error, "given up")
+            .ends(expected);
+    }
+}
+
+#[test]
 fn revocation_exempts_only_the_instances_under_its_lease() {
     let session = |run: Run, node, event| {
         run.core(node, Event::Coordination(CoordinationEvent::Session(event)))

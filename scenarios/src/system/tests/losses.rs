@@ -38,6 +38,15 @@ impl Run {
         })
     }
 
+    pub(super) fn report_cast(self, by: Member, receiver: &str) -> Self {
+        self.extended(&ExtendedEvidence::Lost {
+            by,
+            subject: Concern::Outbox(key(receiver)),
+            states: 0,
+            messages: 1,
+        })
+    }
+
     fn report_exit(self) -> Self {
         self.extended(&ExtendedEvidence::Lost {
             by: HOST,
@@ -200,11 +209,14 @@ fn loss_needs_a_cause_that_affects_its_instance() {
     lose(Run::start().pause(3).note(Note::CallsOthers(A))).ends(OK);
     let expires = |run: Run| {
         run.accept(1, "accounts/a", Route::Cast)
-            .report(member(2, 1), "accounts/a", 0, 1)
+            .report_cast(member(2, 1), "accounts/a")
     };
     let impatient = |caller| Run::start().note(Note::Misbehaves(Program::Impatient(caller)));
     expires(impatient(process(2, 9))).ends(OK);
     expires(impatient(process(2, 8))).ends(LOSES_NOTHING);
+    expires(Run::start().pause(3)).ends(OK);
+    let in_mailbox = Run::start().pause(3).report(HOST, "accounts/a", 0, 1);
+    in_mailbox.ends(LOSS_NEEDS_FAULT);
 }
 
 #[test]
@@ -263,7 +275,7 @@ fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
         (Concern::Child(key("accounts/b")), UNREPORTED),
         (Concern::Node(NodeId(2)), UNREPORTED),
     ] {
-        let lost = Run::start().pause(1).report(HOST, "accounts/a", 0, 1);
+        let lost = Run::start().pause(1).report_cast(HOST, "accounts/a");
         let stopped = Note::Stopped {
             member: HOST,
             result: StopResult::Clean,
