@@ -18,6 +18,8 @@ pub(in crate::registry) struct ActiveBackend {
     replaced: AtomicBool,
     /// The active backend after the first has been replaced.
     replacement: ArcSwapOption<Arc<dyn Backend>>,
+    /// Whether the active backend has been drained.
+    pub(super) is_drained: AtomicBool,
 }
 
 impl ActiveBackend {
@@ -26,6 +28,7 @@ impl ActiveBackend {
             first,
             replaced: AtomicBool::new(false),
             replacement: ArcSwapOption::empty(),
+            is_drained: AtomicBool::new(false),
         }
     }
 
@@ -88,6 +91,7 @@ impl ActiveBackend {
 
     /// Makes `next` the active backend. Must not be called concurrently.
     pub(in crate::registry) fn replace(&self, next: Arc<dyn Backend>) {
+        self.is_drained.store(false, Ordering::SeqCst);
         self.replacement.store(Some(Arc::new(next)));
         if !self.replaced.swap(true, Ordering::AcqRel) {
             self.first.forget();

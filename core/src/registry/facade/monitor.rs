@@ -2,6 +2,7 @@
 //! observations.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::metrics::{OperationStats, RegistryOperation};
@@ -53,6 +54,8 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
         if let Some(fail_over) = &monitor.fail_over
             && tracker.status() == HealthStatus::Unhealthy
             && kind != fail_over.to.kind()
+            // A drained backend rejects changes on purpose, and a new one would accept them.
+            && !registry.shared.backend.is_drained.load(Ordering::SeqCst)
         {
             try_fail_over(&context, &registry, fail_over).await;
         }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::clear::{self, Cleared};
@@ -401,15 +402,18 @@ impl<R: Runtime> Registry<R> {
 
     /// Unregisters all local processes and rejects new registrations. Returns the number of
     /// removed registrations. Use it before a node leaves: other nodes can register the
-    /// names immediately, and the local processes may keep running without them.
-    /// Registrations are accepted again after a backend switch.
+    /// names once the removals reach them, and the local processes may keep running without
+    /// them. Until a backend switch, every change fails with `Unavailable`, including another
+    /// drain, and the monitor does not fail over.
     ///
     /// # Errors
     ///
     /// Returns `Unsupported` on a node-local backend, where no other node could take over
     /// the names; otherwise `Unavailable` or `DeadlineExceeded`.
     pub async fn drain(&self) -> Result<usize, RegistryError> {
-        self.shared.drain(self.limit).finished().await
+        let removed = self.shared.drain(self.limit).finished().await?;
+        self.shared.backend.is_drained.store(true, Ordering::SeqCst);
+        Ok(removed)
     }
 
     /// Renamed to [`drain`](Self::drain).

@@ -8,9 +8,10 @@ use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, on_faulty_backend};
 use crate::event::HealthStatus::{self, Healthy, Unhealthy};
 use crate::event::{Event, FailureEvent, ProcessEvent, RegistryEvent};
+use crate::registry::consistent::ConsistentConfig;
 use crate::registry::data::Registration;
 use crate::registry::{
-    BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig,
+    BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig, SwitchOptions,
 };
 use crate::testing::TestRuntime;
 
@@ -124,6 +125,30 @@ fn failover_keeps_all_entries() {
         fixture.kill(process).await;
         assert_eq!(registry.whereis("names", "a"), Ok(None));
         assert_eq!(incidents(&fixture), Vec::<String>::new());
+    });
+}
+
+#[test]
+fn drain_suspends_the_failover_until_a_switch() {
+    on_faulty_backend(|fixture| async move {
+        let monitor = MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory()));
+        let backend = BackendConfig::consistent(ConsistentConfig::default());
+        let config = RegistryConfig::new().monitor(monitor).backend(backend);
+        let spec = config.backend_spec().unwrap();
+        let registry = fixture.start_on(spec, config).await;
+        assert_eq!(registry.drain().await, Ok(0));
+        fixture.sleep(SECOND * 5).await;
+        assert_eq!(registry.backend_kind(), "consistent");
+        assert_eq!(incidents(&fixture), Vec::<String>::new());
+
+        let faults = Arc::new(Faults::default());
+        let own = faults.clone();
+        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
+        let options = SwitchOptions::within(SECOND);
+        registry.switch_to(spec, options).await.unwrap();
+        faults.report(Unhealthy);
+        fixture.sleep(SECOND * 5).await;
+        assert_eq!(registry.backend_kind(), "memory");
     });
 }
 
