@@ -17,9 +17,12 @@ pub(crate) fn add_learner(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        let deadline = engine.runtime.now() + limit;
+        let replica = engine.ready(deadline).await?;
         let edit = Edit::AddLearner(node.0);
-        replica.enter(commit(&replica, &edit, limit)).await
+        replica
+            .enter(commit(&replica, &edit, deadline, limit))
+            .await
     })
 }
 
@@ -29,9 +32,12 @@ pub(crate) fn remove_learner(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        let deadline = engine.runtime.now() + limit;
+        let replica = engine.ready(deadline).await?;
         let edit = Edit::RemoveLearner(node.0);
-        replica.enter(commit(&replica, &edit, limit)).await
+        replica
+            .enter(commit(&replica, &edit, deadline, limit))
+            .await
     })
 }
 
@@ -41,8 +47,11 @@ pub(crate) fn change_voters(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let replica = engine.ready(engine.runtime.now() + limit).await?;
-        replica.enter(change(&replica, voters, limit)).await
+        let deadline = engine.runtime.now() + limit;
+        let replica = engine.ready(deadline).await?;
+        replica
+            .enter(change(&replica, voters, deadline, limit))
+            .await
     })
 }
 

@@ -79,7 +79,13 @@ pub(crate) async fn admit(replica: &Replica, request: JoinRequest) -> Result<Joi
             };
         }
         let limit = replica.timeouts.election * STEP_ELECTIONS;
-        let added = commit(replica, &Edit::AddLearner(node), limit).await;
+        let added = commit(
+            replica,
+            &Edit::AddLearner(node),
+            runtime.now() + limit,
+            limit,
+        )
+        .await;
         return added.map(|()| JoinStatus::Learner).or(Err(RpcError::Busy));
     }
     if !has_data || !may_vote {
@@ -94,7 +100,7 @@ pub(crate) async fn admit(replica: &Replica, request: JoinRequest) -> Result<Joi
         let wanted = choose_voters(&voters, &candidates(replica), replica.candidates.voters_max);
         if wanted != voters {
             let limit = replica.timeouts.election * STEP_ELECTIONS;
-            if let Err(error) = change(replica, wanted, limit).await {
+            if let Err(error) = change(replica, wanted, runtime.now() + limit, limit).await {
                 // The learners will retry.
                 replica.node.failure(error).into_error();
             }
@@ -148,9 +154,15 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
                 Err(error) => drop(replica.node.failure(error).into_error()),
             }
         }
-        change(replica, voters, limit).await
+        change(replica, voters, runtime.now() + limit, limit).await
     } else {
-        commit(replica, &Edit::RemoveLearner(node), limit).await
+        commit(
+            replica,
+            &Edit::RemoveLearner(node),
+            runtime.now() + limit,
+            limit,
+        )
+        .await
     };
     match removed {
         Ok(()) => Ok(Ok(())),

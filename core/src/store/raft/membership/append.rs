@@ -17,10 +17,10 @@ use crate::store::{Unavailable, Unknown};
 pub(crate) async fn commit(
     replica: &Replica,
     edit: &Edit,
+    deadline: Timestamp,
     limit: Duration,
 ) -> Result<(), ChangeMembersError> {
     let runtime = replica.runtime();
-    let deadline = runtime.now() + limit;
     let entry = append(replica, edit, deadline, limit).await?;
     let applied = replica.shared.applied(entry.index);
     let applied = timeout(runtime, deadline.since(runtime.now()), applied).await;

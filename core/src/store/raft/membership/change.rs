@@ -34,10 +34,10 @@ const HANDOVER_PAUSE_MAX: u32 = 32;
 pub(crate) async fn change(
     replica: &Replica,
     voters: BTreeSet<u32>,
+    deadline: Timestamp,
     limit: Duration,
 ) -> Result<(), ChangeMembersError> {
     let runtime = replica.runtime();
-    let deadline = runtime.now() + limit;
     if !replica.is_leader() {
         return Err(not_leader(replica));
     }
@@ -53,7 +53,7 @@ pub(crate) async fn change(
     let edit = Edit::Voters(voters.clone());
     match progress(replica, &voters) {
         // Only a commit shows that this node is still the leader.
-        Progress::Complete => return commit(replica, &edit, deadline.since(runtime.now())).await,
+        Progress::Complete => return commit(replica, &edit, deadline, limit).await,
         Progress::None => {
             let appended = append(replica, &edit, deadline, limit).await;
             // A concurrent call may have begun the same change.
