@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use steadfast::__private::collections::CompactSort;
 
-use crate::fault::{Episode, Fault, Start, Trigger};
+use crate::fault::{Aim, Episode, Fault, Start, Trigger};
 use crate::plan::{Key, Plan};
 
 /// Maximum number of mutations per plan.
@@ -67,7 +67,10 @@ fn step(episode: &Episode) -> Option<&Trigger> {
 /// Returns whether an episode is a step at a note that may occur only once. The checks that follow
 /// it, such as those of a final restart, would be lost with it.
 fn is_required(episode: &Episode) -> bool {
-    step(episode).is_some() && matches!(episode.start, Start::On { count: 1, .. })
+    // Events and aims are also encoded as notes.
+    step(episode).is_some_and(|it| it.event_spec().is_none())
+        && Aim::of(&episode.start).is_none()
+        && matches!(episode.start, Start::On { count: 1, .. })
 }
 
 /// Returns whether `original` shows that the scenario permits the target and duration of `episode`.

@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use super::guide::{Choice, Guide};
 use super::mutation::mutate;
 use crate::coverage::RunCoverage;
-use crate::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
+use crate::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trigger};
 use crate::plan::{Key, Operation, Plan};
 use crate::record::{Outcome, PlannedRun, Run, RunReport};
 
@@ -137,22 +137,23 @@ fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
 }
 
 #[test]
-fn mutation_keeps_the_steps_of_the_driver() {
-    let start = Start::On {
-        event: crate::fault::Trigger::Note("the workload has ended".into()),
-        count: 1,
+fn mutation_keeps_a_step_of_the_driver_but_not_a_fault_at_an_event() {
+    let is_kept = |event| {
+        let start = Start::On { event, count: 1 };
+        let mut plan = Plan::new("guided", 0, 3);
+        plan.episodes = vec![Episode {
+            fault: Fault::Crash { wipe_disk: false },
+            target: Target::All,
+            start: start.clone(),
+            duration: Some(Duration::from_secs(1)),
+        }];
+        (0..200).all(|seed| {
+            let episodes = mutate(&plan, Key::new(seed, "test")).episodes;
+            episodes.iter().any(|it| it.start == start)
+        })
     };
-    let mut plan = Plan::new("guided", 0, 3);
-    plan.episodes = vec![Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::All,
-        start: start.clone(),
-        duration: Some(Duration::from_secs(1)),
-    }];
-    for seed in 0..200 {
-        let episodes = mutate(&plan, Key::new(seed, "test")).episodes;
-        assert!(episodes.iter().any(|it| it.start == start), "seed {seed}");
-    }
+    assert!(is_kept(Trigger::Note("the workload has ended".into())));
+    assert!(!is_kept(Trigger::event("store.led")));
 }
 
 #[test]
