@@ -147,6 +147,9 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         }
         let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
         world.sleep(pause).await;
+        if let Some((rng, (episode, _))) = drains.as_mut().zip(stops.peek()) {
+            drain_names(world, *episode, rng);
+        }
         leave_a_backlog(world, rng).await;
         aim_step(world, POLL_INTERVAL, rng).await;
         if let Some(node) = removed.take_if(|_| rng.chance(0.5) || stops.peek().is_none()) {
@@ -155,9 +158,6 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
             world.fact(Note::Step(episode));
             world.note(note.to_owned());
             world.sleep(POLL_INTERVAL / 20).await;
-            if let Some(rng) = &mut drains {
-                drain_names(world, rng);
-            }
         } else {
             return;
         }
@@ -229,10 +229,12 @@ async fn aim_step(world: &World, limit: Duration, rng: &mut Rng) {
     }
 }
 
-/// Drains the registries of the nodes that are stopping.
-fn drain_names(world: &World, rng: &mut Rng) {
+/// Starts the calls that drain the registries during a stop, which admits no new process.
+fn drain_names(world: &World, stop: u32, rng: &mut Rng) {
     let nodes = members(world);
-    for system in nodes.iter().filter_map(|node| system(world, *node)) {
+    let target = &world.plan().episodes[stop as usize].target;
+    let stopping = nodes.iter().filter(|node| target.covers_node(**node));
+    for system in stopping.filter_map(|node| system(world, *node)) {
         let seed = rng.between(0, u32::MAX.into());
         caller::start(
             world,

@@ -2,9 +2,10 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use steadfast::runtime::NodeId;
-use steadfast::store::{ChangeMembersError, RaftStore};
+use steadfast::store::RaftStore;
 use steadfast::{System, SystemError};
 use steadfast_sim::World;
 
@@ -17,58 +18,89 @@ use super::notes::Note;
 use super::roles::Roles;
 use super::settings::Settings;
 use super::variations::Variation;
-use crate::common::{Handles, Mutex, Rng};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, Handles, Mutex, Rng, require};
 
-/// Removes a node as the manual describes: from the store first, and then it is stopped. The
-/// removal must succeed in the end, and settling checks the members that remain.
-pub(super) async fn remove(world: &World, node: NodeId, cause: Cause) {
-    world.fact(Note::Disturbs(cause));
-    let roles = Settings::generate(world.plan()).roles;
-    let mut raft_calls = Variation::RaftCalls.of(world.plan());
-    loop {
-        for (_, system) in Handles::<System>::running(world) {
-            let removal = async {
-                let Some(rng) = &mut raft_calls else {
-                    return System::remove_node(&system, node.0).await;
-                };
-                let removal = remove_from(system.raft()?, node, &roles, rng);
-                removal.await.map_err(SystemError::from)
-            };
-            if let Some(Ok(())) = world.within(PROPAGATION * 2, removal).await {
-                world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
-                world.fact(Note::Removed(node));
-                // Discarded: the node passes the result of its stop to the oracle.
-                world.within(CALL_MAX, stop_removed(world, node)).await;
-                return;
-            }
-        }
-        world.sleep(POLL_INTERVAL).await;
-    }
+/// A call of the operator. The last three succeed only on the leader.
+enum Change {
+    RemoveFromSystem,
+    RemoveFromStore,
+    /// Adds a node that is a voter already, which it must remain.
+    AddLearner(NodeId),
+    Voters(Vec<NodeId>),
+    RemoveLearner,
 }
 
-/// Makes one attempt with the calls of the store, most of which succeed only on its leader.
-async fn remove_from(
-    raft: &RaftStore,
-    node: NodeId,
-    roles: &Roles,
-    rng: &mut Rng,
-) -> Result<(), ChangeMembersError> {
-    let limit = PROPAGATION / rng.one_of(&[1, 1, 10, 100]);
+/// Returns the calls of the store that remove a node.
+fn raft_calls(node: NodeId, roles: &Roles, rng: &mut Rng) -> Vec<Change> {
     // Where nodes are promoted, only the leader knows the voters that must remain.
-    if roles.has_promotions() || rng.chance(0.1) {
-        return RaftStore::remove_node(raft, node, limit).await;
+    if roles.has_promotions() {
+        return vec![Change::RemoveFromStore];
     }
     let mut voters = roles.eligible();
     voters.retain(|voter| *voter != node);
-    if rng.chance(0.3) {
-        // A repeated addition must not demote the node.
-        RaftStore::add_learner(raft, rng.one_of(&voters), limit).await?;
-    }
-    if roles.eligible().contains(&node) {
-        RaftStore::change_voters(raft, voters, limit).await
+    let addition = Change::AddLearner(rng.one_of(&voters));
+    let removal = if roles.eligible().contains(&node) {
+        Change::Voters(voters)
     } else {
-        RaftStore::remove_learner(raft, node, limit).await
+        Change::RemoveLearner
+    };
+    Vec::from_iter(
+        rng.chance(0.5)
+            .then_some(addition)
+            .into_iter()
+            .chain([removal]),
+    )
+}
+
+/// Removes a node as the manual describes: from the store first, and then it is stopped. Each call
+/// must succeed in the end, and settling checks the members that remain.
+pub(super) async fn remove(world: &World, node: NodeId, cause: Cause) {
+    world.fact(Note::Disturbs(cause));
+    let plan = world.plan();
+    let changes = match Variation::RaftCalls.of(plan) {
+        Some(mut rng) => raft_calls(node, &Settings::generate(plan).roles, &mut rng),
+        None => vec![Change::RemoveFromSystem],
+    };
+    let mut rng = Rng::new(plan.seed, "removal");
+    'changes: for change in &changes {
+        loop {
+            for (_, system) in Handles::<System>::running(world) {
+                let limit = PROPAGATION / rng.one_of(&[1, 1, 10, 100]);
+                let attempt = request(world, &system, node, change, limit);
+                if let Some(Ok(())) = world.within(PROPAGATION * 2, attempt).await {
+                    continue 'changes;
+                }
+            }
+            world.sleep(POLL_INTERVAL).await;
+        }
     }
+    world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
+    world.fact(Note::Removed(node));
+    // Discarded: the node passes the result of its stop to the oracle.
+    world.within(CALL_MAX, stop_removed(world, node)).await;
+}
+
+async fn request(
+    world: &World,
+    system: &System,
+    node: NodeId,
+    change: &Change,
+    limit: Duration,
+) -> Result<(), SystemError> {
+    let raft = system.raft()?;
+    match change {
+        Change::RemoveFromSystem => System::remove_node(system, node.0).await?,
+        Change::RemoveFromStore => RaftStore::remove_node(raft, node, limit).await?,
+        Change::AddLearner(voter) => {
+            RaftStore::add_learner(raft, *voter, limit).await?;
+            let is_voter = raft.status().is_none_or(|it| it.voters.contains(voter));
+            let detail = || format!("`add_learner` has demoted {voter}");
+            world.enforce(require(is_voter, CONFIRMED_HOLDS, detail));
+        }
+        Change::Voters(voters) => RaftStore::change_voters(raft, voters.clone(), limit).await?,
+        Change::RemoveLearner => RaftStore::remove_learner(raft, node, limit).await?,
+    }
+    Ok(())
 }
 
 /// Stops a node, and returns when it has stopped or crashed.

@@ -29,7 +29,7 @@ pub(super) const INSPECT: &str = "cluster.inspect";
 /// The operation that runs a child until it is given up, if the nodes have its type.
 pub(super) const GIVE_UP: &str = "cluster.give_up";
 
-/// The operation that drains the registry of a node that is stopping.
+/// The operation that drains the registry once its node is stopping.
 pub(super) const DRAIN_NAMES: &str = "registry.drain";
 
 /// The operation that shows whether a node has settled.

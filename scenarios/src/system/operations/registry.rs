@@ -2,22 +2,24 @@
 //! to its caller, and ends with it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::{join, try_join};
 use steadfast::process::{Address, FullPolicy, Reply};
 use steadfast::registry::{
-    Keys, Metadata, Query, Registration, Registry, RegistrySubscription, Removal, SwitchOptions,
-    Update, Via,
+    Keys, Metadata, Query, Registration, Registry, RegistryError, RegistrySubscription, Removal,
+    SwitchOptions, Update, Via,
 };
+use steadfast::runtime::Observer as _;
 use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::{Handles, Rng, invariants};
+use crate::common::{Handles, invariants};
 use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, options};
-use crate::system::caller::Caller;
+use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::driver::POLL_INTERVAL;
-use crate::system::ledger::{member, simulator};
+use crate::system::ledger::{member, member_of, simulator};
 use crate::system::notes::{Note, Program};
 use crate::system::programs::{LookUp, NAMES};
 
@@ -97,16 +99,40 @@ pub(super) async fn replicate(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
-/// Gives up the node's names while more are being registered. Only a restart undoes that.
+/// Waits for the node's stop, and then gives up its names during a registration.
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
-    if !caller.ledger.lock().is_stopping(simulator(&caller.context)) {
+    let lead = Duration::from_millis(caller.rng.one_of(&[0, 1, 5, 20]));
+    let context = &caller.context;
+    let stop = async {
+        while !caller.ledger.lock().is_stopping(simulator(context)) {
+            context.sleep(POLL_INTERVAL / 50).await;
+        }
+    };
+    if caller.within(stop).await.is_err() {
+        // The operator has removed a node first.
         return Ok(());
     }
-    let (exerciser, limit) = (exerciser(caller)?, caller.limit);
-    let mut rng = Rng::new(caller.rng.between(0, u32::MAX.into()), "drain");
-    let (written, drained) = join(contend(caller), exerciser.drain(limit, &mut rng)).await;
-    drained?;
-    written
+    let exerciser = exerciser(caller)?;
+    let name = Registration::new(NAMES, caller.own_name(), context.id());
+    let drain = async {
+        context.sleep(lead).await;
+        exerciser.drain(caller.limit).await
+    };
+    let registry = registry(caller)?;
+    let (racing, is_drained) = join(registry.register(name.clone()), drain).await;
+    simulator(context).sometimes("a registry is drained", matches!(is_drained, Ok(true)));
+    if !is_drained? {
+        return Ok(racing.map(drop)?);
+    }
+    let late = registry.register(name).await;
+    let is_rejected = matches!(late, Err(RegistryError::Unavailable { .. }));
+    caller.ensure(is_rejected, CHANGE_IN_EFFECT, late);
+    for (scope, _) in registry.scopes() {
+        let mut own = registry.list(&scope)?;
+        own.retain(|entry| member_of(entry.process) == member_of(context.id()));
+        caller.ensure(own.is_empty(), CHANGE_IN_EFFECT, own);
+    }
+    Ok(())
 }
 
 pub(super) async fn register(caller: &mut Caller) -> Outcome {

@@ -305,29 +305,19 @@ impl Exerciser {
         result.map(drop)
     }
 
-    /// Drains the registry, which must then have no entry of this node, and accept none.
-    pub(crate) async fn drain(&self, limit: Duration, rng: &mut Rng) -> Checked {
+    /// Drains the registry, and returns whether its backend supports that.
+    pub(crate) async fn drain(&self, limit: Duration) -> Checked<bool> {
         let registry = self.registry.clone().with_limit(limit);
         self.begin();
-        let result = Registry::drain(&registry).await;
-        if let Err(RegistryError::Unsupported { .. }) = result {
-            let is_local = matches!(registry.backend_kind(), "memory" | "partitioned");
-            self.ensure(is_local, WRITE_AS_SPECIFIED, result);
-        } else {
-            result?;
-            let left = self.own_entries();
-            self.ensure(left.is_empty(), CONFIRMED_HOLDS, left);
-            let late = Registration::new(SCOPES[0].0, "drained", self.holder(rng)?);
-            let late = registry.register(late).await;
-            let left = self.own_entries();
-            self.ensure(
-                late.is_err() && left.is_empty(),
-                CONFIRMED_HOLDS,
-                (late, left),
-            );
-        }
+        let is_supported = match Registry::drain(&registry).await {
+            Err(RegistryError::Unsupported { .. }) => false,
+            result => result.map(|_| true)?,
+        };
         self.end();
-        Ok(())
+        let kind = registry.backend_kind();
+        let is_local = matches!(kind, "memory" | "partitioned");
+        self.ensure(is_supported != is_local, WRITE_AS_SPECIFIED, kind);
+        Ok(is_supported)
     }
 }
 
