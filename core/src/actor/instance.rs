@@ -322,7 +322,8 @@ impl<A: ClusterActor> Instance<A> {
                     idle_checks = 0;
                     awaited_until = Timestamp::ZERO;
                     self.handle(request).await?;
-                    if is_late {
+                    // Saves would use up the time for its last messages to itself.
+                    if is_late && !self.runner.intake.is_emptied() {
                         // The final save reports an error that lasts.
                         drop(Box::pin(self.save_if_changed(Urgency::Optional)).await);
                     }

@@ -159,6 +159,11 @@ impl Intake {
         self.is_in_repeat = origin == Origin::Repeat;
     }
 
+    /// Returns `true` once only its messages to itself remain before it exits.
+    pub(super) fn is_emptied(&self) -> bool {
+        (self.ending.as_ref()).is_some_and(|ending| ending.emptied_at.is_some())
+    }
+
     /// Returns `true` if the instance may take another message to itself after the end of its
     /// mailbox. `stop_limit` is set if the node is stopping.
     pub(super) fn admits_own_message(
