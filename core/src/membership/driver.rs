@@ -19,6 +19,7 @@ use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Signal};
+use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, Entropy, Inbox, Message, Network, NodeId, Timestamp};
 use crate::supervision::ChildSpec;
 use crate::sync::yield_now;
@@ -499,7 +500,11 @@ impl Driver {
             *unanswered = unanswered.saturating_add(1);
             if *unanswered == UNANSWERED {
                 let own = self.hub.own();
-                self.report(MembershipError::Unanswered { own }, Severity::Warning);
+                self.context
+                    .node()
+                    .failure(MembershipError::Unanswered { own })
+                    .about([Concern::Node(to)])
+                    .report(Severity::Warning);
             }
         }
         Ok(())
