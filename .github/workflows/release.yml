@@ -21,12 +21,14 @@ jobs:
           - { runner: macos-15 }
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: rustup component add llvm-tools
+        if: runner.os == 'Linux'
       - run: .ci/dist
       - name: Run a sweep from the archive
         run: |
@@ -36,7 +38,7 @@ jobs:
       - name: Check that glibc 2.34 is enough, as docs/installing.md states
         if: runner.os == 'Linux'
         run: |
-          objdump -T target/dist/steadfast target/dist/steadfastctl >symbols
+          objdump -T target/*/dist/steadfast target/*/dist/steadfastctl >symbols
           ! grep -E 'GLIBC_2\.(3[5-9]|[4-9][0-9])' symbols
       - uses: actions/upload-artifact@v4
         with:
