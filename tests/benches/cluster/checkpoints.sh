@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../../.."
 commit=${1:-b29f9f03}
 target=$(mkdir -p "${CARGO_TARGET_DIR:-target}" && cd "${CARGO_TARGET_DIR:-target}" && pwd)
 build() {
-    "${CARGO:-cargo}" build --release -p steadfast-benches --features cluster --bin cluster --target-dir "$target"
+    "${CARGO:-cargo}" build --profile bench -p steadfast-benches --features cluster --bin cluster --target-dir "$target"
 }
 # The baseline is this benchmark's source with that commit's library.
 baseline=$(mktemp -d)

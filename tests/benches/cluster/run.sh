@@ -5,7 +5,7 @@ set -e
 cd "$(dirname "$0")/../../.."
 # Separate builds keep ractor_cluster's features of tokio out of Steadfast's program.
 for program in cluster ractor-cluster local-actors; do
-    "${CARGO:-cargo}" build --release -p steadfast-benches --features $program --bin $program
+    "${CARGO:-cargo}" build --profile bench -p steadfast-benches --features $program --bin $program
 done
 programs=${CARGO_TARGET_DIR:-target}/release
 "$programs/cluster" loopback
