@@ -403,8 +403,8 @@ impl<R: Runtime> Registry<R> {
     /// Unregisters all local processes and rejects new registrations. Returns the number of
     /// removed registrations. Use it before a node leaves: other nodes can register the
     /// names once the removals reach them, and the local processes may keep running without
-    /// them. Until a backend switch, every change fails with `Unavailable`, including another
-    /// drain, and the monitor does not fail over.
+    /// them. Until a backend switch, registrations fail with `Unavailable`, as does another
+    /// drain, and the monitor begins no failover.
     ///
     /// # Errors
     ///
