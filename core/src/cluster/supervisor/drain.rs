@@ -76,9 +76,7 @@ impl Requests<'_> {
         hosts.drained_at(node).ok_or(ChildError::Undrained(node))?;
         let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
         let is_awaited = |record: &Record| record.extension.left.contains(&node);
-        // No host will start a child whose type was removed. Suspended hosts offer no type.
-        let is_retired =
-            |key: &Key| !view.is_suspended && hosts.able(&key.scope, &[]).next().is_none();
+        let is_retired = |key: &Key| hosts.has_retired(node, &key.scope);
         let mut children = view.records.watched.iter();
         let found = children
             .find(|(key, it)| is_here(&it.record) || is_awaited(&it.record) && !is_retired(key));

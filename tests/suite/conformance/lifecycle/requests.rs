@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 use steadfast::Context;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor};
@@ -12,6 +13,7 @@ use steadfast::runtime::NodeId;
 
 use super::{Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes};
 use crate::conformance::actor_states::{deploy, release, with_deployments};
+use crate::conformance::actors::Account;
 use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -60,6 +62,32 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
             }
         );
         Ok(())
+    });
+}
+
+#[test]
+fn drain_waits_while_no_node_offers_a_type_until_its_node_returns_without_it() {
+    let test = with_deployments(nodes("retired_type", 3), &[1]).system(|builder| {
+        let builder = builder.actors::<Account>();
+        if this_node() == 1 && release() == 0 {
+            builder.actors::<Counter>()
+        } else {
+            builder
+        }
+    });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[1].cluster()?;
+        all[0].actor::<Counter>("a")?.call(Job::Add).await?;
+        let kept = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(kept, Err(ChildError::NoOtherNode(_)));
+        let while_down = async {
+            assert!(world.until(LIMIT, || !world.is_up(NodeId(1))).await);
+            cluster.drain(NodeId(1), SECOND).await
+        };
+        let (_, drained) = Box::pin(join(deploy(&world, 1, 1), while_down)).await;
+        assert_matches!(drained, Err(ChildError::TimedOut(_)));
+        Ok(cluster.drain(NodeId(1), LIMIT).await?)
     });
 }
 
