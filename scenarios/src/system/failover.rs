@@ -11,7 +11,7 @@ use super::oracle::Case;
 
 crate::common::invariants! {
     pub(super) FAILS_OVER = "an_unhealthy_backend_is_replaced":
-        "a registry fails over exactly if an accident has made its backend unhealthy";
+        "an undrained registry fails over exactly if an accident has made its backend unhealthy";
 }
 
 /// The backend that is replaced. The workload never switches from it.

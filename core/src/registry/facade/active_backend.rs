@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
 
-use crate::registry::backend::Backend;
+use crate::registry::backend::{Answer, Backend};
+use crate::registry::data::RegistryError;
 
 /// The active backend, read without a lock on every lookup.
 ///
@@ -18,8 +19,8 @@ pub(in crate::registry) struct ActiveBackend {
     replaced: AtomicBool,
     /// The active backend after the first has been replaced.
     replacement: ArcSwapOption<Arc<dyn Backend>>,
-    /// Whether the active backend has been drained.
-    pub(super) is_drained: AtomicBool,
+    /// Whether the active backend has been drained, which [`Backend`] has no method to show.
+    is_drained: Arc<AtomicBool>,
 }
 
 impl ActiveBackend {
@@ -28,7 +29,7 @@ impl ActiveBackend {
             first,
             replaced: AtomicBool::new(false),
             replacement: ArcSwapOption::empty(),
-            is_drained: AtomicBool::new(false),
+            is_drained: Arc::default(),
         }
     }
 
@@ -87,6 +88,21 @@ impl ActiveBackend {
         } else {
             f(&*self.first)
         }
+    }
+
+    /// Drains the active backend. The caller must hold the gate.
+    ///
+    /// The change itself records its success, so a switch that has waited for it sees that.
+    pub(super) fn drain(&self) -> Answer<Result<usize, RegistryError>> {
+        let is_drained = self.is_drained.clone();
+        self.with(|backend| backend.hand_over()).map(move |result| {
+            is_drained.fetch_or(result.is_ok(), Ordering::SeqCst);
+            result
+        })
+    }
+
+    pub(super) fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::SeqCst)
     }
 
     /// Makes `next` the active backend. Must not be called concurrently.

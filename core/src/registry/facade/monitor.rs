@@ -2,7 +2,6 @@
 //! observations.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::metrics::{OperationStats, RegistryOperation};
@@ -55,7 +54,7 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
             && tracker.status() == HealthStatus::Unhealthy
             && kind != fail_over.to.kind()
             // A drained backend rejects changes on purpose, and a new one would accept them.
-            && !registry.shared.backend.is_drained.load(Ordering::SeqCst)
+            && !registry.shared.backend.is_drained()
         {
             try_fail_over(&context, &registry, fail_over).await;
         }
@@ -80,7 +79,7 @@ fn report_transition(registry: &Registry, transition: Transition) {
 
 /// Attempts the failover. A failed switch is retried after the next check.
 async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailOver) {
-    let mut options = SwitchOptions::within(fail_over.limit());
+    let mut options = SwitchOptions::within(fail_over.limit()).unless_drained();
     if fail_over.gives_up_remote_entries {
         options = options.giving_up_remote_entries();
     }

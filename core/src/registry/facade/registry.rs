@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::clear::{self, Cleared};
@@ -404,16 +403,14 @@ impl<R: Runtime> Registry<R> {
     /// removed registrations. Use it before a node leaves: other nodes can register the
     /// names once the removals reach them, and the local processes may keep running without
     /// them. Until a backend switch, registrations fail with `Unavailable`, as does another
-    /// drain, and the monitor begins no failover.
+    /// drain, and the monitor does not fail over.
     ///
     /// # Errors
     ///
     /// Returns `Unsupported` on a node-local backend, where no other node could take over
     /// the names; otherwise `Unavailable` or `DeadlineExceeded`.
     pub async fn drain(&self) -> Result<usize, RegistryError> {
-        let removed = self.shared.drain(self.limit).finished().await?;
-        self.shared.backend.is_drained.store(true, Ordering::SeqCst);
-        Ok(removed)
+        self.shared.drain(self.limit).finished().await
     }
 
     /// Renamed to [`drain`](Self::drain).

@@ -23,6 +23,7 @@ pub struct SwitchOptions {
     limit: Duration,
     gives_up_remote: bool,
     gives_up_taken: bool,
+    keeps_drain: bool,
 }
 
 impl SwitchOptions {
@@ -33,7 +34,14 @@ impl SwitchOptions {
             limit,
             gives_up_remote: false,
             gives_up_taken: false,
+            keeps_drain: false,
         }
+    }
+
+    /// Makes the switch fail if it would undo a drain.
+    pub(super) const fn unless_drained(mut self) -> Self {
+        self.keeps_drain = true;
+        self
     }
 
     /// Allows the switch to drop registrations of other nodes, if the new backend is
@@ -244,7 +252,7 @@ impl Switch {
     async fn to_unprepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
         let BackendParts { backend, driver } = parts;
-        let gate = self.close_gate_and_drain().await?;
+        let gate = self.close_gate().await?;
         if driver.is_some() && !tree.is_running(node) {
             return Err(SwitchError::NoSupervisor);
         }
@@ -290,7 +298,7 @@ impl Switch {
                 why: error.to_string().into(),
             })?;
         }
-        let gate = self.close_gate_and_drain().await?;
+        let gate = self.close_gate().await?;
         let taken = self.claim(&*backend).await?;
         let (switched, exits) = self.take_over(&backend, &taken)?;
         candidate.0 = None;
@@ -303,7 +311,7 @@ impl Switch {
     }
 
     /// Closes the gate and waits until no change is in flight.
-    async fn close_gate_and_drain(&self) -> Result<ClosedGate<'_>, SwitchError> {
+    async fn close_gate(&self) -> Result<ClosedGate<'_>, SwitchError> {
         let shared = &self.registry.shared;
         let gate = shared.close_gate();
         let idle = timeout(shared.clock(), self.remaining(), shared.wait_until_idle()).await;
@@ -311,6 +319,10 @@ impl Switch {
             changes: shared.in_flight(),
             limit: self.options.limit,
         })?;
+        if self.options.keeps_drain && shared.backend.is_drained() {
+            let drained = RegistryError::unavailable("this node has been drained");
+            return Err(SwitchError::Export(drained));
+        }
         Ok(gate)
     }
 

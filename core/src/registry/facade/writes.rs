@@ -232,9 +232,7 @@ impl Shared {
     }
 
     pub(super) fn drain(&self, limit: Duration) -> Progress<'_, Result<usize, RegistryError>> {
-        self.change(RegistryOperation::HandOver, limit, |backend| {
-            backend.hand_over()
-        })
+        self.change(RegistryOperation::HandOver, limit, |_| self.backend.drain())
     }
 
     /// Executes one change and records its metrics.

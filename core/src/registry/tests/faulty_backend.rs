@@ -29,6 +29,8 @@ pub(super) struct Faults {
     pub(super) import_panics: AtomicBool,
     pub(super) import_loses: AtomicBool,
     pub(super) no_change: AtomicBool,
+    /// Whether a drain succeeds. It has no effect.
+    pub(super) can_drain: AtomicBool,
     health: Mutex<Option<HealthStatus>>,
     /// A name to register after a watch has read the state but before it returns.
     pub(super) after_snapshot: Mutex<Option<(Key, ProcessId)>>,
@@ -229,6 +231,14 @@ impl Backend for FaultyBackend {
 
     fn delete_meta(&self, field: &str) -> Answer<Result<Option<Value>, RegistryError>> {
         self.write(|inner| inner.delete_meta(field))
+    }
+
+    fn hand_over(&self) -> Answer<Result<usize, RegistryError>> {
+        if self.faults.can_drain.load(Ordering::SeqCst) {
+            self.write(|_| Answer::Now(Ok(0)))
+        } else {
+            self.inner.hand_over()
+        }
     }
 
     fn process_exited(&self, process: ProcessId) {

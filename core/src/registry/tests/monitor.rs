@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join;
+
 use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, on_faulty_backend};
 use crate::event::HealthStatus::{self, Healthy, Unhealthy};
@@ -149,6 +151,27 @@ fn drain_suspends_the_failover_until_a_switch() {
         faults.report(Unhealthy);
         fixture.sleep(SECOND * 5).await;
         assert_eq!(registry.backend_kind(), "memory");
+    });
+}
+
+#[test]
+fn failover_that_has_begun_does_not_undo_a_drain() {
+    on_faulty_backend(|fixture| async move {
+        let monitor = MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory()));
+        let (faults, registry) = monitored(&fixture, monitor).await;
+        faults.can_drain.store(true, Ordering::SeqCst);
+        faults.delay_responses(true);
+        faults.report(Unhealthy);
+        let respond = async {
+            fixture.sleep(SECOND * 7 / 2).await;
+            faults.delay_responses(false);
+        };
+        assert_eq!(join(registry.drain(), respond).await.0, Ok(0));
+        fixture.sleep(SECOND * 5).await;
+        assert_eq!(registry.backend_kind(), "faulty");
+        let incidents = incidents(&fixture);
+        assert_eq!(incidents.len(), 1, "{incidents:?}");
+        assert!(incidents[0].contains("has been drained"), "{incidents:?}");
     });
 }
 
