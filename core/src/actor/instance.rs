@@ -322,10 +322,8 @@ impl<A: ClusterActor> Instance<A> {
                     idle_checks = 0;
                     awaited_until = Timestamp::ZERO;
                     self.handle(request).await?;
-                    // Saves would use up the time for its last messages to itself.
-                    if is_late && !self.runner.intake.is_emptied() {
-                        // The final save reports an error that lasts.
-                        drop(Box::pin(self.save_if_changed(Urgency::Optional)).await);
+                    if is_late {
+                        Box::pin(self.save_between_messages()).await;
                     }
                 }
                 Input::CheckIdleness => {
@@ -463,6 +461,16 @@ impl<A: ClusterActor> Instance<A> {
         }
         self.activity.report(Report::Saved);
         Ok(())
+    }
+
+    /// Stores the state without using up the time for the actor's last messages to itself.
+    async fn save_between_messages(&mut self) {
+        let started_at = self.runner.context.runtime().now();
+        // Failing saves must not prolong the stop. The final save reports an error that lasts.
+        if self.save_if_changed(Urgency::Optional).await.is_ok() {
+            let elapsed = self.runner.context.runtime().now().since(started_at);
+            self.runner.intake.exclude(elapsed);
+        }
     }
 
     /// Stores the state while the mailbox is still open, so that an actor whose state cannot be

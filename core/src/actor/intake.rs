@@ -56,7 +56,7 @@ struct ExitRequest {
 #[derive(Default)]
 struct Ending {
     request: Option<ExitRequest>,
-    /// The time at which it had handled all messages of others.
+    /// The time at which it had handled all messages of others, plus the excluded periods since.
     emptied_at: Option<Timestamp>,
     /// The number of messages to itself that it has taken since.
     own_messages: u16,
@@ -159,9 +159,11 @@ impl Intake {
         self.is_in_repeat = origin == Origin::Repeat;
     }
 
-    /// Returns `true` once only its messages to itself remain before it exits.
-    pub(super) fn is_emptied(&self) -> bool {
-        (self.ending.as_ref()).is_some_and(|ending| ending.emptied_at.is_some())
+    /// Excludes a period that has just ended from the time of its last messages to itself.
+    pub(super) fn exclude(&mut self, period: Duration) {
+        if let Some(ending) = &mut self.ending {
+            ending.emptied_at = ending.emptied_at.map(|at| at + period);
+        }
     }
 
     /// Returns `true` if the instance may take another message to itself after the end of its
