@@ -3,10 +3,11 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, join, join_all, select};
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
-use steadfast::store::RaftOptions;
+use steadfast::store::{RaftOptions, RaftStore};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Delay, Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
@@ -205,4 +206,41 @@ fn disk_within_the_documented_limit_is_not_reported() {
             NODES.map(slow).into()
         })
         .run(|world| async move { check_election(&world, 0).await });
+}
+
+#[test]
+fn timeout_of_a_membership_change_includes_the_start_of_the_store() {
+    let test = simulation("raft_change_at_start", 0..1).nodes(1);
+    let disk = || {
+        Episode::during(
+            slow(SECOND),
+            Target::disk(NODES[0]),
+            Duration::ZERO..FOREVER,
+        )
+    };
+    let test = test.boot(async |_: Node<SimRuntime>| Ok::<(), TestError>(()));
+    let test = test.faults(move |_| vec![disk()]).end_early();
+    test.run(async |world| {
+        world.sleep(SECOND).await;
+        let node = world.node(NODES[0]).ok_or("n1 is down")?;
+        let options = RaftOptions::new([NODES[0]]);
+        let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
+        // Some of these timeouts elapse just after the store has opened its files.
+        let change = async |step: u32| {
+            let limit = SECOND / 10 * step;
+            let call = async {
+                match step % 3 {
+                    0 => raft.add_learner(NODES[1], limit).await,
+                    1 => raft.remove_learner(NODES[1], limit).await,
+                    _ => raft.change_voters([NODES[0]], limit).await,
+                }
+            };
+            let result = world.within(limit + SECOND / 20, call).await;
+            assert!(result.is_some(), "a call has exceeded {limit:?}");
+        };
+        let start = Box::pin(Supervisor::start(&node, "stores", spec));
+        join(start, join_all((1..300).map(change))).await.0?;
+        Ok(())
+    });
 }
