@@ -11,7 +11,7 @@ use steadfast::process::ProcessId;
 
 use super::calm::NO_ERROR;
 use super::disturbances::Cause;
-use super::losses::{LOSS_IS_REPORTED, Losses};
+use super::losses::{LOSS_IS_REPORTED, Losses, Report, is_actor};
 use super::misbehaviour::{CHILDREN, name_of};
 use super::notes::Note;
 use super::oracle::Case;
@@ -38,8 +38,8 @@ pub(super) struct Incidents {
     silent: SortedMap<Member, SortedSet<Concern>>,
     /// The process that has received each unsettled failure.
     holders: SortedMap<FailureId, ProcessId>,
-    /// The programs that have waited for another one, which may be on any node.
-    callers: SortedSet<ProcessId>,
+    /// The subjects of each node's latest incident, until a loss is matched with it.
+    latest: SortedMap<Member, Vec<Concern>>,
     /// An incident that waits for the evidence of the process that has reported it.
     pending: Option<Incident>,
     /// The actors whose last save has failed in the database.
@@ -56,6 +56,22 @@ impl Incidents {
         }
     }
 
+    /// Checks that a report of messages that a plain child has dropped follows an incident about it.
+    pub(super) fn report(&mut self, report: &Report, case: &mut Case<'_>) {
+        let Report { by, subject, .. } = report;
+        if let Concern::Child(child) = subject
+            && report.is_of_mailbox()
+            && !is_actor(&name_of(child))
+            && !self
+                .latest
+                .remove(by)
+                .is_some_and(|it| it.contains(subject))
+        {
+            let detail = format!("{child} has dropped messages on {by} without an incident");
+            case.violated(LOSS_IS_REPORTED, detail, None);
+        }
+    }
+
     pub(super) fn note(&mut self, note: &Note, case: &mut Case<'_>) {
         if let Note::Stopped { member, .. } = note
             && self.silent.remove(member).is_some()
@@ -67,9 +83,6 @@ impl Incidents {
         if matches!(note, Note::Settled) {
             // An incident that has covered several receivers leaves no excuse for a later one.
             (self.expired_casts).retain(|(by, _)| self.silent.contains_key(by));
-        }
-        if let Note::CallsOthers(process) = note {
-            self.callers.insert(*process);
         }
         if let Note::Bootstrapped(member) = note {
             self.unclaimed = Some(*member);
@@ -93,6 +106,7 @@ impl Incidents {
                 failure,
                 what,
             } => {
+                self.latest.insert(on, self.concerns.clone());
                 self.pending = Some(Incident {
                     on,
                     holder: failure.and_then(|failure| self.holders.get(&failure).copied()),
@@ -156,7 +170,7 @@ impl Incidents {
             exposure.affects_store_of(on.node, cause)
                 || programs.any(|process| {
                     exposure.affects(process.node, cause)
-                        || self.callers.contains(&process) && exposure.has(cause)
+                        || losses.calls_others(process) && exposure.has(cause)
                 })
         };
         if has_own_cause || is_disturbed {

@@ -58,6 +58,10 @@ impl Report {
             is_of_outbox,
         }
     }
+
+    pub(super) const fn is_of_mailbox(&self) -> bool {
+        self.messages > 0 && !self.is_of_outbox
+    }
 }
 
 /// A message that has not been handled.
@@ -80,7 +84,6 @@ struct Instance {
     is_local: bool,
     has_work: bool,
     has_finished: bool,
-    calls_others: bool,
     is_reported: bool,
     is_state_reported: bool,
     has_crashed: bool,
@@ -134,7 +137,7 @@ impl Instance {
 
 /// Returns whether an actor has this name. Unlike a plain child, it saves before it exits, and all
 /// of its messages are tracked.
-fn is_actor(name: &str) -> bool {
+pub(super) fn is_actor(name: &str) -> bool {
     name.split('/').next() == Some(Wallet::NAME)
 }
 
@@ -149,6 +152,8 @@ pub(super) struct Losses {
     /// The instance of each name that has left a drained node, until one starts on another.
     migrating: SortedMap<String, ProcessId>,
     inspectors: SortedSet<Member>,
+    /// The programs that have waited for another one, which may be on any node.
+    callers: SortedSet<ProcessId>,
     /// The number of messages that were reported as lost, for each name that has any report.
     reported: SortedMap<Label, usize>,
     stopping: SortedSet<Member>,
@@ -201,7 +206,7 @@ impl Losses {
             }
             Note::Works(process) => self.update(*process, |it| it.has_work = true),
             Note::Finishes(process) => self.update(*process, |it| it.has_finished = true),
-            Note::CallsOthers(process) => self.update(*process, |it| it.calls_others = true),
+            Note::CallsOthers(process) => self.callers.extend([*process]),
             Note::Lost {
                 process,
                 detail,
@@ -256,13 +261,14 @@ impl Losses {
             return;
         };
         let on = member_of(process);
+        let calls_others = self.calls_others(process);
         if instance.has_work {
-            let may_lose = may_lose(on, &instance.name, Some(instance), Cause::Accident, case);
+            let may_lose = may_lose(on, &instance.name, calls_others, Cause::Accident, case);
             case.count("an instance that exits loses nothing", !may_lose);
         }
         if instance.has_failed()
             && !case.programs.includes(process)
-            && !may_lose(on, &instance.name, Some(instance), Cause::Restart, case)
+            && !may_lose(on, &instance.name, calls_others, Cause::Restart, case)
         {
             let detail = format!("the healthy {} has failed: {reason}", instance.name);
             case.violated(NO_ERROR, detail, Some(Subject::Process(process)));
@@ -312,6 +318,10 @@ impl Losses {
         let newest = self.newest.get(&name.to_string());
         let own = self.latest.get(&(on, name));
         own.into_iter().chain(newest).copied().collect()
+    }
+
+    pub(super) fn calls_others(&self, process: ProcessId) -> bool {
+        self.callers.contains(&process)
     }
 
     pub(super) fn name(&self, process: ProcessId) -> Option<Label> {
@@ -418,14 +428,15 @@ impl Losses {
                 _ => is_held || is_repeated || is_unwritten,
             };
             let cause = [Cause::Restart, Cause::Accident][usize::from(report.states > 0)];
-            let has_cause = misbehaves || may_lose(report.by, &name, instance, cause, case);
+            let calls_others = process.is_some_and(|it| self.calls_others(it));
+            let has_cause = misbehaves || may_lose(report.by, &name, calls_others, cause, case);
             (is_real, has_cause)
         };
         complain(report, &name, (is_real, has_cause), case);
         if let Some(process) = process {
             self.update(process, |it| {
                 it.has_dropped |= report.messages > 0;
-                it.has_dropped_mail |= report.messages > 0 && !report.is_of_outbox;
+                it.has_dropped_mail |= report.is_of_mailbox();
                 it.precedes_drains_of.clear();
             });
         }
@@ -502,17 +513,11 @@ impl Losses {
 
 /// Returns whether an instance may lose work: it misbehaves, its node or its store has had an
 /// accident, or it calls others that a disturbance of at least `cause` may affect.
-fn may_lose(
-    on: Member,
-    name: &str,
-    instance: Option<&Instance>,
-    cause: Cause,
-    case: &Case<'_>,
-) -> bool {
+fn may_lose(on: Member, name: &str, calls_others: bool, cause: Cause, case: &Case<'_>) -> bool {
     let exposure = case.disturbances.current();
     case.programs.includes_name(on, name)
         || exposure.affects_store_of(on.node, Cause::Accident)
-        || instance.is_some_and(|it| it.calls_others) && exposure.has(cause)
+        || calls_others && exposure.has(cause)
 }
 
 fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), case: &mut Case<'_>) {

@@ -290,8 +290,9 @@ impl Checker for Oracle {
             let report = Report::new(*by, subject, *states, *messages);
             rules.stops.report(&report);
             if rules.losses.report(&report, &mut case) {
-                rules.incidents.cast_expired(*by, report.subject);
+                rules.incidents.cast_expired(*by, report.subject.clone());
             }
+            rules.incidents.report(&report, &mut case);
         }
     }
 

@@ -287,3 +287,16 @@ fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
             .ends(expected);
     }
 }
+
+#[test]
+fn each_dropped_mailbox_of_a_plain_child_needs_an_incident_about_it() {
+    let warned = |name| {
+        let run = Run::start().pause(1).about(Concern::Child(key(name)));
+        run.incident(Severity::Warning, "lost")
+    };
+    let lose = |run: Run| run.report(HOST, "accounts/a", 0, 1);
+    lose(warned("accounts/a")).ends(OK);
+    lose(lose(warned("accounts/a"))).ends(UNREPORTED);
+    lose(warned("accounts/b")).ends(UNREPORTED);
+    lose(Run::start().pause(1)).ends(UNREPORTED);
+}
