@@ -12,8 +12,9 @@ use steadfast_sim::SimRuntime;
 
 use super::ledger::{ledger, simulator};
 use super::notes::{MessageId, Note, Route, Scope, Topic};
+use super::operations::REJECTED_NOT_DELIVERED;
 use super::programs::{CONCURRENT_IN_ORDER, ONCE_AND_IN_ORDER};
-use crate::common::{Checks as _, Deliveries, Order, Verdict};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, Deliveries, Order, Verdict};
 
 /// The messages of one process to one receiver.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,8 +110,9 @@ pub(super) fn check_handled(context: &Context, id: MessageId) {
             messages.order.increases(ONCE_AND_IN_ORDER, stream, id.0),
         )
     };
-    context.enforce(delivery);
-    enforce_order(context, &Topic::Process(context.id()), order);
+    let topic = Topic::Process(context.id());
+    enforce_delivery(context, &topic, delivery);
+    enforce_order(context, &topic, order);
 }
 
 /// Checks the result that the sender of a message has received.
@@ -120,7 +122,7 @@ pub(super) fn check_sent<T>(context: &Context, id: MessageId, result: &Result<T,
         let ledger = ledger(context);
         let key = (context.id(), id.0);
         let verdict = ledger.lock().messages.deliveries.rejected(key);
-        context.enforce(verdict);
+        enforce_delivery(context, &Topic::Process(context.id()), verdict);
     }
 }
 
@@ -129,7 +131,14 @@ pub(super) fn check_once(context: &Context, stamp: Stamp) {
     let ledger = ledger(context);
     let id = (stamp.call, stamp.number);
     let delivery = ledger.lock().messages.stamp_deliveries.handled(id);
-    context.enforce(delivery);
+    enforce_delivery(context, &Topic::Messages(stamp.call), delivery);
+}
+
+/// Checks that a message of a call, which has failed with `NotDelivered`, is never handled.
+pub(super) fn check_rejected(context: &Context, call: u64, number: u64) {
+    let ledger = ledger(context);
+    let delivery = (ledger.lock().messages.stamp_deliveries).rejected((call, number));
+    enforce_delivery(context, &Topic::Messages(call), delivery);
 }
 
 /// Like [`check_once`], and checks that no later message of its call has been handled.
@@ -147,6 +156,18 @@ pub(super) fn is_handled(context: &Context, call: u64, number: u64) -> bool {
     let ledger = ledger(context);
     let deliveries = &ledger.lock().messages.stamp_deliveries;
     deliveries.confirmed((call, number)).is_ok()
+}
+
+/// Reports a violation under the key that this scenario has for it, which capsules store.
+fn enforce_delivery(context: &Context, topic: &Topic, delivery: Verdict) {
+    if let Err(violation) = delivery {
+        let invariant = if violation.invariant == CONFIRMED_HOLDS {
+            REJECTED_NOT_DELIVERED
+        } else {
+            ONCE_AND_IN_ORDER
+        };
+        simulator(context).fact(Scope::Always.complaint(invariant, topic, violation.detail));
+    }
 }
 
 fn enforce_order(context: &Context, topic: &Topic, order: Verdict) {

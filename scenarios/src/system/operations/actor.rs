@@ -26,7 +26,7 @@ invariants! {
     FAILED_CALL_IS_ERROR = "a_failed_call_returns_an_error": "a failed call returns an error";
     pub(super) ACCEPTED_IS_HANDLED = "an_accepted_message_is_handled":
         "an accepted message is handled";
-    pub(super) REJECTED_NOT_DELIVERED = "a_rejected_message_never_arrives":
+    pub(in crate::system) REJECTED_NOT_DELIVERED = "a_rejected_message_never_arrives":
         "a rejected message is never delivered";
     MAILBOX_SURVIVES = "a_mailbox_survives_a_restart": "a mailbox survives a restart";
 }

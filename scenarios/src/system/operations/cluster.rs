@@ -14,14 +14,14 @@ use steadfast::registry::RegistryKey;
 use steadfast::store::{KeyRange, Read, Revoked};
 use steadfast_sim::TestError;
 
-use super::actor::{ACCEPTED_IS_HANDLED, REJECTED_NOT_DELIVERED};
+use super::actor::ACCEPTED_IS_HANDLED;
 use super::{Outcome, actor, store};
 use crate::common::{Checks as _, invariants};
 use crate::system::actors::Wallet;
 use crate::system::caller::{CALL_MAX, CHANGE_IN_EFFECT, Caller};
 use crate::system::drains::DrainResult;
 use crate::system::ledger::simulator;
-use crate::system::messages::{Stamp, announce, is_handled};
+use crate::system::messages::{Stamp, announce, check_rejected, is_handled};
 use crate::system::misbehaviour::name_of;
 use crate::system::notes::{Note, Route, Scope, Topic};
 use crate::system::placement::{PLACEMENT_APPLIES, was_selected};
@@ -246,16 +246,19 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         let ticket = announce(context, receiver.clone(), route);
         let id = ticket.id;
         let message = Request::Stamped(ticket, stamp, vec![0; len]);
-        if is_cast {
-            ClusterAddress::cast(&address, limit, message).await?;
+        let sent = if is_cast {
+            ClusterAddress::cast(&address, limit, message).await
         } else {
-            ClusterAddress::send(&address, limit, message).await?;
+            ClusterAddress::send(&address, limit, message).await
+        };
+        if matches!(sent, Err(RemoteError::NotDelivered(_))) {
+            check_rejected(context, call, stamp.number);
         }
         // A service drops its messages when it stops.
-        if number <= KEPT {
+        if sent.is_ok() && number <= KEPT {
             simulator(context).fact(Note::Accepted(id));
         }
-        Ok(())
+        sent
     };
     if caller.rng.chance(0.5) {
         address.send(limit, Request::Work(WORK)).await?;
@@ -274,8 +277,7 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     // The receiver handles this call after the messages.
     address.call(limit, Request::Deposit).await?;
     for (index, result) in (0..).zip(&results) {
-        let is_handled = is_handled(context, call, index);
-        if result.is_ok() && !is_handled {
+        if result.is_ok() && !is_handled(context, call, index) {
             let scope = if number > KEPT {
                 Scope::Calm
             } else {
@@ -284,8 +286,6 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
             let detail = format!("message {index} is missing");
             caller.complain(scope, ACCEPTED_IS_HANDLED, detail);
         }
-        let is_denied = is_handled && matches!(result, Err(RemoteError::NotDelivered(_)));
-        caller.ensure(!is_denied, REJECTED_NOT_DELIVERED, index);
     }
     Ok(results.into_iter().collect::<Result<(), _>>()?)
 }

@@ -12,6 +12,7 @@ mod supervision;
 use steadfast::runtime::BoxFuture;
 use steadfast_sim::TestError;
 
+pub(super) use self::actor::REJECTED_NOT_DELIVERED;
 use super::caller::Caller;
 
 type Outcome = Result<(), TestError>;
