@@ -135,6 +135,7 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
     let mut stops = calm::steps(world.plan()).peekable();
     let has_promotions = Settings::generate(world.plan()).roles.has_promotions();
     let mut drains = Variation::DrainNames.of(world.plan());
+    let mut awaited_stop = None;
     let may_begin = || are_ready(world) && (!has_promotions || check_roles(world).is_ok());
     loop {
         if !world.until(STEP_MAX, may_begin).await {
@@ -147,7 +148,10 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
         }
         let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
         world.sleep(pause).await;
-        if let Some((rng, (episode, _))) = drains.as_mut().zip(stops.peek()) {
+        // A removal may come first, and the calls then keep waiting for their stop.
+        if let Some((rng, (episode, _))) = drains.as_mut().zip(stops.peek())
+            && awaited_stop.replace(*episode) != Some(*episode)
+        {
             drain_names(world, *episode, rng);
         }
         leave_a_backlog(world, rng).await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, try_join};
+use steadfast::event::HealthStatus;
 use steadfast::process::{Address, FullPolicy, Reply};
 use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistryError, RegistrySubscription, Removal,
@@ -17,10 +18,10 @@ use steadfast_sim::TestError;
 use super::Outcome;
 use crate::common::{Handles, invariants};
 use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, options};
-use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
+use crate::system::caller::{CHANGE_IN_EFFECT, Caller, ERROR_EXPLAINED};
 use crate::system::driver::POLL_INTERVAL;
 use crate::system::ledger::{member, member_of, simulator};
-use crate::system::notes::{Note, Program};
+use crate::system::notes::{Note, Program, Scope};
 use crate::system::programs::{LookUp, NAMES};
 
 super::operations! {
@@ -55,6 +56,7 @@ fn exerciser(caller: &Caller) -> Result<Arc<Exerciser>, TestError> {
 pub(super) async fn contend(caller: &mut Caller) -> Outcome {
     let exerciser = exerciser(caller)?;
     let kind = exerciser.registry.backend_kind();
+    let is_local = exerciser.has_local_backend();
     // A node writes to the store sequentially.
     let steps_max = if kind == "consistent" { 8 } else { 24 };
     for _ in 0..caller.rng.between(1, steps_max) {
@@ -64,7 +66,7 @@ pub(super) async fn contend(caller: &mut Caller) -> Outcome {
         }
     }
     // In a cluster, a switch hides the services from the other nodes.
-    if matches!(kind, "memory" | "partitioned") && caller.rng.chance(0.3) {
+    if is_local && caller.rng.chance(0.3) {
         let config = exerciser.registry.config().clone();
         let backend = config
             .backend(options::local(&mut caller.rng))
@@ -114,15 +116,25 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     }
     let exerciser = exerciser(caller)?;
     let name = Registration::new(NAMES, caller.own_name(), context.id());
+    let registry = registry(caller)?;
     let drain = async {
         context.sleep(lead).await;
-        exerciser.drain(caller.limit).await
+        let health = registry.health();
+        (health, exerciser.drain(caller.limit).await)
     };
-    let registry = registry(caller)?;
-    let (racing, is_drained) = join(registry.register(name.clone()), drain).await;
-    simulator(context).sometimes("a registry is drained", matches!(is_drained, Ok(true)));
-    if !is_drained? {
-        return Ok(racing.map(drop)?);
+    let (racing, (health, drained)) = join(registry.register(name.clone()), drain).await;
+    simulator(context).sometimes("a registry is drained", drained.is_ok());
+    match drained {
+        Ok(()) => {}
+        Err(RegistryError::Unsupported { .. }) => return Ok(racing.map(drop)?),
+        Err(error) => {
+            // The stop alone would explain any error of this call.
+            if health.status != HealthStatus::Unhealthy {
+                let detail = format!("{error}, although the backend is usable");
+                caller.complain(Scope::NoAccident, ERROR_EXPLAINED, detail);
+            }
+            return Err(error.into());
+        }
     }
     let late = registry.register(name).await;
     let is_rejected = matches!(late, Err(RegistryError::Unavailable { .. }));

@@ -305,19 +305,25 @@ impl Exerciser {
         result.map(drop)
     }
 
-    /// Drains the registry, and returns whether its backend supports that.
-    pub(crate) async fn drain(&self, limit: Duration) -> Checked<bool> {
+    pub(crate) fn has_local_backend(&self) -> bool {
+        matches!(self.registry.backend_kind(), "memory" | "partitioned")
+    }
+
+    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), RegistryError> {
         let registry = self.registry.clone().with_limit(limit);
         self.begin();
-        let is_supported = match Registry::drain(&registry).await {
-            Err(RegistryError::Unsupported { .. }) => false,
-            result => result.map(|_| true)?,
-        };
-        self.end();
-        let kind = registry.backend_kind();
-        let is_local = matches!(kind, "memory" | "partitioned");
-        self.ensure(is_supported != is_local, WRITE_AS_SPECIFIED, kind);
-        Ok(is_supported)
+        let result = Registry::drain(&registry).await.map(drop);
+        // After a timeout, it may still take effect.
+        if !matches!(result, Err(RegistryError::DeadlineExceeded { .. })) {
+            self.end();
+            let is_expected = if self.has_local_backend() {
+                matches!(result, Err(RegistryError::Unsupported { .. }))
+            } else {
+                matches!(result, Ok(()) | Err(RegistryError::Unavailable { .. }))
+            };
+            self.ensure(is_expected, WRITE_AS_SPECIFIED, &result);
+        }
+        result
     }
 }
 
