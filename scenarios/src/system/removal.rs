@@ -62,15 +62,8 @@ pub(super) async fn remove(world: &World, node: NodeId, cause: Cause) {
         None => vec![Change::RemoveFromSystem],
     };
     let mut rng = Rng::new(plan.seed, "removal");
-    'changes: for change in &changes {
-        loop {
-            for (_, system) in Handles::<System>::running(world) {
-                let limit = PROPAGATION / rng.one_of(&[1, 1, 10, 100]);
-                let attempt = request(world, &system, node, change, limit);
-                if let Some(Ok(())) = world.within(PROPAGATION * 2, attempt).await {
-                    continue 'changes;
-                }
-            }
+    for change in &changes {
+        while !try_each_node(world, node, change, &mut rng).await {
             world.sleep(POLL_INTERVAL).await;
         }
     }
@@ -78,6 +71,18 @@ pub(super) async fn remove(world: &World, node: NodeId, cause: Cause) {
     world.fact(Note::Removed(node));
     // Discarded: the node passes the result of its stop to the oracle.
     world.within(CALL_MAX, stop_removed(world, node)).await;
+}
+
+/// Requests a change on one node after another, and returns whether one has confirmed it.
+async fn try_each_node(world: &World, node: NodeId, change: &Change, rng: &mut Rng) -> bool {
+    for (_, system) in Handles::<System>::running(world) {
+        let limit = PROPAGATION / rng.one_of(&[1, 1, 10, 100]);
+        let attempt = request(world, &system, node, change, limit);
+        if let Some(Ok(())) = world.within(PROPAGATION * 2, attempt).await {
+            return true;
+        }
+    }
+    false
 }
 
 async fn request(
