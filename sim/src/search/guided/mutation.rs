@@ -56,8 +56,8 @@ fn is_same_kind(a: Fault, b: Fault) -> bool {
     }
 }
 
-/// Returns the note at which an episode starts, if it is a step of the scenario's driver.
-fn step(episode: &Episode) -> Option<&Trigger> {
+/// Returns the note at which an episode starts: a step of the driver, or an encoded event or aim.
+fn note(episode: &Episode) -> Option<&Trigger> {
     match &episode.start {
         Start::On { event, .. } => matches!(event, Trigger::Note(_)).then_some(event),
         Start::At(_) => None,
@@ -67,8 +67,7 @@ fn step(episode: &Episode) -> Option<&Trigger> {
 /// Returns whether an episode is a step at a note that may occur only once. The checks that follow
 /// it, such as those of a final restart, would be lost with it.
 fn is_required(episode: &Episode) -> bool {
-    // Events and aims are also encoded as notes.
-    step(episode).is_some_and(|it| it.event_spec().is_none())
+    note(episode).is_some_and(|it| it.event_spec().is_none())
         && Aim::of(&episode.start).is_none()
         && matches!(episode.start, Start::On { count: 1, .. })
 }
@@ -125,7 +124,7 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     let fault = episode.fault;
     let is_alike = |other: &Episode| is_same_kind(other.fault, fault);
     // The driver is prepared for the target and duration of a step only at that step.
-    let is_bound = |other: &&Episode| is_alike(other) && step(other) == step(&episodes[index]);
+    let is_bound = |other: &&Episode| is_alike(other) && note(other) == note(&episodes[index]);
     let alike = Vec::from_iter(original.iter().filter(is_bound));
     let mut changed = episodes.clone();
     let change = match key.with_text("change").below(6) {
