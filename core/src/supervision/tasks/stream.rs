@@ -253,6 +253,7 @@ where
                     self.caller.exit(self.caller.id(), &failure.escalate());
                     self.finished = true;
                     self.slots.clear();
+                    self.running = 0;
                     return Some(Err(StreamError { error, input }));
                 }
             }

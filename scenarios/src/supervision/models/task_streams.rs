@@ -131,6 +131,11 @@ impl Model<'_> {
             }
         }
         expect_matches!("end of stream", stream.next().await, None)?;
+        expect_eq!(
+            "the ended stream",
+            &*format!("{stream:?}"),
+            "TaskStream { running: 0, waiting: 0, .. }"
+        )?;
         self.context.sleep(ms(5)).await;
         expect_eq!(
             "tasks after the end of the stream",
