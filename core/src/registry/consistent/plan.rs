@@ -223,14 +223,19 @@ impl View {
             metadata,
             ..stored.row.clone()
         };
-        let compare = Compare::create_revision(store_key.clone(), stored.create);
+        // An indeterminate write may be missing from the view, and this one may itself arrive late.
+        let compare = Compare::mod_revision(store_key.clone(), stored.modified);
+        let read = Operation::Read(store::Read::new(compare.range().clone()));
         let put = Operation::put_leased(store_key.clone(), encoded(&row), session);
         let pending = Pending::Update {
             store_key,
             before,
             reply,
         };
-        Some((Transaction::when([compare]).then([put]), pending))
+        Some((
+            Transaction::when([compare]).then([put]).otherwise([read]),
+            pending,
+        ))
     }
 
     /// Returns the store key and the local registration that a removal targets.
@@ -323,13 +328,7 @@ impl View {
                 before,
                 reply,
             } => {
-                let done = succeeded(result, "update").and_then(|_| {
-                    let stored = self.rows.get(&store_key);
-                    let entry = stored.and_then(StoredRow::entry);
-                    entry.ok_or_else(|| {
-                        RegistryError::unavailable("the registration was removed concurrently")
-                    })
-                });
+                let done = self.updated(&store_key, result);
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
             }
             Pending::Field { before, reply } => {
@@ -338,6 +337,35 @@ impl View {
             }
         }
         out
+    }
+
+    /// Returns the entry that a successful transaction has written, or `None` if it is gone. Fails if
+    /// another write has replaced it.
+    fn written(
+        &self,
+        store_key: &store::Key,
+        done: &Transacted,
+    ) -> Result<Option<RegistryEntry>, RegistryError> {
+        match self.rows.get(store_key) {
+            Some(stored) if stored.revision.is_some() && stored.modified != done.revision => Err(
+                RegistryError::unavailable("the registration was replaced concurrently"),
+            ),
+            stored => Ok(stored.and_then(StoredRow::entry)),
+        }
+    }
+
+    fn updated(
+        &self,
+        store_key: &store::Key,
+        result: TransactResult,
+    ) -> Result<RegistryEntry, RegistryError> {
+        let done = result.map_err(|error| to_registry_error(error, "update"))?;
+        if !done.succeeded {
+            let why = "nothing has changed: the registration was modified or removed concurrently";
+            return Err(RegistryError::unavailable(why));
+        }
+        self.written(store_key, &done)?
+            .ok_or_else(|| RegistryError::unavailable("the registration was removed concurrently"))
     }
 
     fn registered(
@@ -362,7 +390,7 @@ impl View {
             let rows = rows.iter().zip(store_keys).enumerate();
             let registered = rows.map(|(index, (row, RowKey { key, fresh }))| {
                 let process = row.process;
-                let entry = self.rows.get(key).and_then(StoredRow::entry);
+                let entry = self.written(key, &done).map_err(|error| (index, error))?;
                 // The registration is being deleted.
                 let entry = entry.ok_or_else(|| {
                     if self.drained {

@@ -26,6 +26,7 @@ pub(super) struct StoredRow {
     pub(super) keys: Keys,
     pub(super) row: Row,
     pub(super) create: Revision,
+    pub(super) modified: Revision,
     /// The revision visible to readers, or `None` if the registration is hidden.
     pub(super) revision: Option<u64>,
     pub(super) handle: Option<Handle>,
@@ -464,6 +465,7 @@ impl View {
             keys,
             row,
             create,
+            modified: entry.mod_revision,
             revision: None,
             handle,
         };
@@ -517,6 +519,7 @@ impl View {
         let metadata_changed = stored.row.metadata != row.metadata;
         let old = stored.entry();
         stored.row = row;
+        stored.modified = entry.mod_revision;
         let has_new_handle = handle.is_some();
         if let Some(handle) = handle {
             let replaced = std::mem::replace(&mut stored.handle, handle);

@@ -58,6 +58,7 @@ struct State {
     always: Option<Fault>,
     /// Number of times that all open watches were broken.
     breaks: u64,
+    are_watches_stalled: bool,
     /// Wakers of the tasks that have polled a watch since the last break.
     watchers: Vec<Waker>,
     down_until: Duration,
@@ -152,6 +153,13 @@ impl FaultyStore {
     pub(crate) fn break_watches(&self) {
         let mut state = self.state.lock();
         state.breaks += 1;
+        state.watchers.drain(..).for_each(Waker::wake);
+    }
+
+    /// Withholds the changes of all watches, or delivers them again. Requests still succeed.
+    pub(crate) fn stall_watches(&self, is_stalled: bool) {
+        let mut state = self.state.lock();
+        state.are_watches_stalled = is_stalled;
         state.watchers.drain(..).for_each(Waker::wake);
     }
 
@@ -381,6 +389,9 @@ impl WatchSource for FaultyWatch {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
         }
         state.watchers.push(context.waker().clone());
+        if state.are_watches_stalled {
+            return Poll::Pending;
+        }
         pin!(self.inner.next()).poll(context)
     }
 

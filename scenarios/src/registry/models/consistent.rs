@@ -8,8 +8,8 @@ use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ProcessId, ProcessSpec};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, FailOver, Handle, Keys, MonitorConfig, Registration, Registry,
-    RegistryConfig, RegistryError, SwitchError, SwitchOptions,
+    BackendConfig, BackendSpec, FailOver, Handle, Keys, Metadata, MonitorConfig, Registration,
+    Registry, RegistryConfig, RegistryError, Removal, SwitchError, SwitchOptions, Update,
 };
 use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};
@@ -32,6 +32,7 @@ actions! {
         KillDriver = "kill",
         Exit = "exit",
         Queue = "queue",
+        Update = "update",
         SwitchBackend = "switch",
         FailOver = "fail_over",
     }
@@ -46,6 +47,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::KillDriver,
         Action::Exit,
         Action::Queue,
+        Action::Update,
         Action::SwitchBackend,
         Action::FailOver,
     ],
@@ -263,6 +265,34 @@ impl Model<'_> {
         self.replica.expect_names("ac")
     }
 
+    /// Checks that an update is atomic although earlier writes have unknown outcomes.
+    async fn update(&self) -> Checked {
+        let registry = &self.replica.registry;
+        let value = |number: i64| Metadata::new().with("number", number);
+        let set = async |from, to| {
+            let update = Update::compare_and_set(NAMES, "a", from, value(to));
+            registry.update(update).await.map(drop)
+        };
+        let expect_unavailable = |what, result: Result<(), RegistryError>| {
+            expect_matches!(what, result, Err(RegistryError::Unavailable { .. }))
+        };
+        self.store.fail_next(Fault::LateRequest);
+        expect_unavailable("a late update", set(Metadata::new(), 1).await)?;
+        set(Metadata::new(), 2).await?;
+        self.store.deliver_late().await;
+        self.heal().await?;
+        expect_eq!("the next update", set(value(2), 3).await, Ok(()))?;
+
+        self.store.stall_watches(true);
+        self.store.fail_next(Fault::LostAnswer);
+        let removed = registry.unregister(Removal::new(NAMES, "a")).await;
+        expect_unavailable("a removal", removed.map(drop))?;
+        expect_unavailable("an update of a removed name", set(value(3), 4).await)?;
+        self.store.stall_watches(false);
+        self.heal().await?;
+        self.replica.expect_names("")
+    }
+
     /// Checks that a node switching to the store releases a conflicting name only if the
     /// switch options allow it.
     async fn switch_backend(&self) -> Checked {
@@ -343,6 +373,7 @@ async fn run(world: World, context: Context) -> Checked {
         Action::ExpireSession => model.expire_session().await?,
         Action::KillDriver => model.kill_driver().await?,
         Action::Exit => model.exit(&mut rng).await?,
+        Action::Update => model.update().await?,
         Action::Queue => model.queue().await?,
         Action::SwitchBackend => model.switch_backend().await?,
         Action::FailOver => model.fail_over().await?,

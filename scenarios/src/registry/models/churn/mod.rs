@@ -63,6 +63,7 @@ actions! {
         Membership = "membership",
         StoreFault = "store_fault",
         BreakWatches = "break_watches",
+        StallWatches = "stall_watches",
         EndSession = "end_session",
         KillDriver = "kill_driver",
         Restart = "restart",
@@ -86,6 +87,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::StoreFault,
         Action::StoreFault,
         Action::BreakWatches,
+        Action::StallWatches,
         Action::Converge,
     ],
 };
@@ -345,6 +347,18 @@ impl Model {
         Ok(())
     }
 
+    /// Makes calls while the views miss the store's changes, including those of a failed request.
+    async fn stall_watches(&mut self, index: usize, rng: &mut Rng) -> Checked {
+        self.store.stall_watches(true);
+        for _ in 0..rng.between(1, 3) {
+            self.fail_store(rng).await?;
+            self.call(index, false, rng).await?;
+            self.world.sleep(ms(rng.one_of(&[1, 10]))).await;
+        }
+        self.store.stall_watches(false);
+        Ok(())
+    }
+
     async fn restart(&mut self, index: usize, rng: &mut Rng) -> Checked {
         self.permit_losses();
         self.fields = None;
@@ -383,6 +397,7 @@ impl Model {
             }
             Action::StoreFault => self.fail_store(rng).await?,
             Action::BreakWatches => self.store.break_watches(),
+            Action::StallWatches => self.stall_watches(index, rng).await?,
             Action::EndSession => {
                 self.permit_losses();
                 if let Some(lease) = self.store.inner.leases().await?.get(index) {

@@ -193,11 +193,9 @@ impl Exerciser {
             entries: before,
             exited,
         };
-        let mut verdict = check_response(&request, &result, &entries);
-        if is_exact {
-            verdict = verdict.and(self.check_effect(model, &request, &result));
-        }
-        if let Err(problem) = verdict {
+        let is_valid = is_valid_response(&request, &result, &entries);
+        self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, &result, &entries));
+        if is_exact && let Err(problem) = self.check_effect(model, &request, &result) {
             // A write that waits can lose its session, or meet a late write of an earlier call.
             let detail = format!("{request:?} returned {result:?}: {problem}");
             self.ensure(!is_immediate, WRITE_AS_SPECIFIED, format_args!("{detail}"));
@@ -327,16 +325,16 @@ impl Exerciser {
     }
 }
 
-/// Checks the part of a response that is independent of concurrent writes.
-fn check_response(
+/// Checks the part of a response that is independent of concurrent writes and faults.
+fn is_valid_response(
     request: &Request,
     result: &Result<Response, Rejection>,
     entries: &[Stored],
-) -> Result<(), String> {
+) -> bool {
     let selects = |target: &Removal, entry: &Stored| {
         entry.key == target.key && target.process.is_none_or(|it| it == entry.process)
     };
-    let is_valid = match (request, result) {
+    match (request, result) {
         // A backend may return the last of several rows with the same key for each of them.
         (Request::Register(rows), Ok(_)) => {
             rows.iter()
@@ -358,8 +356,5 @@ fn check_response(
             selects(target, entry) && edit.apply(&entry.key, before).as_ref() == Ok(&entry.metadata)
         }
         _ => true,
-    };
-    is_valid
-        .then_some(())
-        .ok_or_else(|| format!("this was not requested: {entries:?}"))
+    }
 }
