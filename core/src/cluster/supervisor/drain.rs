@@ -3,12 +3,12 @@
 //! The request only writes a key. The node's host hands over its children, lists the node in each
 //! record until the child has started elsewhere, and marks any loss in the write that releases it.
 
-use super::record::{self, Record};
+use super::record::{self, Record, StoredRecord};
 use super::requests::Requests;
 use super::view::ChildLocation;
 use crate::cluster::error::ChildError;
 use crate::runtime::{Clock as _, NodeId};
-use crate::store::{Compare, LeaseId, Operation, Reserve, Revision, Transaction};
+use crate::store::{Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction};
 use crate::types::Key;
 
 impl Requests<'_> {
@@ -18,17 +18,19 @@ impl Requests<'_> {
         let put = Operation::put(&drained, "");
         let mark = Transaction::when([Compare::missing(&drained)])
             .then([put.clone(), Operation::delete(&lost)])
-            .otherwise([put]);
+            .otherwise([put, Operation::Read(Read::new(KeyRange::key(&drained)))]);
         // The request for the reserve is a comparison that holds, so it changes no branch.
         let marked = self
             .store
             .transact_with_reserve(Reserve::Records, mark)
             .await?;
+        let earlier = marked.readings().find_map(|it| it.entries.first());
+        let drained_since = earlier.map_or(marked.revision, |mark| mark.create_revision);
         self.catch_up(marked.revision).await;
         let mut remaining = Vec::new();
         // Each check visits all children, which is too slow for every change of the view.
         loop {
-            let is_vacated = self.is_vacated(node, marked.revision)?;
+            let is_vacated = self.is_vacated(node, drained_since, marked.revision)?;
             if let Some(child) = self.find_unmarked_loss(node, &mut remaining) {
                 let mark = Transaction::of([record::loss_mark(node, &child)]);
                 self.store
@@ -68,18 +70,30 @@ impl Requests<'_> {
         })
     }
 
-    /// Returns `true` once the children of a node that was drained at `drained_at` have started on
-    /// other nodes.
-    fn is_vacated(&self, node: NodeId, drained_at: Revision) -> Result<bool, ChildError> {
+    /// Returns `true` once the children of a node have started on other nodes. The revisions are those
+    /// of its first drain since an undrain, and of this one.
+    fn is_vacated(
+        &self,
+        node: NodeId,
+        drained_since: Revision,
+        drained_at: Revision,
+    ) -> Result<bool, ChildError> {
         let view = self.directory.view.lock();
         let hosts = &view.hosts;
         hosts.drained_at(node).ok_or(ChildError::Undrained(node))?;
         let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
         let is_awaited = |record: &Record| record.extension.left.contains(&node);
-        let is_retired = |key: &Key| hosts.has_retired(node, &key.scope);
+        // A child whose type was removed must not block every later drain. Missing offers alone do
+        // not show that, because a host that restarts, lags or is suspended has none.
+        let is_retired = |key: &Key, stored: &StoredRecord| {
+            stored.modified < drained_since
+                && !view.is_suspended
+                && hosts.able(&key.scope, &[]).next().is_none()
+        };
         let mut children = view.records.watched.iter();
-        let found = children
-            .find(|(key, it)| is_here(&it.record) || is_awaited(&it.record) && !is_retired(key));
+        let found = children.find(|(key, it)| {
+            is_here(&it.record) || is_awaited(&it.record) && !is_retired(key, it)
+        });
         let Some((key, stored)) = found else {
             return Ok(true);
         };

@@ -176,14 +176,6 @@ impl Hosts {
         })
     }
 
-    /// Returns `true` if a node that has run this type now offers only others, as do all hosts.
-    /// Missing offers alone do not show that: a host that restarts, lags or is suspended has none.
-    pub(super) fn has_retired(&self, node: NodeId, child_type: &Label) -> bool {
-        let offer = self.offers.get(&node);
-        offer.is_some_and(|offer| !offer.child_types.is_empty())
-            && self.offers_for(child_type, &[]).next().is_none()
-    }
-
     /// Returns the nodes on which a child may keep running, in ascending order.
     pub(super) fn candidates(&self, child_type: &Label, refused: &[LeaseId]) -> Vec<NodeId> {
         let offers = self.offers_for(child_type, refused);

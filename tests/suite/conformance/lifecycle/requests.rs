@@ -66,7 +66,7 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
 }
 
 #[test]
-fn drain_waits_while_no_node_offers_a_type_until_its_node_returns_without_it() {
+fn drain_waits_for_a_child_without_a_host_unless_it_left_before_an_undrain() {
     let test = with_deployments(nodes("retired_type", 3), &[1]).system(|builder| {
         let builder = builder.actors::<Account>();
         if this_node() == 1 && release() == 0 {
@@ -87,6 +87,7 @@ fn drain_waits_while_no_node_offers_a_type_until_its_node_returns_without_it() {
         };
         let (_, drained) = Box::pin(join(deploy(&world, 1, 1), while_down)).await;
         assert_matches!(drained, Err(ChildError::TimedOut(_)));
+        cluster.undrain(NodeId(1), LIMIT).await?;
         Ok(cluster.drain(NodeId(1), LIMIT).await?)
     });
 }
