@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::encoding::encoded;
 use super::job::{Job, Pending};
-use super::plan::required_revision;
+use super::plan::{TransactResult, guarded};
 use super::shared_view::Shared;
 use super::view::Role;
 use crate::failure::Severity;
@@ -221,22 +221,20 @@ impl Driver<'_> {
             match poll_fn(|task| self.poll_work(task.waker())).await {
                 Work::Delete(deletions) => self.delete(deletions).await,
                 Work::Inherit(field, transaction) => {
-                    let result = self.store.transact(transaction).await;
-                    if result.is_err() {
+                    if self.transact(transaction, &[]).await.is_err() {
                         self.wait_to_retry().await;
                         continue;
                     }
-                    self.wait_for_revision(required_revision(&result)).await;
                     self.shared.update(|view| {
                         view.inherited.remove(&field);
                     });
                 }
                 Work::Change(transaction, pending) => {
-                    let result = self.store.transact(transaction).await;
-                    self.wait_for_revision(required_revision(&result)).await;
+                    let result = self.transact(transaction, &pending.store_keys()).await;
+                    let admits = |process| self.shared.host.admits(process);
                     let registry = self.shared.host.registry().clone();
                     self.shared
-                        .step(|view| ((), view.complete(&registry, pending, result)));
+                        .step(|view| ((), view.complete(&registry, pending, result, &admits)));
                 }
             }
         }
@@ -290,20 +288,23 @@ impl Driver<'_> {
             let compares = batch.iter();
             let compares = compares
                 .map(|(store_key, create)| Compare::create_revision(store_key.clone(), *create));
-            let deletes = batch.iter();
-            let deletes = deletes.map(|(store_key, _)| Operation::delete(store_key.clone()));
-            let transaction = Transaction::when(compares).then(deletes);
-            let result = self.store.transact(transaction).await;
+            let store_keys = Vec::from_iter(batch.iter().map(|(store_key, _)| store_key.clone()));
+            let deletes = store_keys.iter().cloned().map(Operation::delete);
+            let result = if batch.len() == 1 {
+                self.transact(guarded(compares.collect(), deletes), &store_keys)
+                    .await
+            } else {
+                self.transact(Transaction::when(compares).then(deletes), &[])
+                    .await
+            };
             match &result {
                 // The deletions stay queued and are retried.
                 Err(_) => self.wait_to_retry().await,
-                Ok(done) if done.succeeded => self.wait_for_revision(done.revision).await,
-                Ok(_) => {
-                    if batch.len() > 1 {
-                        all.extend(batch.into_iter().map(|one| vec![one]));
-                        continue;
-                    }
+                Ok(done) if !done.succeeded && batch.len() > 1 => {
+                    all.extend(batch.into_iter().map(|one| vec![one]));
+                    continue;
                 }
+                Ok(_) => {}
             }
             if result.is_ok() {
                 self.shared.update(|view| {
@@ -317,9 +318,17 @@ impl Driver<'_> {
         }
     }
 
-    /// Waits until the view has applied the store's changes up to `revision`.
-    async fn wait_for_revision(&self, revision: Revision) {
-        self.shared.until(|view| view.applied >= revision).await;
+    /// Runs a transaction that is [`guarded`] by these keys, and waits until the view reflects it.
+    async fn transact(
+        &self,
+        transaction: Transaction,
+        store_keys: &[store::Key],
+    ) -> TransactResult {
+        let done = self.store.transact(transaction).await?;
+        self.shared
+            .until(|view| view.reflects(&done, store_keys))
+            .await;
+        Ok(done)
     }
 
     async fn wait_to_retry(&self) {

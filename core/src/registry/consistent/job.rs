@@ -65,6 +65,8 @@ pub(super) enum Pending {
     Unregister {
         store_key: store::Key,
         entry: RegistryEntry,
+        /// Whether an earlier removal may still take effect.
+        is_repeated: bool,
         reply: Reply<RegistryEntry>,
     },
     Update {
@@ -73,7 +75,22 @@ pub(super) enum Pending {
         reply: Reply<Updated>,
     },
     Field {
-        before: Option<Value>,
+        field: Label,
         reply: Reply<Option<Value>>,
     },
+}
+
+impl Pending {
+    /// Returns the keys of the registrations that it writes.
+    pub(super) fn store_keys(&self) -> Vec<store::Key> {
+        match self {
+            Self::Register { store_keys, .. } => {
+                store_keys.iter().map(|it| it.key.clone()).collect()
+            }
+            Self::Unregister { store_key, .. } | Self::Update { store_key, .. } => {
+                vec![store_key.clone()]
+            }
+            Self::Field { .. } => Vec::new(),
+        }
+    }
 }

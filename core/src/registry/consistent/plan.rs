@@ -1,5 +1,8 @@
 //! Builds the transaction for each change, and replies to the caller once the store has
 //! responded and the view has caught up.
+//!
+//! A write with an unknown outcome may be missing from the view, or arrive after later ones. Each write
+//! of a registration therefore requires the revision that the view had for its key.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +17,39 @@ use crate::registry::data::{
     apply_update,
 };
 use crate::registry::tables::{Admits, Batch, NameClaim, already_registered, keys};
-use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted, Transaction};
+use crate::store::{self, Compare, Operation, TransactError, Transacted, Transaction};
+
+const OVERTAKEN: &str =
+    "nothing has changed: the registration was modified or removed concurrently";
+const REMOVED: &str = "the registration was removed concurrently";
 
 /// The transaction of a change, and the state needed to reply to its caller.
 pub(super) type Planned = (Transaction, Pending);
 
+/// Returns a conditional transaction that reads the compared keys if it fails.
+pub(super) fn guarded(
+    compares: Vec<Compare>,
+    writes: impl IntoIterator<Item = Operation>,
+) -> Transaction {
+    let reads = Vec::from_iter(compares.iter().map(read_compared));
+    Transaction::when(compares).then(writes).otherwise(reads)
+}
+
+fn read_compared(compare: &Compare) -> Operation {
+    Operation::Read(store::Read::new(compare.range().clone()))
+}
+
 impl View {
+    /// Returns the comparison that holds if the view has the latest write of a key, and records that
+    /// another one is under way.
+    fn fence(&mut self, store_key: &store::Key) -> Compare {
+        let Some(stored) = self.rows.get_mut(store_key) else {
+            return Compare::missing(store_key.clone());
+        };
+        stored.is_in_doubt = true;
+        Compare::mod_revision(store_key.clone(), stored.modified)
+    }
+
     /// Returns the transaction for a job, or `None` if the job was completed without one.
     pub(super) fn plan(&mut self, job: Job, admits: Admits<'_>) -> Option<Planned> {
         match job {
@@ -44,15 +74,13 @@ impl View {
             Job::Unregister { removal, reply } => {
                 let planned = self.removal_target(&removal);
                 let (reply, (store_key, entry)) = reply_on_error(planned, reply)?;
-                self.removing.insert(store_key.clone());
-                let create = self.rows.get(&store_key).map(|stored| stored.create);
-                let create = create.unwrap_or(Revision::NONE);
-                let transaction =
-                    Transaction::when([Compare::create_revision(store_key.clone(), create)])
-                        .then([Operation::delete(store_key.clone())]);
+                let is_repeated = !self.removing.insert(store_key.clone());
+                let delete = Operation::delete(store_key.clone());
+                let transaction = guarded(vec![self.fence(&store_key)], [delete]);
                 let pending = Pending::Unregister {
                     store_key,
                     entry,
+                    is_repeated,
                     reply,
                 };
                 Some((transaction, pending))
@@ -63,14 +91,17 @@ impl View {
                 value,
                 reply,
             } => {
-                let before = self.fields.get(&field).cloned();
                 let store_key = self.layout.field(&field);
+                let exists = Compare::exists(store_key.clone());
+                // Any node may write the field, so the view need not have its previous value.
+                let read = read_compared(&exists);
                 let transaction = match value {
-                    Some(value) => Transaction::of([Operation::put(store_key, encoded(&value))]),
-                    None => Transaction::when([Compare::exists(store_key.clone())])
-                        .then([Operation::delete(store_key)]),
+                    Some(value) => {
+                        Transaction::of([read, Operation::put(store_key, encoded(&value))])
+                    }
+                    None => Transaction::when([exists]).then([read, Operation::delete(store_key)]),
                 };
-                Some((transaction, Pending::Field { before, reply }))
+                Some((transaction, Pending::Field { field, reply }))
             }
         }
     }
@@ -167,11 +198,10 @@ impl View {
                 row.priority = again.priority;
             }
             if keys == Keys::Unique && !puts.contains_key(&store_key) {
-                compares.push(match self.rows.get(&store_key) {
-                    Some(stored) if !fresh => {
-                        Compare::create_revision(store_key.clone(), stored.create)
-                    }
-                    Some(_) | None => Compare::missing(store_key.clone()),
+                compares.push(if fresh {
+                    Compare::missing(store_key.clone())
+                } else {
+                    self.fence(&store_key)
                 });
             }
             puts.insert(store_key.clone(), row);
@@ -180,15 +210,10 @@ impl View {
                 fresh,
             });
         }
-        let reads: Vec<_> = compares
-            .iter()
-            .map(|compare| Operation::Read(store::Read::new(compare.range().clone())))
-            .collect();
         let puts = puts.into_iter();
         let puts =
             puts.map(|(store_key, row)| Operation::put_leased(store_key, encoded(&row), session));
-        let transaction = Transaction::when(compares).then(puts).otherwise(reads);
-        Ok((transaction, store_keys))
+        Ok((guarded(compares, puts), store_keys))
     }
 
     fn store_key_for(&mut self, key: &Key, keys: Keys) -> store::Key {
@@ -202,7 +227,7 @@ impl View {
         }
     }
 
-    fn plan_update(&self, update: Update, reply: Reply<Updated>) -> Option<Planned> {
+    fn plan_update(&mut self, update: Update, reply: Reply<Updated>) -> Option<Planned> {
         let planned = keys(&self.table, &update.key.scope).and_then(|keys| {
             let named = || self.table.entry(self.table.probe(&update.key));
             let entry = self.rules.check_update(keys, &update, named)?;
@@ -213,7 +238,8 @@ impl View {
         let before = entry.metadata.clone();
         let store_key = self.layout.name(&entry.key);
         let stored = self.rows.get(&store_key);
-        let (Some(stored), Some(session), true) = (stored, self.session, metadata != before) else {
+        let stored = stored.filter(|stored| metadata != before || stored.is_in_doubt);
+        let (Some(stored), Some(session)) = (stored, self.session) else {
             let updated = Updated { entry, before };
             // The update is a no-op. The caller may have stopped waiting.
             drop(reply.send(Ok(updated)));
@@ -223,19 +249,14 @@ impl View {
             metadata,
             ..stored.row.clone()
         };
-        // An indeterminate write may be missing from the view, and this one may itself arrive late.
-        let compare = Compare::mod_revision(store_key.clone(), stored.modified);
-        let read = Operation::Read(store::Read::new(compare.range().clone()));
         let put = Operation::put_leased(store_key.clone(), encoded(&row), session);
+        let transaction = guarded(vec![self.fence(&store_key)], [put]);
         let pending = Pending::Update {
             store_key,
             before,
             reply,
         };
-        Some((
-            Transaction::when([compare]).then([put]).otherwise([read]),
-            pending,
-        ))
+        Some((transaction, pending))
     }
 
     /// Returns the store key and the local registration that a removal targets.
@@ -264,32 +285,31 @@ impl View {
     }
 }
 
-type TransactResult = Result<Transacted, TransactError>;
-
-/// Returns the revision that the view must reach before the reply is sent, so that the
-/// caller's subsequent reads reflect the result.
-pub(super) fn required_revision(result: &TransactResult) -> Revision {
-    match result {
-        Ok(done) if done.succeeded => done.revision,
-        Ok(done) => {
-            let entries = found(done).map(|entry| entry.mod_revision);
-            entries.max().unwrap_or(Revision::NONE)
-        }
-        Err(_) => Revision::NONE,
-    }
-}
+pub(super) type TransactResult = Result<Transacted, TransactError>;
 
 fn found(done: &Transacted) -> impl Iterator<Item = &store::Entry> {
     done.readings().flat_map(|reading| &reading.entries)
 }
 
 impl View {
+    /// Returns whether reads reflect a transaction's effect, or the state of `store_keys` that has
+    /// failed it. In that case the watch may never reach its revision, which can be of any key.
+    pub(super) fn reflects(&self, done: &Transacted, store_keys: &[store::Key]) -> bool {
+        let is_stale =
+            |key: &store::Key| self.rows.contains_key(key) && found(done).all(|it| it.key != *key);
+        self.applied >= done.revision
+            || !done.succeeded
+                && found(done).all(|entry| self.applied >= entry.mod_revision)
+                && !store_keys.iter().any(is_stale)
+    }
+
     /// Sends the result of a change to its caller.
     pub(super) fn complete(
         &mut self,
         registry: &Label,
         pending: Pending,
         result: TransactResult,
+        admits: Admits<'_>,
     ) -> Effects {
         let mut out = Effects::default();
         // The caller may have stopped waiting; it can look up the outcome.
@@ -299,7 +319,7 @@ impl View {
                 store_keys,
                 reply,
             } => {
-                let batch = self.registered(registry, &rows, &store_keys, result, &mut out);
+                let batch = self.registered(registry, &rows, &store_keys, result, admits, &mut out);
                 drop(reply.send(batch));
                 out.discarded.extend(self.handles.evict(rows.len()));
                 out.discarded
@@ -308,16 +328,13 @@ impl View {
             Pending::Unregister {
                 store_key,
                 entry,
+                is_repeated,
                 reply,
             } => {
                 // An indeterminate deletion stays marked as requested, since it may still
                 // apply.
-                let may_apply = matches!(&result, Err(TransactError::Unknown(_)));
-                let removed = succeeded(result, "unregister").and_then(|done| {
-                    let key = entry.key.clone();
-                    done.then_some(entry)
-                        .ok_or(RegistryError::NotRegistered { key })
-                });
+                let may_apply = is_repeated || matches!(&result, Err(TransactError::Unknown(_)));
+                let removed = self.unregistered(&store_key, entry, result);
                 if removed.is_err() && !may_apply {
                     self.removing.remove(&store_key);
                 }
@@ -331,9 +348,18 @@ impl View {
                 let done = self.updated(&store_key, result);
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
             }
-            Pending::Field { before, reply } => {
-                let done = succeeded(result, "a value of the registry");
-                drop(reply.send(done.map(|_| before)));
+            Pending::Field { field, reply } => {
+                let done =
+                    result.map_err(|error| to_registry_error(error, "a value of the registry"));
+                if done
+                    .as_ref()
+                    .is_ok_and(|it| !it.succeeded && self.applied < it.revision)
+                {
+                    // The watch may have yet to deliver another node's deletion.
+                    self.fields.remove(&field);
+                }
+                let before = done.map(|done| found(&done).find_map(|it| decoded(&it.value)));
+                drop(reply.send(before));
             }
         }
         out
@@ -354,6 +380,38 @@ impl View {
         }
     }
 
+    fn unregistered(
+        &self,
+        store_key: &store::Key,
+        entry: RegistryEntry,
+        result: TransactResult,
+    ) -> Result<RegistryEntry, RegistryError> {
+        let done = result.map_err(|error| to_registry_error(error, "unregister"))?;
+        let held = self.held.get(&entry.process);
+        if done.succeeded {
+            Ok(entry)
+        } else if held.is_some_and(|held| held.contains(store_key)) {
+            Err(RegistryError::unavailable(OVERTAKEN))
+        } else {
+            Err(RegistryError::NotRegistered {
+                key: entry.key.clone(),
+            })
+        }
+    }
+
+    /// Returns the reason why a registration that the store has accepted is being deleted.
+    fn why_hidden(&self, row: &Registration, admits: Admits<'_>) -> RegistryError {
+        let process = row.process;
+        if self.drained {
+            RegistryError::unavailable("this node has been drained")
+        } else if !admits(process) {
+            RegistryError::NoProcess { process }
+        } else {
+            let closed = keys(&self.table, &row.key.scope).err();
+            closed.unwrap_or_else(|| RegistryError::unavailable(REMOVED))
+        }
+    }
+
     fn updated(
         &self,
         store_key: &store::Key,
@@ -361,11 +419,10 @@ impl View {
     ) -> Result<RegistryEntry, RegistryError> {
         let done = result.map_err(|error| to_registry_error(error, "update"))?;
         if !done.succeeded {
-            let why = "nothing has changed: the registration was modified or removed concurrently";
-            return Err(RegistryError::unavailable(why));
+            return Err(RegistryError::unavailable(OVERTAKEN));
         }
         self.written(store_key, &done)?
-            .ok_or_else(|| RegistryError::unavailable("the registration was removed concurrently"))
+            .ok_or_else(|| RegistryError::unavailable(REMOVED))
     }
 
     fn registered(
@@ -374,6 +431,7 @@ impl View {
         rows: &[Registration],
         store_keys: &[RowKey],
         result: TransactResult,
+        admits: Admits<'_>,
         out: &mut Effects,
     ) -> BatchResult {
         let done = match result {
@@ -389,18 +447,8 @@ impl View {
         if done.succeeded {
             let rows = rows.iter().zip(store_keys).enumerate();
             let registered = rows.map(|(index, (row, RowKey { key, fresh }))| {
-                let process = row.process;
                 let entry = self.written(key, &done).map_err(|error| (index, error))?;
-                // The registration is being deleted.
-                let entry = entry.ok_or_else(|| {
-                    if self.drained {
-                        let why = "this node has been drained";
-                        (index, RegistryError::unavailable(why))
-                    } else {
-                        // The process has exited in the meantime.
-                        (index, RegistryError::NoProcess { process })
-                    }
-                })?;
+                let entry = entry.ok_or_else(|| (index, self.why_hidden(row, admits)))?;
                 let fresh = *fresh;
                 Ok(Registered { entry, fresh })
             });
@@ -425,7 +473,7 @@ impl View {
             .find(|(_, (_, row_key))| holders.contains_key(&row_key.key));
         let (index, why) = match own {
             Some((index, (row, _))) => {
-                let why = "is or was recently held by another session of this node";
+                let why = "was written by another request or session of this node";
                 (index, format!("nothing has changed: {} {why}", row.key))
             }
             None => {
@@ -485,13 +533,6 @@ fn reply_on_error<T, P>(
             None
         }
     }
-}
-
-/// Returns whether the transaction's comparisons succeeded.
-fn succeeded(result: TransactResult, operation: &str) -> Result<bool, RegistryError> {
-    result
-        .map(|done| done.succeeded)
-        .map_err(|error| to_registry_error(error, operation))
 }
 
 /// Converts a transaction error into the error for the caller.

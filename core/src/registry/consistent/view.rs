@@ -27,6 +27,8 @@ pub(super) struct StoredRow {
     pub(super) row: Row,
     pub(super) create: Revision,
     pub(super) modified: Revision,
+    /// Whether this node has sent a write over `modified`, which may still take effect.
+    pub(super) is_in_doubt: bool,
     /// The revision visible to readers, or `None` if the registration is hidden.
     pub(super) revision: Option<u64>,
     pub(super) handle: Option<Handle>,
@@ -466,6 +468,7 @@ impl View {
             row,
             create,
             modified: entry.mod_revision,
+            is_in_doubt: false,
             revision: None,
             handle,
         };
@@ -519,7 +522,11 @@ impl View {
         let metadata_changed = stored.row.metadata != row.metadata;
         let old = stored.entry();
         stored.row = row;
-        stored.modified = entry.mod_revision;
+        if std::mem::replace(&mut stored.modified, entry.mod_revision) != entry.mod_revision {
+            // The comparisons of all earlier requests now fail.
+            stored.is_in_doubt = false;
+            self.removing.remove(&entry.key);
+        }
         let has_new_handle = handle.is_some();
         if let Some(handle) = handle {
             let replaced = std::mem::replace(&mut stored.handle, handle);

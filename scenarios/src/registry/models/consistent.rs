@@ -32,7 +32,7 @@ actions! {
         KillDriver = "kill",
         Exit = "exit",
         Queue = "queue",
-        Update = "update",
+        Overtake = "overtake",
         SwitchBackend = "switch",
         FailOver = "fail_over",
     }
@@ -47,7 +47,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::KillDriver,
         Action::Exit,
         Action::Queue,
-        Action::Update,
+        Action::Overtake,
         Action::SwitchBackend,
         Action::FailOver,
     ],
@@ -115,6 +115,25 @@ pub(super) fn workers(tree: &Tree) -> Vec<ProcessId> {
         tree.process.into_iter().collect()
     } else {
         tree.children.iter().flat_map(workers).collect()
+    }
+}
+
+/// A write of a name, with the number in its metadata.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Write {
+    Register(i64),
+    Update(i64),
+    Unregister,
+}
+
+impl Write {
+    fn metadata(self) -> Option<Metadata> {
+        match self {
+            Self::Register(number) | Self::Update(number) => {
+                Some(Metadata::new().with("number", number))
+            }
+            Self::Unregister => None,
+        }
     }
 }
 
@@ -265,32 +284,81 @@ impl Model<'_> {
         self.replica.expect_names("ac")
     }
 
-    /// Checks that an update is atomic although earlier writes have unknown outcomes.
-    async fn update(&self) -> Checked {
-        let registry = &self.replica.registry;
-        let value = |number: i64| Metadata::new().with("number", number);
-        let set = async |from, to| {
-            let update = Update::compare_and_set(NAMES, "a", from, value(to));
-            registry.update(update).await.map(drop)
-        };
-        let expect_unavailable = |what, result: Result<(), RegistryError>| {
-            expect_matches!(what, result, Err(RegistryError::Unavailable { .. }))
-        };
-        self.store.fail_next(Fault::LateRequest);
-        expect_unavailable("a late update", set(Metadata::new(), 1).await)?;
-        set(Metadata::new(), 2).await?;
-        self.store.deliver_late().await;
-        self.heal().await?;
-        expect_eq!("the next update", set(value(2), 3).await, Ok(()))?;
+    /// Makes one of the writes that can change the name `a`.
+    async fn write(&self, write: Write) -> Result<(), RegistryError> {
+        let Replica {
+            registry, holder, ..
+        } = &self.replica;
+        let metadata = write.metadata().unwrap_or_default();
+        match write {
+            Write::Register(_) => {
+                let row = Registration::new(NAMES, "a", *holder).metadata(metadata);
+                registry.register(row).await.map(drop)
+            }
+            Write::Update(_) => registry
+                .update(Update::replace(NAMES, "a", metadata))
+                .await
+                .map(drop),
+            Write::Unregister => registry
+                .unregister(Removal::new(NAMES, "a"))
+                .await
+                .map(drop),
+        }
+    }
 
+    /// Checks every pair of a write with an unknown outcome and a later one, while the view lags. The
+    /// second must last if it succeeds, and otherwise have no effect.
+    async fn overtake(&self) -> Checked {
+        use Write::{Register, Unregister, Update};
+        let Replica {
+            registry, holder, ..
+        } = &self.replica;
+        for fault in [Fault::LateRequest, Fault::LostAnswer] {
+            for first in [Register(1), Update(1), Unregister] {
+                for second in [Register(0), Register(2), Update(0), Update(2), Unregister] {
+                    self.write(Register(0)).await?;
+                    self.store.stall_watches(true);
+                    self.store.fail_next(fault);
+                    expect_matches!(
+                        "the first write",
+                        self.write(first).await,
+                        Err(RegistryError::Unavailable { .. })
+                    )?;
+                    let mut writing = Polled::start(self.write(second));
+                    self.world.sleep(ms(10)).await;
+                    self.store.stall_watches(false);
+                    let last = writing.wait(self.world).await.map_or(first, |()| second);
+                    self.store.deliver_late().await;
+                    self.heal().await?;
+                    let found = registry.list(NAMES)?.pop().map(|it| it.metadata.clone());
+                    expect_eq!(
+                        "the metadata, and whether its holder lives",
+                        (
+                            fault,
+                            first,
+                            second,
+                            found,
+                            registry.node().is_alive(*holder)
+                        ),
+                        (fault, first, second, last.metadata(), true),
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the write of a field returns the previous value in the store, while the view lags.
+    async fn replace_field(&self) -> Checked {
+        let registry = &self.replica.registry;
+        registry.put_meta("field", true).await?;
         self.store.stall_watches(true);
         self.store.fail_next(Fault::LostAnswer);
-        let removed = registry.unregister(Removal::new(NAMES, "a")).await;
-        expect_unavailable("a removal", removed.map(drop))?;
-        expect_unavailable("an update of a removed name", set(value(3), 4).await)?;
+        expect_matches!("a deletion", registry.delete_meta("field").await, Err(_))?;
+        expect_eq!("its retry", registry.delete_meta("field").await?, None)?;
+        expect_eq!("the field", registry.meta("field"), None)?;
         self.store.stall_watches(false);
-        self.heal().await?;
-        self.replica.expect_names("")
+        Ok(())
     }
 
     /// Checks that a node switching to the store releases a conflicting name only if the
@@ -373,7 +441,10 @@ async fn run(world: World, context: Context) -> Checked {
         Action::ExpireSession => model.expire_session().await?,
         Action::KillDriver => model.kill_driver().await?,
         Action::Exit => model.exit(&mut rng).await?,
-        Action::Update => model.update().await?,
+        Action::Overtake => {
+            model.overtake().await?;
+            model.replace_field().await?;
+        }
         Action::Queue => model.queue().await?,
         Action::SwitchBackend => model.switch_backend().await?,
         Action::FailOver => model.fail_over().await?,

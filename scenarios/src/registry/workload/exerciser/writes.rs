@@ -183,7 +183,7 @@ impl Exerciser {
         // A process is rejected from the signal that terminates it, which precedes its exit.
         let mut exiting = None;
         if let Some(RegistryError::NoProcess { process }) = error {
-            exiting = is_exact.then_some(*process);
+            exiting = Some(*process);
             exited.push(*process);
             is_exact = is_immediate;
         }
