@@ -40,7 +40,7 @@ pub(crate) use cancellation::{Cancel, poll_at_most};
 pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
-pub(crate) use results::{Checks, Expected, Verdict, require};
+pub(crate) use results::{Checks, Expected, Verdict, is_corruption, require};
 pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use steadfast::cluster::{ChildError, Rejection, RemoteError};
-use steadfast::coordination::{BarrierError, CloseError, ReleaseError};
+use steadfast::coordination::{BarrierError, CloseError, CounterError, ReleaseError};
 use steadfast::registry::RegistryError;
 use steadfast::store::{ChangeMembersError, LeaseError, TransferError, Unavailable};
 use steadfast::supervision::{
@@ -11,7 +11,7 @@ use steadfast::supervision::{
     SupervisorCallError,
 };
 use steadfast::{Context, SystemError};
-use steadfast_sim::{SimRuntime, World};
+use steadfast_sim::{SimRuntime, TestError, World};
 
 use super::{CONFIRMED_HOLDS, EXPECTED_ERRORS, failure_note};
 
@@ -103,6 +103,12 @@ impl Checks for Context {
 pub(crate) trait Expected: Display {
     /// Returns whether a fault or a concurrent call can cause it.
     fn is_expected(&self) -> bool;
+}
+
+/// Returns whether an error reports a corrupt record, which no fault or timeout explains.
+pub(crate) fn is_corruption(error: &TestError) -> bool {
+    matches!(error.downcast_ref(), Some(BarrierError::Corrupt { .. }))
+        || matches!(error.downcast_ref(), Some(CounterError::Corrupt { .. }))
 }
 
 /// Implements [`Expected`] with a predicate for each type.

@@ -15,7 +15,7 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
 use super::settings::Settings;
-use crate::common::{Rng, invariants};
+use crate::common::{Rng, invariants, is_corruption};
 
 invariants! {
     CALL_RETURNS = "every_call_returns": "every call returns";
@@ -112,6 +112,9 @@ async fn perform(world: World, context: Context, system: System, call: Call) {
     };
     let outcome = timeout(&runtime, CALL_MAX, running).await;
     match outcome {
+        Ok(Some(Err(error))) if is_corruption(&error) => {
+            caller.complain(Scope::Always, ERROR_EXPLAINED, error);
+        }
         Ok(Some(result)) if caller.limit == AMPLE => {
             let error = result.err().map(|error| error.to_string());
             caller.note(Note::Called(caller.topic.clone(), error));

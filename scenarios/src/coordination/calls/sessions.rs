@@ -17,7 +17,7 @@ use steadfast::store::{Entry, Key, LeaseError};
 use super::client::{Client, expect};
 use super::{Call, ENDED_IS_FINAL, NOTHING_REMAINS};
 use crate::common::model::{Checked, ms};
-use crate::common::{CONFIRMED_HOLDS, Mutex};
+use crate::common::{CONFIRMED_HOLDS, Mutex, is_corruption};
 
 /// The number of long-lived sessions of a coordinator.
 const POOL_LEN: usize = 2;
@@ -107,7 +107,11 @@ impl Client {
                 let using = async {
                     let result = body(self, &used).await;
                     let has_ended = is_ending.load(Ordering::Relaxed) && !session.is_alive();
-                    if has_ended { Ok(()) } else { result }
+                    if has_ended && !result.as_ref().is_err_and(is_corruption) {
+                        Ok(())
+                    } else {
+                        result
+                    }
                 };
                 let ending = async {
                     pause.await;

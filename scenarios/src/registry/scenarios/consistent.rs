@@ -76,9 +76,9 @@ impl Client {
                 }
             }
             Err(RegistryError::AlreadyRegistered { .. }) => call.ok(false),
-            Err(_) => {
+            Err(error) => {
                 self.held.insert(name.clone());
-                call.unknown();
+                record_error(call, &error);
             }
         }
     }
@@ -97,8 +97,18 @@ impl Client {
                 self.held.remove(name);
                 call.failed();
             }
-            Err(_) => call.unknown(),
+            Err(error) => record_error(call, &error),
         }
+    }
+}
+
+/// Records that a call has had no effect if its error states that.
+fn record_error(call: RecordedCall, error: &RegistryError) {
+    if matches!(error, RegistryError::Unavailable { why } if why.starts_with("nothing has changed"))
+    {
+        call.failed();
+    } else {
+        call.unknown();
     }
 }
 

@@ -60,7 +60,8 @@ impl Client {
         self.reader.note_registering(&registration.key, self.id());
         match self.registry().register(registration).await {
             Ok(Registered { entry, fresh }) => {
-                if entry.process != self.id() || fresh != (before != Some(self.id())) {
+                self.check_own(RETURNS_ENTRY, &entry);
+                if fresh != (before != Some(self.id())) {
                     let detail = format!(
                         "{} registered {entry:?} with fresh = {fresh}, but the previous holder \
                          was {before:?}",
@@ -98,7 +99,8 @@ impl Client {
         self.reader.note_unregistering(&removal.key, self.id());
         match self.registry().unregister(removal).await {
             Ok(entry) => {
-                if !mine || entry.process != self.id() {
+                self.check_own(CHANGES_OWN_ENTRIES, &entry);
+                if !mine {
                     let detail = format!(
                         "{} unregistered {entry:?}, which it did not hold",
                         self.id()
@@ -142,7 +144,7 @@ impl Client {
                 if registered.len() != count {
                     let detail =
                         format!("requested {count} names, registered {}", registered.len());
-                    self.fail_if_synchronous(ATOMIC_BATCH, detail);
+                    self.reader.fail(ATOMIC_BATCH, detail);
                 }
                 for registered in &registered {
                     self.check_entry(&registered.entry, &metadata);
@@ -152,7 +154,8 @@ impl Client {
                 row, key, error, ..
             }) => {
                 if row >= count || names[row] != key.name {
-                    self.fail_if_synchronous(BATCH_ERROR_NAMES_ENTRY, format!("{row} {key}"));
+                    self.reader
+                        .fail(BATCH_ERROR_NAMES_ENTRY, format!("{row} {key}"));
                 }
                 let after = self.registry().held_by(self.id());
                 if after != before {
@@ -315,7 +318,8 @@ impl Client {
         match self.registry().unregister(removal).await {
             Ok(entry) => {
                 let after = self.join_count(&group);
-                if entry.process != self.id() || after + 1 != before {
+                self.check_own(LEAVE_DECREMENTS, &entry);
+                if after + 1 != before {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
                     self.fail_if_synchronous(LEAVE_DECREMENTS, detail);
                 }
@@ -384,7 +388,7 @@ impl Client {
         match self.registry().update(update).await {
             Ok(_) if is_stale => {
                 let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
-                self.fail_if_synchronous(SWAP_FAILS_ON_MISMATCH, detail);
+                self.reader.fail(SWAP_FAILS_ON_MISMATCH, detail);
             }
             Ok(updated) => self.check_entry(&updated.entry, &wanted),
             Err(RegistryError::Changed { actual, .. }) => {
@@ -418,6 +422,13 @@ impl Client {
         self.reader.holder(scope, &name);
     }
 
+    fn check_own(&self, invariant: &str, entry: &RegistryEntry) {
+        if entry.process != self.id() {
+            let detail = format!("a call of {} has returned {entry:?}", self.id());
+            self.reader.fail(invariant, detail);
+        }
+    }
+
     fn check_holder(&self, must_hold: bool, before: &Option<RegistryEntry>) {
         let mine = before
             .as_ref()
@@ -442,7 +453,7 @@ impl Client {
         let key = &entry.key;
         if entry.metadata != *wanted {
             let detail = format!("{key} has {}, not {wanted}", entry.metadata);
-            self.fail_if_synchronous(METADATA_STORED, detail);
+            self.reader.fail(METADATA_STORED, detail);
         }
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
