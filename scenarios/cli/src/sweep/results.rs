@@ -201,6 +201,15 @@ impl Results {
         Ok(())
     }
 
+    /// Adds a failure whose predecessors have not all completed. It is not part of the digest or the
+    /// journal, so a resumed sweep repeats it.
+    pub(crate) fn add_out_of_order(&mut self, result: &SeedResult, failed: FailedRun) {
+        let mut figures = Figures::new(self.scenarios.iter().map(|it| it.name.as_str()));
+        figures.add(result);
+        accumulate(&mut self.scenarios, &figures.scenarios);
+        self.groups.add(failed);
+    }
+
     /// Adds the next batch. Fails if the batch does not belong to this sweep.
     pub(crate) fn add_batch(&mut self, batch: Batch) -> Result<(), String> {
         let mut order = self.runs.after(self.last);

@@ -259,6 +259,10 @@ impl Summary {
             "stopped"
         };
         let runs = with_separators(self.total.runs);
+        if self.total.runs >= planned {
+            // A sweep with a time limit has planned only the seeds that it has started.
+            return Some(format!("{word} after {runs} runs"));
+        }
         let planned = with_separators(planned);
         Some(format!("{word} after {runs} of {planned} runs"))
     }

@@ -9,6 +9,7 @@ use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures, Reacha
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
+use super::overtaking::Overtaking;
 use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
@@ -52,8 +53,13 @@ pub(super) fn run_guided(
     let since = Stopwatch::start();
     let sweep = arguments.sweep(scenarios.clone(), &interruption);
     let reachability = Reachability::collect();
-    let on_progress = |_: &CoveredResult| bar.inc(1);
+    let overtaking = Overtaking::default();
+    let on_progress = |covered: &CoveredResult| {
+        bar.inc(1);
+        overtaking.completed(&covered.result, covered.is_drawn);
+    };
     let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
+        overtaking.delivered(&covered.result);
         figures.add(&covered.result);
         let planned = &covered.result.planned;
         let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
@@ -69,6 +75,14 @@ pub(super) fn run_guided(
         ControlFlow::Continue(())
     });
     bar.finish_and_clear();
+    if explored.is_err() || interruption.is_requested() {
+        for (result, is_from_seed) in overtaking.into_undelivered() {
+            figures.add(&result);
+            if let Some(failed) = failures.record(&result.planned, is_from_seed, &groups) {
+                groups.add(failed);
+            }
+        }
+    }
     let wall = since.elapsed();
     let never_held = reachability.never_held();
     let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));

@@ -13,6 +13,7 @@ use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
+use super::overtaking::Overtaking;
 use super::{next_steps, test};
 use crate::capsules::current_build;
 use crate::catalogue::{Builtins, Catalogue, Entry};
@@ -230,20 +231,35 @@ impl<'a> SeedSweep<'a> {
         let sweep = self.arguments.sweep(scenarios.to_vec(), interruption);
         let mut failure = None;
         self.since = Stopwatch::start();
+        let overtaking = Overtaking::default();
         let swept = sweep.hunt(
             hunts,
-            |result| progress.record(result),
-            |result| match bar.suspend(|| self.record(&result, output)) {
-                Ok(flow) => flow,
-                Err(error) => {
+            |result| {
+                progress.record(result);
+                overtaking.completed(result, true);
+            },
+            |result| {
+                overtaking.delivered(&result);
+                let recorded = bar.suspend(|| self.record(&result, output));
+                recorded.unwrap_or_else(|error| {
                     failure = Some(error);
                     ControlFlow::Break(())
-                }
+                })
             },
         );
         bar.finish_and_clear();
         let failure = failure.or_else(|| swept.err().map(|error| sweep_error(&error)));
-        failure.or_else(|| self.finish(&cutoff).err())
+        let failure = failure.or_else(|| self.finish(&cutoff).err());
+        // The result of `--fail-fast` must not depend on the number of jobs.
+        if failure.is_some() || interruption.is_requested() {
+            for (result, is_from_seed) in overtaking.into_undelivered() {
+                let groups = &self.results.groups;
+                if let Some(failed) = self.failures.record(&result.planned, is_from_seed, groups) {
+                    self.results.add_out_of_order(&result, failed);
+                }
+            }
+        }
+        failure
     }
 
     /// Returns `true` if no more runs should be started.
