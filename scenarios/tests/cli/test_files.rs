@@ -567,6 +567,10 @@ fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
         assert_result(&empty, 14, &[]);
         empty.assert_stderr_contains("the shard has no runs");
         assert_result(&steadfast.run("merge 2.j 1.j"), code, &[]);
+        steadfast.write("t.toml", "workload.check = 'false'");
+        let edited = shard(1);
+        assert_eq!(edited.code, 2, "{edited:?}");
+        edited.assert_stderr_contains("the test file has changed");
     }
 }
 

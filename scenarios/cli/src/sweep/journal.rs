@@ -14,6 +14,7 @@ use nix::libc;
 use serde::{Deserialize, Serialize};
 use steadfast_sim::Build;
 use steadfast_sim::sweep::Seeds;
+use steadfast_sim::trace::Digest;
 
 use super::failure_groups::ShrunkRun;
 use super::results::{Batch, Results};
@@ -45,6 +46,9 @@ pub(crate) struct Header {
     /// did not record them for scenarios.
     #[serde(default)]
     pub(crate) has_assertions: bool,
+    /// The digest of the test file, which the build does not cover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    test_file: Option<Digest>,
 }
 
 /// One line of a journal.
@@ -76,7 +80,12 @@ pub(crate) struct Journal {
 }
 
 impl Header {
-    pub(crate) fn new(build: Build, scenarios: Vec<String>, runs: RunSet) -> Self {
+    pub(crate) fn new(
+        build: Build,
+        scenarios: Vec<String>,
+        runs: RunSet,
+        test_file: Option<Digest>,
+    ) -> Self {
         Self {
             journal_version: VERSION,
             build,
@@ -85,6 +94,7 @@ impl Header {
             shard: runs.shard,
             weight: runs.weight,
             has_assertions: true,
+            test_file,
         }
     }
 
@@ -118,6 +128,9 @@ impl Header {
             ));
         }
         if self.scenarios == other.scenarios {
+            if self.test_file != other.test_file {
+                return Some("the test file has changed".to_owned());
+            }
             let describe = |header: &Self| header.weight.map_or("equal", |_| "set by --for");
             let weights =
                 describe_mismatch("the weights", names, &describe(self), &describe(other));

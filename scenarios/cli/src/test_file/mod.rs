@@ -19,6 +19,8 @@ use steadfast_host::__private::check_platform;
 use steadfast_host::WorkloadError;
 use steadfast_sim::__private::into_program_scenario;
 use steadfast_sim::Scenario;
+use steadfast_sim::trace::Digest;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::CommandError;
 use faults::Faults;
@@ -38,6 +40,11 @@ pub(crate) fn is_test_file(name: &str) -> bool {
 /// Returns whether the key of an outcome means that a test file's history has no verdict.
 pub(crate) fn is_undecided(name: &str, outcome: &str) -> bool {
     describe_undecided(name, outcome).is_some()
+}
+
+/// Returns the digest of a test file's text.
+pub(crate) fn digest(path: &str) -> Result<Digest, CommandError> {
+    Ok(Digest(xxh3_128(Source::read(path)?.text.as_bytes())))
 }
 
 /// Returns the start of the names of a scenario's output files.

@@ -66,7 +66,7 @@ pub(super) struct Source<'a> {
     path: &'a str,
     /// The canonical path of the directory that contains it.
     pub(super) directory: PathBuf,
-    text: String,
+    pub(super) text: String,
 }
 
 impl<'a> Source<'a> {

@@ -23,6 +23,7 @@ use crate::interruption::Interruption;
 use crate::options::Format;
 use crate::output::Output;
 use crate::output::progress::Progress;
+use crate::output::table::pluralize;
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{BatchBuilder, Results, Totals};
@@ -48,6 +49,11 @@ const WEIGHT: NonZeroU64 = NonZeroU64::new(17).unwrap();
 const LONG_TIME: Duration = Duration::from_secs(300);
 const LONG_RUNS: u64 = 5_000;
 
+fn note(text: &str) {
+    // Ignore write errors: the notes are optional.
+    drop(writeln!(io::stderr(), "note: {text}"));
+}
+
 /// Returns the runs that the arguments select, and prints how they could be run faster.
 fn select_runs(
     arguments: &RunArguments,
@@ -71,8 +77,6 @@ fn select_runs(
             factor: WEIGHT,
         }),
     };
-    // Ignore write errors: the notes are optional.
-    let note = |text: &str| drop(writeln!(io::stderr(), "note: {text}"));
     if let Some(weight) = runs.weight {
         let name = names[weight.scenario];
         note(&format!(
@@ -178,8 +182,14 @@ impl<'a> SeedSweep<'a> {
             None => (None, Results::new(runs, names.iter().copied())),
             Some(path) => {
                 let scenarios = names.iter().map(|name| (*name).to_owned()).collect();
-                let header = Header::new(current_build()?, scenarios, runs);
+                let file = names.first().filter(|_| arguments.has_test_file());
+                let digest = file.copied().map(crate::test_file::digest).transpose()?;
+                let header = Header::new(current_build()?, scenarios, runs, digest);
                 let (journal, results) = Journal::open(path, &header)?;
+                if results.done > 0 {
+                    let done = pluralize(results.done, "run");
+                    note(&format!("resuming after the {done} in {}", path.display()));
+                }
                 (Some(journal), results)
             }
         };
