@@ -45,6 +45,13 @@ fn guided_sweep_stops_when_coverage_is_stable() {
     assert_eq!(output.code, 0, "{output:?}");
     let stable = "stable: the last 3 runs of each scenario found no new coverage";
     output.assert_stdout_contains(stable);
+    let summary = steadfast.json("run journal --until-stable=10 --format json");
+    let explored = &summary["explored"]["journal"];
+    assert!(
+        explored["runs_without_news"].as_u64() >= Some(10),
+        "{summary}"
+    );
+    assert_eq!(summary["seeds"], format!("0..{}", explored["runs"]));
     let summary = steadfast.json("run flapping_agent --guided --seeds 0..5 --format json");
     let explored = &summary["explored"]["flapping_agent"];
     assert_eq!(explored["runs"], 5, "{summary}");

@@ -296,3 +296,9 @@ fn slurm_script_runs_one_shard_per_task() {
     let whole = steadfast.json("run --seeds 0..5 --format json");
     assert_eq!(result(&merged), result(&whole));
 }
+
+#[test]
+fn shard_without_runs_meets_no_required_assertion() {
+    let output = Steadfast::new().run("run journal --seeds 0..1 --shard 2/2 --require-assertions");
+    assert_eq!(output.code, 14, "{output:?}");
+}

@@ -69,9 +69,11 @@ pub(super) fn merge(
         let done = part.results.done;
         let count = part.results.runs().count();
         if done < count {
+            let failed: u64 = part.results.groups.iter().map(|group| group.count).sum();
+            let path = path.display();
             return Err(CommandError::usage(
-                format!("{} is not finished: {done} of {count} runs", path.display()),
-                "rerun the original command to resume the sweep",
+                format!("{path} is not finished: {done} of {count} runs, of which {failed} failed"),
+                "rerun the original command to resume the sweep, without --fail-fast",
             ));
         }
     }

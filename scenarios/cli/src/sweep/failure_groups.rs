@@ -11,7 +11,7 @@ use crate::shell::{capsule_command, program, shell_quote};
 use crate::target::Replay;
 
 /// Maximum number of distinct failures that are listed.
-const GROUPS_MAX: usize = 100;
+pub(super) const GROUPS_MAX: usize = 100;
 
 /// Maximum number of seeds per failure in JSON output.
 const SEEDS_MAX: usize = 1_000;

@@ -59,15 +59,20 @@ pub(crate) fn write_summary(
     junit.map_or(Ok(()), |junit| junit.write(summary))
 }
 
-/// Returns the error of `--require-assertions`, if no run failed and an assertion never held.
+/// Returns the error of `--require-assertions`, if no run failed and an assertion never held, or there
+/// was no run.
 pub(crate) fn missed_assertions(totals: &Totals) -> Option<CommandError> {
     // The user has not written these, and files from before they existed must keep their exit code.
     let is_required = |name: &String| !crate::test_file::is_advisory(name);
-    let first = totals.never_held().into_iter().find(is_required)?;
-    let mut error = CommandError::usage(
-        format!("the reachability assertion {first:?} held in no run"),
-        "run more seeds, or make a scenario generate that case",
-    );
+    let mut error = if totals.sum().runs == 0 {
+        CommandError::usage("the shard has no runs", "use more seeds or fewer shards")
+    } else {
+        let first = totals.never_held().into_iter().find(is_required)?;
+        CommandError::usage(
+            format!("the reachability assertion {first:?} held in no run"),
+            "run more seeds, or make a scenario generate that case",
+        )
+    };
     error.code = ExitCode::Unknown;
     (totals.groups.len() == 0).then_some(error)
 }

@@ -11,7 +11,7 @@ use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
-use super::failure_groups::FailureGroup;
+use super::failure_groups::{FailureGroup, GROUPS_MAX};
 use super::results::Totals;
 use super::shard::Shard;
 use crate::catalogue::Builtins;
@@ -418,8 +418,19 @@ impl Summary {
                 output.line(format!("  {names}"));
             }
             output.line(format!("  {}", failure.outcome));
+            if self.explored.is_some() {
+                // Its plan may be a mutation, which the seed alone does not reproduce.
+                output.line(format!("  {}", failure.command));
+            }
         }
-        if self.has_unreported() {
+        let listed: u64 = self.failures.iter().map(|failure| failure.count).sum();
+        if let unlisted @ 1.. = (self.total.runs - self.total.passed).saturating_sub(listed) {
+            let runs = pluralize(unlisted, "run");
+            output.line(format!(
+                "{runs} failed in other ways: only {GROUPS_MAX} are listed"
+            ));
+        }
+        if self.has_unreported() && self.explored.is_none() {
             let program = program();
             output.line(format!(
                 "replay one with: {program} replay SCENARIO --seed SEED"

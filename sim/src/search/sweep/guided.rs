@@ -223,6 +223,6 @@ impl Explored {
         self.features = guide.features();
         self.runs_without_news = guide.runs_without_new_coverage();
         let stable = exploration.stable_after;
-        self.is_stable |= stable.is_some_and(|runs| self.runs_without_news >= runs);
+        self.is_stable = stable.is_some_and(|runs| self.runs_without_news >= runs);
     }
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use steadfast_sim::__private::host::MomentCounts;
 use steadfast_sim::__private::isolation::Stopwatch;
-use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures, Reachability};
+use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures, Reachability, Seeds};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
@@ -96,7 +96,7 @@ pub(super) fn run_guided(
         error.print();
     }
     let total = Totals {
-        seeds,
+        seeds: used_seeds(seeds, &explored),
         shard: Shard::WHOLE,
         digest: figures.digest(),
         scenarios: figures.scenarios,
@@ -121,6 +121,13 @@ pub(super) fn run_guided(
         write_explored(&explored, arguments, builtins, output);
     }
     Ok(summary.worst())
+}
+
+/// Returns the range of seeds that selects as many runs as a scenario has had.
+fn used_seeds(planned: Seeds, explored: &[Explored]) -> Seeds {
+    let first = planned.range().start;
+    let runs = explored.iter().map(|it| it.runs).max().unwrap_or(0);
+    Seeds::new(first..first + runs).unwrap_or(planned)
 }
 
 /// Returns the requested exploration and its default number of runs per scenario.
