@@ -23,6 +23,9 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// The factor by which the standstill of a blocked run exceeds its CPU time.
 const BLOCKED_FACTOR: u32 = 10;
 
+/// The delay of a sample beyond which the whole sweep counts as suspended, as by Ctrl-Z.
+const SAMPLE_DELAY_MAX: Duration = Duration::from_secs(1);
+
 /// One observation of a run. All times count from its start.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Sample {
@@ -83,6 +86,8 @@ pub(crate) struct Budget {
     limit: Duration,
     /// Whether the limit counts from the last progress.
     is_extensible: bool,
+    /// The real time in which the sweep was suspended. The marks exclude it.
+    suspended: Duration,
     last: Mark,
     /// The first sample at the current simulated time.
     arrival: Mark,
@@ -95,6 +100,7 @@ impl Budget {
         Self {
             limit,
             is_extensible,
+            suspended: Duration::ZERO,
             last: Mark::default(),
             arrival: Mark::default(),
             progress: Mark::default(),
@@ -112,8 +118,11 @@ impl Budget {
     }
 
     /// Charges the time since the last sample, and returns the bound that the run has reached.
-    pub(crate) fn charge(&mut self, sample: Sample) -> Option<Expiry> {
+    pub(crate) fn charge(&mut self, mut sample: Sample) -> Option<Expiry> {
         let before = self.last.sample;
+        let due = before.real + self.interval() + SAMPLE_DELAY_MAX;
+        self.suspended = self.suspended.max(sample.real.saturating_sub(due));
+        sample.real = sample.real.saturating_sub(self.suspended);
         // A tracer and its programs alternate, so one sample can miss both.
         let was_runnable = before.usage.is_some_and(|usage| usage.is_runnable);
         let cost = match sample
@@ -205,6 +214,12 @@ mod tests {
     #[test]
     fn blocked_run_is_charged_real_time() {
         assert_eq!(end(false, run(0, 3)), (60, Total(LIMIT), Some(Blocked)));
+    }
+
+    #[test]
+    fn suspension_of_the_sweep_is_not_charged() {
+        let suspended = |real| run(0, 3)(real + LIMIT * 100);
+        assert_eq!(end(false, suspended), (59, Total(LIMIT), Some(Blocked)));
     }
 
     #[test]
