@@ -21,8 +21,10 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes just
       - run: just mutation-scores | tee mutants.txt
       - name: Show the scores in the summary
+        if: always()
         run: sed -n '/^--seconds expired/p; /^DOMAIN/,$p' mutants.txt | sed 's/^/    /' >>"$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v4
+        if: always()
         with:
           name: mutants
           path: mutants.txt

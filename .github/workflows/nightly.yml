@@ -57,7 +57,7 @@ jobs:
           name: steadfast
       - run: chmod +x steadfast
       - run: ./steadfast run --date "$DATE" --for 1h --shard "$SHARD/$SHARDS" --journal "$SHARD.journal"
-      - if: ${{ !cancelled() }}
+      - if: always()
         uses: actions/upload-artifact@v4
         with:
           name: shard-${{ matrix.shard }}

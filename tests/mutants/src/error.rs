@@ -21,6 +21,8 @@ pub(crate) enum ToolError {
     NotBuilt,
     #[error("no scenario matches --scenario; `steadfast list` shows their names")]
     NoScenarios,
+    #[error("{0} runs fail without a mutant; replay them with `steadfast replay`")]
+    FailsUnmutated(usize),
     #[error("{operation} failed: {text}")]
     Command { operation: String, text: String },
 }

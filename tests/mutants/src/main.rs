@@ -127,6 +127,9 @@ fn run(arguments: &Arguments) -> Result<(), ToolError> {
         let numbers: Vec<u32> = selected.iter().map(|mutant| mutant.number).collect();
         let findings = detect(&driver, &numbers, arguments)?;
         report::print(&selected, &findings, &equivalent, &survivors);
+        if !findings.false_alarms.is_empty() {
+            return Err(ToolError::FailsUnmutated(findings.false_alarms.len()));
+        }
     }
     Ok(())
 }
