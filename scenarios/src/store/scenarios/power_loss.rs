@@ -30,6 +30,10 @@ const DISK_DELAYS: [[u64; 3]; 6] = [
     [2, 80, 80],
 ];
 
+/// The duration of the fault points if every quorum has a slow disk. They can limit the store to one
+/// write at a time, so that each of the four writers waits for longer than its timeout.
+const SLOW_QUORUM_POINTS: Duration = Duration::from_secs(30);
+
 /// Most appends span several pages.
 const LOAD: Load = Load {
     pause_max: 80,
@@ -57,6 +61,10 @@ fn plan(plan: &mut Plan) {
     // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
     // falls behind, and appends several entries at once.
     let delays = Rng::new(plan.seed, "disks").one_of(&DISK_DELAYS);
+    let has_slow_quorum = delays[1] >= 80;
+    if let Some(points) = plan.episodes.get_mut(1).filter(|_| has_slow_quorum) {
+        points.duration = Some(SLOW_QUORUM_POINTS);
+    }
     for (node, millis) in shuffled_voters(&mut rng).into_iter().zip(delays) {
         let max = Duration::from_millis(millis);
         let slow = Fault::Delay(Delay::Uniform { min: max / 2, max });
