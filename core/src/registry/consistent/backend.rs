@@ -126,6 +126,11 @@ impl Backend for Consistent {
         &self,
         rows: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
+        // The driver would wait for the watch to deliver a transaction that changes nothing.
+        if rows.is_empty() {
+            let available = self.shared.lock().check_available();
+            return Answer::Now(available.map(|()| Vec::new()).map_err(|error| (0, error)));
+        }
         let admits = |process| self.shared.host.admits(process);
         if let Some(rejected) = self.shared.lock().first_rejected(&rows, &admits) {
             return Answer::Now(Err(rejected));

@@ -173,7 +173,7 @@ pub(super) async fn register_many(caller: &mut Caller) -> Outcome {
     let registry = registry(caller)?;
     let prefix = caller.own_name();
     let process = caller.context.id();
-    let names = (0..caller.rng.one_of(&[1, 3, 10])).map(|index| format!("{prefix}/{index}"));
+    let names = (0..caller.rng.one_of(&[0, 1, 3, 10])).map(|index| format!("{prefix}/{index}"));
     let registrations = names.map(|name| Registration::new(NAMES, name, process));
     let registered = Registry::register_all(&registry, registrations.collect()).await?;
     if caller.rng.chance(0.5) {

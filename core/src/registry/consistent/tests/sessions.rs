@@ -248,3 +248,12 @@ fn end_of_the_session_drops_the_handles_of_indeterminate_requests() {
         assert_eq!(Arc::strong_count(&value), 1);
     });
 }
+
+#[test]
+fn empty_batch_does_not_wait_for_a_revision_of_another_key() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        fixture.store.put("other", "").await.unwrap();
+        assert_eq!(fixture.registry.register_all(vec![]).await, Ok(vec![]));
+        fixture.register("k").await.unwrap();
+    });
+}
