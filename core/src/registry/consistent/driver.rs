@@ -226,7 +226,10 @@ impl Driver<'_> {
                         continue;
                     }
                     self.shared.update(|view| {
-                        view.inherited.remove(&field);
+                        // Unless the watch has delivered the field, it was deleted before a resync.
+                        if view.inherited.remove(&field).is_some() {
+                            view.fields.remove(&field);
+                        }
                     });
                 }
                 Work::Change(transaction, pending) => {

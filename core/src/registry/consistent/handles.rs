@@ -13,7 +13,7 @@ struct Request {
     store_key: store::Key,
     metadata: Metadata,
     handle: Option<Handle>,
-    /// Whether a later request of the process for this key has taken effect.
+    /// Whether another write of this key has taken effect since.
     is_superseded: bool,
 }
 
@@ -65,6 +65,13 @@ impl PendingHandles {
             earlier.is_superseded |= earlier.is_for(store_key, row.process);
         }
         Some(self.0.remove(index).handle)
+    }
+
+    /// Records that no request can replace the current row of a key.
+    pub(super) fn supersede(&mut self, store_key: &store::Key) {
+        for request in &mut self.0 {
+            request.is_superseded |= request.store_key == *store_key;
+        }
     }
 
     /// Removes the oldest requests beyond the limit, but none of the latest batch.

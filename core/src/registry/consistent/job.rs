@@ -75,22 +75,23 @@ pub(super) enum Pending {
         reply: Reply<Updated>,
     },
     Field {
-        field: Label,
+        store_key: store::Key,
         reply: Reply<Option<Value>>,
     },
 }
 
 impl Pending {
-    /// Returns the keys of the registrations that it writes.
+    /// Returns the keys that it writes.
     pub(super) fn store_keys(&self) -> Vec<store::Key> {
         match self {
             Self::Register { store_keys, .. } => {
                 store_keys.iter().map(|it| it.key.clone()).collect()
             }
-            Self::Unregister { store_key, .. } | Self::Update { store_key, .. } => {
+            Self::Unregister { store_key, .. }
+            | Self::Update { store_key, .. }
+            | Self::Field { store_key, .. } => {
                 vec![store_key.clone()]
             }
-            Self::Field { .. } => Vec::new(),
         }
     }
 }

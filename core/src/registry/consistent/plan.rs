@@ -97,11 +97,12 @@ impl View {
                 let read = read_compared(&exists);
                 let transaction = match value {
                     Some(value) => {
-                        Transaction::of([read, Operation::put(store_key, encoded(&value))])
+                        Transaction::of([read, Operation::put(store_key.clone(), encoded(&value))])
                     }
-                    None => Transaction::when([exists]).then([read, Operation::delete(store_key)]),
+                    None => Transaction::when([exists])
+                        .then([read, Operation::delete(store_key.clone())]),
                 };
-                Some((transaction, Pending::Field { field, reply }))
+                Some((transaction, Pending::Field { store_key, reply }))
             }
         }
     }
@@ -296,7 +297,7 @@ impl View {
     /// failed it. In that case the watch may never reach its revision, which can be of any key.
     pub(super) fn reflects(&self, done: &Transacted, store_keys: &[store::Key]) -> bool {
         let is_stale =
-            |key: &store::Key| self.rows.contains_key(key) && found(done).all(|it| it.key != *key);
+            |key: &store::Key| self.contains(key) && found(done).all(|it| it.key != *key);
         self.applied >= done.revision
             || !done.succeeded
                 && found(done).all(|entry| self.applied >= entry.mod_revision)
@@ -348,16 +349,9 @@ impl View {
                 let done = self.updated(&store_key, result);
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
             }
-            Pending::Field { field, reply } => {
+            Pending::Field { reply, .. } => {
                 let done =
                     result.map_err(|error| to_registry_error(error, "a value of the registry"));
-                if done
-                    .as_ref()
-                    .is_ok_and(|it| !it.succeeded && self.applied < it.revision)
-                {
-                    // The watch may have yet to deliver another node's deletion.
-                    self.fields.remove(&field);
-                }
                 let before = done.map(|done| found(&done).find_map(|it| decoded(&it.value)));
                 drop(reply.send(before));
             }
@@ -474,7 +468,8 @@ impl View {
         let (index, why) = match own {
             Some((index, (row, _))) => {
                 let why = "was written by another request or session of this node";
-                (index, format!("nothing has changed: {} {why}", row.key))
+                // If their metadata are equal, the entry may have received this request's handle.
+                (index, format!("{} {why}", row.key))
             }
             None => {
                 let why = "nothing has changed: a name was released concurrently";

@@ -424,6 +424,14 @@ impl View {
         out
     }
 
+    /// Returns whether the view has a key of the store, visible or not.
+    pub(super) fn contains(&self, store_key: &store::Key) -> bool {
+        match self.layout.decode(store_key) {
+            Some(DecodedKey::Field(field)) => self.fields.contains_key(&field),
+            Some(DecodedKey::Registration(..)) | None => self.rows.contains_key(store_key),
+        }
+    }
+
     fn put(&mut self, entry: &store::Entry, admits: Admits<'_>, out: &mut Effects) {
         match self.layout.decode(&entry.key) {
             Some(DecodedKey::Field(field)) => {
@@ -526,6 +534,7 @@ impl View {
             // The comparisons of all earlier requests now fail.
             stored.is_in_doubt = false;
             self.removing.remove(&entry.key);
+            self.handles.supersede(&entry.key);
         }
         let has_new_handle = handle.is_some();
         if let Some(handle) = handle {

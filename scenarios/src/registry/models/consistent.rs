@@ -327,7 +327,18 @@ impl Model<'_> {
                     let mut writing = Polled::start(self.write(second));
                     self.world.sleep(ms(10)).await;
                     self.store.stall_watches(false);
-                    let last = writing.wait(self.world).await.map_or(first, |()| second);
+                    let last = match (fault, first, second, writing.wait(self.world).await) {
+                        (Fault::LateRequest, .., result) => result.map(|()| second)?,
+                        (_, Unregister, Unregister, result) => {
+                            expect_matches!(
+                                "a repeated removal",
+                                result,
+                                Err(RegistryError::NotRegistered { .. })
+                            )?;
+                            first
+                        }
+                        (.., result) => result.map_or(first, |()| second),
+                    };
                     self.store.deliver_late().await;
                     self.heal().await?;
                     let found = registry.list(NAMES)?.pop().map(|it| it.metadata.clone());
@@ -351,14 +362,17 @@ impl Model<'_> {
     /// Checks that the write of a field returns the previous value in the store, while the view lags.
     async fn replace_field(&self) -> Checked {
         let registry = &self.replica.registry;
-        registry.put_meta("field", true).await?;
+        registry.put_meta("field", false).await?;
+        let before = registry.put_meta("field", true).await?;
+        expect_eq!("the previous value", before, Some(false.into()))?;
         self.store.stall_watches(true);
         self.store.fail_next(Fault::LostAnswer);
         expect_matches!("a deletion", registry.delete_meta("field").await, Err(_))?;
-        expect_eq!("its retry", registry.delete_meta("field").await?, None)?;
-        expect_eq!("the field", registry.meta("field"), None)?;
+        let mut retry = Polled::start(registry.delete_meta("field"));
+        self.world.sleep(ms(10)).await;
+        expect_eq!("its retry, while the view lags", retry.output(), None)?;
         self.store.stall_watches(false);
-        Ok(())
+        expect_eq!("its retry", retry.wait(self.world).await?, None)
     }
 
     /// Checks that a node switching to the store releases a conflicting name only if the
