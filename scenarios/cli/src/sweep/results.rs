@@ -176,7 +176,12 @@ impl Results {
 
     /// Removes the seeds that a time-limited sweep never started from the planned runs.
     pub(crate) fn drop_unstarted_seeds(&mut self) {
-        let started = self.last.map_or(0, |last| last.seed.saturating_add(1));
+        let failed = self
+            .groups
+            .iter()
+            .flat_map(|group| group.seeds.iter().copied());
+        let last = failed.chain(self.last.map(|last| last.seed)).max();
+        let started = last.map_or(0, |seed| seed.saturating_add(1));
         self.runs = self.runs.before(started);
     }
 
@@ -402,6 +407,33 @@ mod tests {
                 },
             },
         }
+    }
+
+    #[test]
+    fn failure_out_of_order_is_reported_but_not_resumed_from() {
+        let runs = RunSet {
+            scenarios: NAMES.len(),
+            seeds: Seeds::new(0..100).unwrap(),
+            shard: Shard::WHOLE,
+            weight: None,
+        };
+        let mut results = Results::new(runs, NAMES);
+        let stalled = result(RunId {
+            scenario: 0,
+            seed: 8,
+        });
+        results.add_out_of_order(&stalled, FailedRun::new(&stalled.planned, true));
+        assert!(results.last().is_none());
+        results.drop_unstarted_seeds();
+        let totals = Totals::of(vec![results]);
+        assert_eq!(
+            (
+                totals.sum().stalled,
+                totals.groups.len(),
+                totals.seeds.range()
+            ),
+            (1, 1, 0..9)
+        );
     }
 
     /// Completes all runs, in small batches.

@@ -5,7 +5,10 @@ use std::ops::ControlFlow;
 
 use steadfast_sim::__private::host::MomentCounts;
 use steadfast_sim::__private::isolation::Stopwatch;
-use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures, Reachability, Seeds};
+use steadfast_sim::sweep::{
+    CoveredResult, Exploration, Explored, Figures, PoolError, Reachability, SeedResult, Seeds,
+    Sweep,
+};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
@@ -47,42 +50,25 @@ pub(super) fn run_guided(
     let junit = junit.transpose()?;
     let interruption = Interruption::install()?;
     let planned = names.len() as u64 * seeds.count();
-    let bar = counter(planned);
-    let mut figures = Figures::new(names.iter().copied());
-    let mut groups = FailureGroups::default();
     let since = Stopwatch::start();
     let sweep = arguments.sweep(scenarios.clone(), &interruption);
     let reachability = Reachability::collect();
-    let overtaking = Overtaking::default();
-    let on_progress = |covered: &CoveredResult| {
-        bar.inc(1);
-        overtaking.completed(&covered.result, covered.is_drawn);
+    let mut search = Search {
+        arguments,
+        failures: &mut failures,
+        interruption: &interruption,
+        figures: Figures::new(names.iter().copied()),
+        groups: FailureGroups::default(),
+        runs_max: 0,
     };
-    let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
-        overtaking.delivered(&covered.result);
-        figures.add(&covered.result);
-        let planned = &covered.result.planned;
-        let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
-            return ControlFlow::Continue(());
-        };
-        let is_new = groups.add(failed);
-        if arguments.fail_fast {
-            return ControlFlow::Break(());
-        }
-        if is_new && groups.len() <= REPORTS_MAX {
-            bar.suspend(|| failures.announce(planned, output));
-        }
-        ControlFlow::Continue(())
-    });
-    bar.finish_and_clear();
-    if explored.is_err() || interruption.is_requested() {
-        for (result, is_from_seed) in overtaking.into_undelivered() {
-            figures.add(&result);
-            if let Some(failed) = failures.record(&result.planned, is_from_seed, &groups) {
-                groups.add(failed);
-            }
-        }
-    }
+    let explored = search.run(&sweep, exploration, seeds, output);
+    let Search {
+        figures,
+        mut groups,
+        runs_max,
+        ..
+    } = search;
+    let first = seeds.range().start;
     let wall = since.elapsed();
     let never_held = reachability.never_held();
     let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
@@ -96,7 +82,7 @@ pub(super) fn run_guided(
         error.print();
     }
     let total = Totals {
-        seeds: used_seeds(seeds, &explored),
+        seeds: Seeds::new(first..first + runs_max).unwrap_or(seeds),
         shard: Shard::WHOLE,
         digest: figures.digest(),
         scenarios: figures.scenarios,
@@ -123,11 +109,63 @@ pub(super) fn run_guided(
     Ok(summary.worst())
 }
 
-/// Returns the range of seeds that selects as many runs as a scenario has had.
-fn used_seeds(planned: Seeds, explored: &[Explored]) -> Seeds {
-    let first = planned.range().start;
-    let runs = explored.iter().map(|it| it.runs).max().unwrap_or(0);
-    Seeds::new(first..first + runs).unwrap_or(planned)
+/// The results of a sweep so far.
+struct Search<'a, 'b> {
+    arguments: &'a RunArguments,
+    failures: &'a mut FailureHandler<'b>,
+    interruption: &'a Interruption,
+    figures: Figures,
+    groups: FailureGroups,
+    /// The highest position of a counted run within its scenario.
+    runs_max: u64,
+}
+
+impl Search<'_, '_> {
+    fn run(
+        &mut self,
+        sweep: &Sweep,
+        exploration: Exploration,
+        seeds: Seeds,
+        output: &mut Output,
+    ) -> Result<Vec<Explored>, PoolError> {
+        let bar = counter(self.figures.scenarios.len() as u64 * seeds.count());
+        let overtaking = Overtaking::default();
+        let on_progress = |covered: &CoveredResult| {
+            bar.inc(1);
+            overtaking.completed(&covered.result, covered.is_drawn);
+        };
+        let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
+            overtaking.delivered(&covered.result);
+            self.runs_max = self.runs_max.max(covered.run);
+            let is_new = self.add(&covered.result, covered.is_drawn);
+            if is_new && self.arguments.fail_fast {
+                return ControlFlow::Break(());
+            }
+            if is_new && self.groups.len() <= REPORTS_MAX {
+                bar.suspend(|| self.failures.announce(&covered.result.planned, output));
+            }
+            ControlFlow::Continue(())
+        });
+        bar.finish_and_clear();
+        if explored.is_err() || self.interruption.is_requested() {
+            for (result, is_from_seed) in overtaking.into_undelivered() {
+                self.runs_max = self
+                    .runs_max
+                    .max(result.seed.saturating_sub(seeds.range().start) + 1);
+                self.add(&result, is_from_seed);
+            }
+        }
+        explored
+    }
+
+    /// Counts a run, and returns whether it is the first with its failure.
+    fn add(&mut self, result: &SeedResult, is_from_seed: bool) -> bool {
+        self.figures.add(result);
+        let failed = self
+            .failures
+            .record(&result.planned, is_from_seed, &self.groups);
+        failed.is_some_and(|failed| self.groups.add(failed))
+    }
 }
 
 /// Returns the requested exploration and its default number of runs per scenario.
