@@ -25,7 +25,9 @@ pub(super) fn mutate(plan: &Plan, key: Key) -> Plan {
     for change in 0..1 + key.with_text("changes").below(CHANGES_MAX) {
         let key = key.with(change);
         match key.below(10) {
-            0 => remove_random(&mut mutated.episodes, key, is_required),
+            0 => remove_random(&mut mutated.episodes, key, |it| {
+                is_required(it, &plan.episodes)
+            }),
             1..=6 => change_episode(&mut mutated.episodes, &plan.episodes, key),
             7 => remove_random(&mut mutated.operations, key, |_| false),
             8 => move_operation(&mut mutated, key),
@@ -43,7 +45,7 @@ fn any<T>(items: &[T], key: Key) -> Option<usize> {
     (!items.is_empty()).then(|| key.with_text("which").below(items.len() as u64) as usize)
 }
 
-fn remove_random<T>(items: &mut Vec<T>, key: Key, is_kept: fn(&T) -> bool) {
+fn remove_random<T>(items: &mut Vec<T>, key: Key, is_kept: impl Fn(&T) -> bool) {
     if let Some(index) = any(items, key).filter(|index| !is_kept(&items[*index])) {
         items.remove(index);
     }
@@ -64,12 +66,20 @@ fn note(episode: &Episode) -> Option<&Trigger> {
     }
 }
 
-/// Returns whether an episode is a step at a note that may occur only once. The checks that follow
-/// it, such as those of a final restart, would be lost with it.
-fn is_required(episode: &Episode) -> bool {
+/// Returns whether an episode is a step that the driver may wait for: its note has started one at each
+/// earlier occurrence. The checks that follow it, such as those of a final restart, need it too.
+fn is_required(episode: &Episode, original: &[Episode]) -> bool {
+    let Start::On { event, count } = &episode.start else {
+        return false;
+    };
+    let has_step = |count| {
+        let event = event.clone();
+        let start = Start::On { event, count };
+        original.iter().any(|other| other.start == start)
+    };
     note(episode).is_some_and(|it| it.event_spec().is_none())
         && Aim::of(&episode.start).is_none()
-        && matches!(episode.start, Start::On { count: 1, .. })
+        && (1..*count).all(has_step)
 }
 
 /// Returns whether `original` shows that the scenario permits the target and duration of `episode`.
@@ -136,7 +146,7 @@ fn change_episode(episodes: &mut Vec<Episode>, original: &[Episode], key: Key) {
     match change {
         EpisodeChange::Retarget => retarget(&mut episode, &alike, key),
         EpisodeChange::Stretch => stretch(&mut episode, &alike, key),
-        EpisodeChange::Move if is_required(&episode) => return,
+        EpisodeChange::Move if is_required(&episode, original) => return,
         EpisodeChange::Move | EpisodeChange::Repeat => move_episode(&mut episode, &alike, key),
     }
     if !alike.iter().any(|other| is_permitted_by(&episode, other)) {

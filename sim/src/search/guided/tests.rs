@@ -138,22 +138,28 @@ fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
 
 #[test]
 fn mutation_keeps_a_step_of_the_driver_but_not_a_fault_at_an_event() {
-    let is_kept = |event| {
-        let start = Start::On { event, count: 1 };
+    let are_kept = |event: Trigger, counts: &[u32]| {
         let mut plan = Plan::new("guided", 0, 3);
-        plan.episodes = vec![Episode {
+        plan.episodes = Vec::from_iter(counts.iter().map(|&count| Episode {
             fault: Fault::Crash { wipe_disk: false },
             target: Target::All,
-            start: start.clone(),
+            start: Start::On {
+                event: event.clone(),
+                count,
+            },
             duration: Some(Duration::from_secs(1)),
-        }];
+        }));
         (0..200).all(|seed| {
             let episodes = mutate(&plan, Key::new(seed, "test")).episodes;
-            episodes.iter().any(|it| it.start == start)
+            plan.episodes
+                .iter()
+                .all(|step| episodes.iter().any(|it| it.start == step.start))
         })
     };
-    assert!(is_kept(Trigger::Note("the workload has ended".into())));
-    assert!(!is_kept(Trigger::event("store.led")));
+    let note = || Trigger::Note("the workload has ended".into());
+    assert!(are_kept(note(), &[1, 2, 3]));
+    assert!(!are_kept(note(), &[1, 3]));
+    assert!(!are_kept(Trigger::event("store.led"), &[1]));
 }
 
 #[test]
