@@ -60,14 +60,13 @@ async fn drive(world: World) -> Result<(), TestError> {
     let granted_at = world.time();
     let lease = replicas.replica(leader)?.store().grant(TTL).await?.lease;
     let mut rng = Rng::new(world.plan().seed, "churn");
+    let mut has_expired = false;
     for number in 1..=CHANGES {
         world.sleep(rng.time(TTL * 3 / 5, TTL * 4 / 5)).await;
-        let exists = exists(&replicas, lease).await?;
+        has_expired = !exists(&replicas, lease).await?;
         let age = world.time() - granted_at;
-        match exists {
-            false if age < TTL => return Err(format!("{lease} expired after {age:?}").into()),
-            false => return Ok(()),
-            true => {}
+        if has_expired && age < TTL {
+            return Err(format!("{lease} expired after {age:?}").into());
         }
         let (cue, crashes) = change(world.plan(), number);
         if crashes {
@@ -78,6 +77,9 @@ async fn drive(world: World) -> Result<(), TestError> {
                 .lead(VOTERS[leader.0 as usize % VOTERS.len()])
                 .await?;
         }
+    }
+    if has_expired {
+        return replicas.check_data().await;
     }
     let age = world.time() - granted_at;
     Err(format!("{lease} with a TTL of {TTL:?} still exists after {age:?}").into())

@@ -13,7 +13,7 @@ use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::cluster_admin::ClusterAdmin;
 use super::recoverable::Recoverable;
-use super::writers::{Acknowledged, Load, PREFIX, renew_forever, write_forever};
+use super::writers::{Acknowledged, Load, PREFIX, audit_leases, renew_forever, write_forever};
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, Rng, panics, retry_start};
 
@@ -72,6 +72,9 @@ async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Res
         let store = replica.store();
         let holder = move |context| renew_forever(context, store.clone(), ttl);
         spec = spec.child(ChildSpec::worker("holder", holder));
+        let store = replica.store();
+        let auditor = move |context| audit_leases(context, store.clone(), ttl);
+        spec = spec.child(ChildSpec::worker("auditor", auditor));
     }
     Supervisor::start(node, "top", spec).await?;
     Handles::publish(node.runtime(), replica);
@@ -186,13 +189,21 @@ impl Replicas<'_> {
         }
     }
 
-    /// Checks that every node has every acknowledged write, and that the nodes agree on all
-    /// other writes.
+    /// Checks that every node has every acknowledged write and no rejected one, and that the nodes
+    /// agree on all other writes.
     pub(crate) async fn check_data(&self) -> Result<(), TestError> {
-        let acknowledged = self.0.shared_state::<Acknowledged>().all();
+        let writes = self.0.shared_state::<Acknowledged>();
+        let acknowledged = writes.all();
         let mut earlier: Option<Reading> = None;
         for node in (1..=self.0.plan().topology.nodes).map(NodeId) {
             let reading = self.read(node).await?;
+            if let Some(entry) = reading
+                .entries
+                .iter()
+                .find(|it| writes.is_rejected(&it.key))
+            {
+                return Err(format!("{node} has the rejected write of {}", entry.key).into());
+            }
             let found = |key| reading.entries.binary_search_by(|entry| entry.key.cmp(key));
             for (key, (revision, value)) in &acknowledged {
                 let entry = found(key).ok().map(|index| &reading.entries[index]);

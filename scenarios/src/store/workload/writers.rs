@@ -3,26 +3,35 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
+use futures_util::future::{join, join_all};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
-use steadfast::store::{Key, LeaseError, Revision, Store, Value};
+use steadfast::store::{
+    KeepAlive, Key, LeaseError, LeaseHandle, LeaseState, Revision, Store, TransactError, Value,
+};
 use steadfast_sim::SimRuntime;
 
 use crate::common::{Mutex, fail, invariants};
 
 invariants! {
     RENEWED_LEASE_LIVES = "renewed leases stay alive": "a renewed lease does not expire";
+    HANDLE_IS_TRUE = "a lease lasts as long as its handle is valid";
 }
 
 /// The prefix of the keys that are written exactly once.
 pub(super) const PREFIX: &str = "once/";
+
+/// The number of leases on each node whose handles are compared with the store.
+const AUDITED_LEASES: usize = 3;
 
 /// The acknowledged writes of a run.
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     keys: AtomicU64,
     writes: Mutex<SortedMap<Key, (Revision, Value)>>,
+    /// The keys of the writes whose errors guarantee that they have no effect.
+    rejected: Mutex<SortedSet<Key>>,
 }
 
 impl Acknowledged {
@@ -32,11 +41,17 @@ impl Acknowledged {
         let key = Key::from(format!("{PREFIX}{number}"));
         // No byte is zero, so that a zeroed page differs from the data.
         let value = Value::from(vec![1 + (number % 255) as u8; len]);
-        let Ok(revision) = store.put(key.clone(), value.clone()).await else {
-            return false;
-        };
-        self.writes.lock().insert(key, (revision, value));
-        true
+        let result = store.put(key.clone(), value.clone()).await;
+        match result {
+            Ok(revision) => self.writes.lock().extend([(key, (revision, value))]),
+            Err(TransactError::Unknown(_)) => {}
+            Err(_) => self.rejected.lock().extend([key]),
+        }
+        result.is_ok()
+    }
+
+    pub(super) fn is_rejected(&self, key: &Key) -> bool {
+        self.rejected.lock().contains(key)
     }
 
     pub(super) fn all(&self) -> SortedMap<Key, (Revision, Value)> {
@@ -103,5 +118,44 @@ pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, tt
             fail(runtime, RENEWED_LEASE_LIVES, detail);
         }
         runtime.sleep(ttl / 5).await;
+    }
+}
+
+/// Keeps leases of up to six times `ttl` alive, so that their renewals fall anywhere in a term, and
+/// compares their handles with the store. The clocks must not drift.
+pub(super) async fn audit_leases(context: Context<SimRuntime>, store: Store, ttl: Duration) {
+    let runtime = context.runtime();
+    let mut rng = runtime.stream("audited leases");
+    let ttls = [(); AUDITED_LEASES].map(|()| ttl * (100 + rng.below(500) as u32) / 100);
+    let hold = async |own_ttl| {
+        loop {
+            if let Ok(keep_alive) = KeepAlive::grant(&store, runtime.clone(), own_ttl).await {
+                let audit = audit_lease(runtime, &store, keep_alive.handle(), ttl / 2);
+                join(keep_alive.run(), audit).await;
+            }
+            runtime.sleep(ttl / 5).await;
+        }
+    };
+    let mut holders = Vec::new();
+    for own_ttl in ttls {
+        holders.push(hold(own_ttl));
+    }
+    join_all(holders).await;
+}
+
+async fn audit_lease(runtime: &SimRuntime, store: &Store, handle: LeaseHandle, interval: Duration) {
+    while let LeaseState::Valid { until } = handle.state() {
+        let remaining = match store.lease(handle.lease()).await {
+            Ok(info) => Some(info.remaining),
+            Err(LeaseError::NotFound { .. }) => Some(Duration::ZERO),
+            Err(_) => None,
+        };
+        let promised = until.since(runtime.now());
+        if let Some(remaining) = remaining.filter(|remaining| *remaining < promised) {
+            let detail =
+                format!("{handle:?} is valid for {promised:?}, but has {remaining:?} left");
+            fail(runtime, HANDLE_IS_TRUE, detail);
+        }
+        runtime.sleep(interval).await;
     }
 }
