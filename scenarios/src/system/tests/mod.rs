@@ -213,6 +213,10 @@ fn nearly_every_stop_and_state_can_fail_its_rule() {
         (INSTANCE_RULE, 90),
         (STATE_RULE, 90),
         (DRAIN_RULE, 30),
+        ("a call succeeds", 50),
+        ("an instance that exits loses nothing", 50),
+        ("a stop loses nothing of a healthy program", 50),
+        ("the system settles within its bound", 50),
     ] {
         let (strict, all) = shares[&rule];
         assert!(strict * 100 >= all * percent, "{rule}: {strict} of {all}");
