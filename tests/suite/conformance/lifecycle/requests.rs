@@ -235,7 +235,7 @@ fn drain_fails_if_a_failed_start_on_another_node_drops_messages() {
                 counter.send(Job::Add).await
             };
             let drain = cluster.drain(NodeId(1), SECOND * 30);
-            let (drained, sent) = futures_util::future::join(drain, send).await;
+            let (drained, sent) = join(drain, send).await;
             sent?;
             assert_eq!(counter.call(Job::Read).await?.count, 1);
             assert_matches!(drained, Err(ChildError::HandoverFailed(child)) if child.name == "a");
@@ -367,7 +367,7 @@ fn later_stop_child_does_not_prolong_the_timeout_of_an_earlier_one() {
                 world.sleep(SECOND).await;
                 cluster.stop_child(SLEEPERS, &name, SECOND * later).await
             };
-            let (first, _) = futures_util::future::join(first, second).await;
+            let (first, _) = join(first, second).await;
             assert_eq!(first, Ok(()), "a later timeout of {later} s");
         }
         Ok(())
