@@ -140,6 +140,7 @@ pub(super) async fn audit_leases(context: Context<SimRuntime>, store: Store, ttl
     for own_ttl in ttls {
         holders.push(hold(own_ttl));
     }
+    // Discarded: the holders never return.
     join_all(holders).await;
 }
 
