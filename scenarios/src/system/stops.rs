@@ -62,8 +62,9 @@ pub(super) struct Stops {
     delayed: SortedSet<Member>,
     clean: SortedSet<Member>,
     reported: SortedMap<Member, Reported>,
-    /// The processes that have exited during the stop of their node.
-    stopped: SortedSet<ProcessId>,
+    /// The processes that have exited during the stop of their node, and whether each has failed by
+    /// itself.
+    stopped: SortedMap<ProcessId, bool>,
     /// Whether each instance that has begun a message has finished its `stop` hook or its body.
     has_finished: SortedMap<ProcessId, bool>,
     /// They may become known before or after the result.
@@ -76,11 +77,12 @@ impl Stops {
             Note::Stops(member) => self.stopping.extend([*member]),
             Note::CountsLosses(member) => {
                 self.reported.insert(*member, Reported::default());
-                // After a pause, the timer of an expired lease can run before the signal's handler. No
-                // program can attribute those kills to a stop that it has yet to see.
-                if self.delayed.contains(member) {
-                    self.stopped.retain(|it| member_of(*it) != *member);
-                }
+                // No program can attribute an exit to a stop that it has yet to see. A handler can fail
+                // before the signal's task runs, and after a pause, an expired lease can cause kills.
+                let is_delayed = self.delayed.contains(member);
+                self.stopped.retain(|process, has_failed| {
+                    member_of(*process) != *member || !(*has_failed || is_delayed)
+                });
             }
             Note::Works(process) => self.has_finished.extend([(*process, false)]),
             Note::Finishes(process) => {
@@ -106,7 +108,8 @@ impl Stops {
     pub(super) fn exited(&mut self, process: ProcessId, reason: &ExitReason) {
         let has_finished = self.has_finished.remove(&process);
         if self.stopping.contains(&member_of(process)) {
-            self.stopped.insert(process);
+            let has_failed = matches!(reason, ExitReason::Error(_) | ExitReason::Panic(_));
+            self.stopped.insert(process, has_failed);
             if has_finished.is_some_and(|it| !it || reason.is_abnormal()) {
                 let loss = format!("{process} has not stopped in order");
                 self.losses.insert(process, loss);
@@ -169,7 +172,7 @@ impl Stops {
 
     fn compare(&self, case: &mut Case<'_>) {
         for (process, loss) in &self.losses {
-            if self.stopped.contains(process) && self.clean.contains(&member_of(*process)) {
+            if self.stopped.contains_key(process) && self.clean.contains(&member_of(*process)) {
                 let detail = format!("the stop of {} is clean, but {loss}", process.node);
                 let subject = Some(Subject::Process(*process));
                 return case.violated(CLEAN_STOP_LOSSLESS, detail, subject);

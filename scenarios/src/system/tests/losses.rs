@@ -269,6 +269,22 @@ fn kill_fails_a_stop_unless_a_pause_has_delayed_the_signal_past_it() {
 }
 
 #[test]
+fn failed_handler_fails_a_stop_once_the_signal_has_arrived() {
+    let stopping = || Run::hostile().note(Note::Works(A)).note(Note::Stops(HOST));
+    let fail = |run: Run| run.exit(A, "injected".into());
+    let arrive = |run: Run| run.note(Note::CountsLosses(HOST));
+    arrive(fail(stopping()).report_exit())
+        .stopped(StopResult::Clean)
+        .ends(OK);
+    arrive(fail(stopping()))
+        .stopped(StopResult::Clean)
+        .ends(UNREPORTED);
+    fail(arrive(stopping()))
+        .stopped(StopResult::Clean)
+        .ends(HIDDEN);
+}
+
+#[test]
 fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
     for (concern, expected) in [
         (Concern::Child(key("accounts/a")), OK),
