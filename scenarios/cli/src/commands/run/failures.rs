@@ -1,11 +1,12 @@
 //! Handling of failed runs during a sweep.
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use steadfast_sim::__private::host::printable;
 use steadfast_sim::shrink::{ShrinkLimits, shrink};
-use steadfast_sim::sweep::PlannedRun;
+use steadfast_sim::sweep::{PlannedRun, SeedResult};
 use steadfast_sim::{
     Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Plan, Scenario,
 };
@@ -24,6 +25,28 @@ use crate::target::annotate;
 /// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
 /// capsule even beyond this limit.
 const CAPSULES_MAX: u64 = 1_000;
+
+/// The failed runs that have completed before an earlier one, and whether the plan of each is that of
+/// its seed. A sweep delivers its results in order, so an interruption would lose these. Its reorder
+/// buffer bounds their number.
+#[derive(Default)]
+pub(super) struct Overtaking(RefCell<Vec<(SeedResult, bool)>>);
+
+impl Overtaking {
+    pub(super) fn completed(&self, result: &SeedResult, is_from_seed: bool) {
+        if result.planned.run.report.outcome != Outcome::Passed {
+            self.0.borrow_mut().push((result.clone(), is_from_seed));
+        }
+    }
+
+    pub(super) fn delivered(&self, result: &SeedResult) {
+        self.0.borrow_mut().retain(|(other, _)| other != result);
+    }
+
+    pub(super) fn into_undelivered(self) -> Vec<(SeedResult, bool)> {
+        self.0.into_inner()
+    }
+}
 
 /// Writes capsules for failed runs, reports them and shrinks them.
 pub(super) struct FailureHandler<'a> {

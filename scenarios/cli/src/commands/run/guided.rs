@@ -11,8 +11,7 @@ use steadfast_sim::sweep::{
 };
 
 use super::arguments::RunArguments;
-use super::failures::FailureHandler;
-use super::overtaking::Overtaking;
+use super::failures::{FailureHandler, Overtaking};
 use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;

@@ -11,7 +11,6 @@ mod date;
 mod failures;
 mod guided;
 mod next_steps;
-mod overtaking;
 mod real;
 mod seeds;
 mod specimens;

@@ -12,8 +12,7 @@ use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
 use super::arguments::RunArguments;
-use super::failures::FailureHandler;
-use super::overtaking::Overtaking;
+use super::failures::{FailureHandler, Overtaking};
 use super::{next_steps, test};
 use crate::capsules::current_build;
 use crate::catalogue::{Builtins, Catalogue, Entry};
