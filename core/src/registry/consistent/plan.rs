@@ -41,7 +41,7 @@ fn read_compared(compare: &Compare) -> Operation {
 
 impl View {
     /// Returns the comparison that holds if the view has the latest write of a key, and records that
-    /// another one is under way.
+    /// another one is in flight.
     fn fence(&mut self, store_key: &store::Key) -> Compare {
         let Some(stored) = self.rows.get_mut(store_key) else {
             return Compare::missing(store_key.clone());

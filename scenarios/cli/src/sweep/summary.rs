@@ -260,7 +260,7 @@ impl Summary {
         };
         let runs = with_separators(self.total.runs);
         if self.total.runs >= planned {
-            // A sweep with a time limit has planned only the seeds that it has started.
+            // With `--for`, the planned runs include only the seeds that have started.
             return Some(format!("{word} after {runs} runs"));
         }
         let planned = with_separators(planned);
