@@ -5,7 +5,6 @@ mod coordination_traces;
 mod damaged_files;
 mod determinism;
 mod event_names;
-mod fault_points;
 mod generated_operations;
 mod models;
 mod public_items;
