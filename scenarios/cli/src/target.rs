@@ -2,7 +2,7 @@
 //! file.
 
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use steadfast_sim::{Capsule, CapsuleError, Plan, Run, RunReport, Scenario, Simul
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
+use crate::output::note;
 use crate::test_file::is_test_file;
 
 /// The prefix of every trace file.
@@ -153,10 +154,8 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
             error.remedy(),
         )
     })?;
-    // Ignore write errors: the note is optional.
-    drop(writeln!(
-        io::stderr(),
-        "note: {mismatch}. Running its plan with this build: the digest may differ, as may the \
+    note(&format!(
+        "{mismatch}. Running its plan with this build: the digest may differ, as may the \
          outcome (recorded: {}).",
         capsule.outcome
     ));

@@ -1,6 +1,5 @@
 //! `steadfast merge`: combines the journals of one sweep.
 
-use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -10,7 +9,7 @@ use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
-use crate::output::Output;
+use crate::output::{Output, note};
 use crate::sweep::journal::JournalContents;
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{Results, Totals};
@@ -141,10 +140,8 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
         .iter()
         .map(|(_, journal)| journal.results.runs().seeds.range().end);
     let end = ends.min().unwrap_or_default();
-    // Ignore write errors: the note is optional.
-    drop(writeln!(
-        io::stderr(),
-        "note: the shards ended at different seeds, so some runs from seed {end} on are missing"
+    note(&format!(
+        "the shards ended at different seeds, so some runs from seed {end} on are missing"
     ));
     Ok(())
 }

@@ -20,7 +20,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
-use crate::output::{Output, describe_outcome};
+use crate::output::{Output, describe_outcome, note};
 use crate::target::{Target, annotate, read_trace, run_once};
 
 #[derive(Debug, Args)]
@@ -375,10 +375,9 @@ impl<'a> Selection<'a> {
             TraceFormat::Mermaid => diagram.mermaid(out),
             TraceFormat::Perfetto => diagram.perfetto(out),
             TraceFormat::Shiviz => {
-                let hint =
-                    format!("note: in ShiViz, use the log parsing expression {SHIVIZ_EXPRESSION}");
-                // Ignore write errors: the note is optional.
-                drop(writeln!(io::stderr(), "{hint}"));
+                note(&format!(
+                    "in ShiViz, use the log parsing expression {SHIVIZ_EXPRESSION}"
+                ));
                 let all = || (0..records.len()).collect();
                 let indices = self.indices.clone().unwrap_or_else(all);
                 out.write_all(shiviz_of(records, indices, self.options()).as_bytes())

@@ -29,6 +29,12 @@ pub(crate) fn describe_outcome(outcome: &Outcome) -> String {
     format!("{}: {}", outcome.word(), printable(&names))
 }
 
+/// Prints a note to standard error.
+pub(crate) fn note(text: &str) {
+    // Ignore write errors: a note is optional.
+    drop(writeln!(io::stderr(), "note: {text}"));
+}
+
 /// The writer for command results. Uses colour only on a terminal, and only if `NO_COLOR`
 /// is unset. After the reader closes the pipe, output is discarded, so `steadfast … | head`
 /// exits quietly with the exit code of its result. Other write errors, such as a full disk,

@@ -29,6 +29,10 @@ use junit::JunitFile;
 use results::Totals;
 use summary::Summary;
 
+/// The message and the hint for a sweep without runs.
+pub(crate) const EMPTY_SHARD: (&str, &str) =
+    ("the shard has no runs", "use more seeds or fewer shards");
+
 /// Creates a sweep with `jobs` workers, by default one per CPU.
 pub(crate) fn new_sweep(
     scenarios: Vec<Arc<dyn Scenario>>,
@@ -65,7 +69,8 @@ pub(crate) fn missed_assertions(totals: &Totals) -> Option<CommandError> {
     // The user has not written these, and files from before they existed must keep their exit code.
     let is_required = |name: &String| !crate::test_file::is_advisory(name);
     let mut error = if totals.sum().runs == 0 {
-        CommandError::usage("the shard has no runs", "use more seeds or fewer shards")
+        let (message, hint) = EMPTY_SHARD;
+        CommandError::usage(message, hint)
     } else {
         let first = totals.never_held().into_iter().find(is_required)?;
         CommandError::usage(

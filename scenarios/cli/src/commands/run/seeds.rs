@@ -1,6 +1,6 @@
 //! The default mode of `run`: a sweep over a range of seeds.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
 use crate::options::Format;
-use crate::output::Output;
 use crate::output::progress::Progress;
 use crate::output::table::pluralize;
+use crate::output::{Output, note};
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{BatchBuilder, Results, Totals};
@@ -47,11 +47,6 @@ const WEIGHT: NonZeroU64 = NonZeroU64::new(17).unwrap();
 /// The time, and the number of runs, from which an optimized build is worth its compile time.
 const LONG_TIME: Duration = Duration::from_secs(300);
 const LONG_RUNS: u64 = 5_000;
-
-fn note(text: &str) {
-    // Ignore write errors: the notes are optional.
-    drop(writeln!(io::stderr(), "note: {text}"));
-}
 
 /// Returns the runs that the arguments select, and prints how they could be run faster.
 fn select_runs(

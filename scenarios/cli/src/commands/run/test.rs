@@ -13,6 +13,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::Output;
+use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::Totals;
 use crate::test_file::{describe_undecided, is_test_file, is_undecided, kind_of};
 
@@ -100,7 +101,7 @@ pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
 /// Returns a message and a hint if the runs, which have all passed, have tested nothing.
 fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
     if totals.sum().runs == 0 {
-        return Some(("the shard has no runs", "use more seeds or fewer shards"));
+        return Some(EMPTY_SHARD);
     }
     let mut effects = BTreeMap::<&str, u64>::new();
     for (fault, figures) in &totals.faults {
