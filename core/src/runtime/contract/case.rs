@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::verdict::{Broken, Verdict};
+use crate::runtime::BoxFuture;
 use crate::sync::{Either, either};
 
 /// The future of one case.
@@ -71,8 +72,8 @@ macro_rules! contract_cases {
             use $crate::runtime::contract::case::{CASE_LIMIT, Case, run_with_timeout};
             vec![$(Case::new($id, $claim, |harness| {
                 Box::pin(async move {
-                    let timer = harness.pass(CASE_LIMIT);
-                    run_with_timeout(timer, $case(harness.clone())).await
+                    let timer = Box::pin(harness.pass(CASE_LIMIT));
+                    run_with_timeout(timer, Box::pin($case(harness.clone()))).await
                 })
             })),*]
         }
@@ -80,11 +81,9 @@ macro_rules! contract_cases {
 }
 pub(crate) use contract_cases;
 
-/// Returns the verdict of `case`, or a failure if `timer` completes first.
-pub(crate) async fn run_with_timeout(
-    timer: impl Future<Output = ()>,
-    case: impl Future<Output = Verdict>,
-) -> Verdict {
+/// Returns the verdict of `case`, or a failure if `timer` completes first. Both are boxed, so that
+/// this function is not compiled again for each case.
+pub(crate) async fn run_with_timeout(timer: BoxFuture<'_, ()>, case: CaseRun) -> Verdict {
     match either(case, timer).await {
         Either::Left(verdict) => verdict,
         Either::Right(()) => Err(Broken {
