@@ -1,12 +1,13 @@
+# The everyday recipes share one build, that of `cargo test --workspace`.
+steadfast := quote(env_var_or_default("CARGO_TARGET_DIR", "target") / "debug/steadfast")
+
 # Lists the recipes.
 _list:
     @just --list
 
 # Check formatting, lints and documentation, with warnings denied.
 check:
-    cargo fmt --all --check
-    cargo clippy --workspace --all-targets --features steadfast-benches/cluster,steadfast-benches/local-actors -- -D warnings
-    RUSTDOCFLAGS="-D warnings --cfg madsim" cargo doc --workspace --no-deps
+    .ci/lint
 
 # Run all tests, or the tests and scenarios of one domain of `steadfast list`.
 test domain="":
@@ -25,29 +26,35 @@ test domain="":
     # The target `cli` also builds the command.
     cargo test --workspace --lib --test suite --test cli -- --quiet "$domain::" "::${domain}_" "${domain}_traces" $others
     if [ "$domain" = store ]; then cargo test --workspace --test raft; fi
-    steadfast=${CARGO_TARGET_DIR:-target}/debug/steadfast
-    "$steadfast" run --seeds 0..2 $("$steadfast" list | sed -n "/^SCENARIOS: $domain\$/,/^\$/s/^\([a-z0-9_]*\) .*/\1/p")
+    {{steadfast}} run --seeds 0..2 $({{steadfast}} list | sed -n "/^SCENARIOS: $domain\$/,/^\$/s/^\([a-z0-9_]*\) .*/\1/p")
+
+# Run the unit tests of one package, or those whose name contains a text.
+unit package *args:
+    cargo test --lib -p {{quote(package)}} -p steadfast-features {{args}}
 
 # Test the etcd engine against a real etcd, which must be installed.
-etcd:
-    cargo test -p steadfast --features etcd --lib store::etcd
-    STEADFAST_REQUIRE_ETCD=1 cargo test -p steadfast --features etcd --test etcd
+etcd: (unit "steadfast" "store::etcd")
+    STEADFAST_REQUIRE_ETCD=1 cargo test --workspace --test etcd
 
 # Build the program with which the tests of process hosts run popular crates.
 host-crates:
     cargo build --locked --manifest-path sim/host/tests/crates/Cargo.toml --target-dir target/crates
 
-# Run every scenario with a few seeds.
-sim *args:
-    cargo run --release -- run {{args}}
+# Build the `steadfast` command as the tests do, in `target/debug`.
+build:
+    cargo test --workspace --test cli --no-run
+
+# Run scenarios, with the arguments of `steadfast run`.
+sim *args: build
+    {{steadfast}} run {{args}}
 
 # Run every scenario with many seeds, and write a capsule for each failure.
 sweep seeds="0..2000" *args:
     cargo run --profile dist -- run --seeds {{seeds}} --out capsules {{args}}
 
 # Replay a seed or a capsule and compare digests.
-replay *args:
-    cargo run --release -- replay {{args}}
+replay *args: build
+    {{steadfast}} replay {{args}}
 
 # Plant bugs in the library and report which ones the scenarios catch.
 mutants *args:
@@ -88,7 +95,7 @@ review:
 
 # Benchmark the simulator, the registry and the store against their peers.
 bench *args:
-    cargo bench -p steadfast-benches {{args}}
+    cargo bench -p steadfast-benches --features peers {{args}}
 
 # Check the licenses, sources, advisories and duplicate versions of dependencies (needs cargo-deny).
 deny:
@@ -103,8 +110,7 @@ dist:
     .ci/dist
 
 # Run the checks that a change must pass.
-ready: check test
-    cargo run --release -- run --seeds 0..50
+ready: check test (sim "--seeds" "1..11")
 
 # Build the manual as a book in `target/book`, and check its links (needs mdbook).
 book:

@@ -16,6 +16,15 @@ jobs:
       - uses: actions/checkout@v4
       - uses: EmbarkStudios/cargo-deny-action@v2
 
+  # A new version of a dependency can make a user's project compile the library twice.
+  features:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo update
+      - run: cargo test --workspace --test features project_of_the_readme
+
   # `merge` accepts only the journals of one executable, and only that one replays the capsules exactly.
   build:
     runs-on: ubuntu-latest

@@ -12,7 +12,7 @@ if [ -z "$steadfast" ]; then
     rm -rf "$out/source" && mkdir "$out/source"
     git ls-files -z | xargs -0 tar -c | tar -x -m -C "$out/source"
     cat tests/mutants/*.patch | patch -s -p1 -d "$out/source"
-    (cd "$out/source" && cargo build --bin steadfast --target-dir "$out/build")
+    (cd "$out/source" && cargo build --profile test --bin steadfast --target-dir "$out/build")
     steadfast=$out/build/debug/steadfast
 fi
 

@@ -1,8 +1,7 @@
 //! For every scenario and specimen, a seed produces the same run alone and in a two-job
 //! batch in another process. Every scenario must also pass that run.
 //!
-//! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
-//! with two jobs. Unless `STEADFAST_ALL_SEEDS` is set, every scenario runs in the batch, but
+//! Unless `STEADFAST_ALL_SEEDS` is set, every scenario runs in the batch, but
 //! only the first few scenarios and specimens are compared.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]

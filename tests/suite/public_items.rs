@@ -607,6 +607,6 @@ fn public_items_match_the_list() {
     assert!(
         changes.is_empty(),
         "\n{changes}\nExisting programs must still compile. If they do, update the list:\n  \
-         {UPDATE}=1 cargo test -p steadfast-tests --test suite public_items\n"
+         {UPDATE}=1 cargo test --workspace --test suite public_items\n"
     );
 }
