@@ -6,6 +6,8 @@ use std::sync::Arc;
 use steadfast_cli::__private::{Builtins, command_line_with};
 use steadfast_cli::{CaughtBy, Specimen};
 use steadfast_sim::Scenario;
+use steadfast_sim::check::Checker as _;
+use steadfast_sim::check::builtin::{ErrorAccounting, Orphans};
 
 use crate::catalogue;
 use crate::common::Uniform;
@@ -42,6 +44,23 @@ const DOMAINS: [(&str, &str); 7] = [
     ),
 ];
 
+/// The scenarios of `run --quick`: one or two from each domain, which have faults and are short
+/// even without optimization.
+const QUICK: [&str; 12] = [
+    "supervisors",
+    "tasks",
+    "remote_messaging",
+    "cluster_supervisor",
+    "membership",
+    "registry_migration",
+    "registry_split",
+    "store_registers",
+    "store_disk_loss",
+    "locks",
+    "node_crash",
+    "journal",
+];
+
 /// Runs the `steadfast` command with the given scenarios and specimens, whose names must be
 /// unique. Parses the process's arguments, executes the subcommand and returns its exit
 /// code.
@@ -59,6 +78,8 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
         iterator_source,
         uniform: |scenario| Arc::new(Uniform(scenario)),
         favoured: Some("whole_system"),
+        is_quick: |name| QUICK.contains(&name) || !is_in_catalogue(name),
+        checks_guarantees,
         is_slow_build: !matches!(env!("STEADFAST_OPT_LEVEL"), "2" | "3"),
     };
     command_line_with(scenarios, specimens, builtins)
@@ -85,9 +106,22 @@ fn domain(name: &str) -> Option<&'static str> {
     found.map(|(domain, _)| domain)
 }
 
+fn is_in_catalogue(name: &str) -> bool {
+    catalogue().iter().any(|scenario| scenario.name() == name)
+}
+
+/// Returns whether a built-in scenario has the checkers of both guarantees. Any other scenario may
+/// run programs whose tasks and errors these checkers do not see.
+fn checks_guarantees(scenario: &dyn Scenario) -> bool {
+    let has = |name| scenario.checkers().iter().any(|it| it.name() == name);
+    is_in_catalogue(scenario.name())
+        && has(Orphans::new().name())
+        && has(ErrorAccounting::new().name())
+}
+
 /// Returns the Rust expression for the built-in list that contains the scenario, if any.
 fn iterator_source(name: &str) -> Option<&'static str> {
-    if catalogue().iter().any(|scenario| scenario.name() == name) {
+    if is_in_catalogue(name) {
         Some("steadfast_scenarios::catalogue().into_iter()")
     } else if specimens()
         .iter()
@@ -102,19 +136,6 @@ fn iterator_source(name: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_built_in_scenario_and_specimen_has_a_domain() {
-        let scenarios = catalogue().into_iter().map(|scenario| scenario.name());
-        let mut missing: Vec<_> = scenarios.filter(|name| domain(name).is_none()).collect();
-        for specimen in specimens() {
-            let name = specimen.scenario.name();
-            if domain_of(name, Some(specimen.caught_by)).is_none() {
-                missing.push(name);
-            }
-        }
-        assert!(missing.is_empty(), "add these to DOMAINS: {missing:?}");
-    }
 
     #[test]
     fn domain_matches_only_whole_words() {

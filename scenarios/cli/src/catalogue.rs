@@ -32,6 +32,10 @@ pub struct Builtins {
     pub uniform: fn(Arc<dyn Scenario>) -> Arc<dyn Scenario>,
     /// The scenario that finds the most bugs, and so gets the most runs of a timed sweep.
     pub favoured: Option<&'static str>,
+    /// Returns whether `--quick` selects the scenario of this name.
+    pub is_quick: fn(&str) -> bool,
+    /// Returns whether a scenario is known to check all its tasks for orphans, and all its errors.
+    pub checks_guarantees: fn(&dyn Scenario) -> bool,
     /// Whether the scenarios were built without the optimizations of the profile `dist`.
     pub is_slow_build: bool,
 }
@@ -45,6 +49,8 @@ impl Default for Builtins {
             iterator_source: |_| None,
             uniform: |scenario| scenario,
             favoured: None,
+            is_quick: |_| true,
+            checks_guarantees: |_| false,
             is_slow_build: false,
         }
     }
@@ -103,7 +109,7 @@ impl Catalogue {
         &self,
         names: &[String],
         command: &str,
-        filter: fn(&Entry) -> bool,
+        filter: impl Fn(&Entry) -> bool,
     ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
         if names.is_empty() {
             let all = self.iter().filter(|entry| filter(entry));

@@ -37,6 +37,13 @@ fn list_groups_by_domain_and_prints_standard_checker_names() {
     text.assert_stdout_contains("SCENARIOS: supervision\n");
     text.assert_stdout_contains("\nSPECIMENS (known-bad): store ");
     text.assert_stdout_contains(" error accounting ");
+    for section in text.stdout.split("\n\n") {
+        for heading in ["SCENARIOS", "SPECIMENS (known-bad)"] {
+            let rest = section.strip_prefix(heading);
+            let has_domain = rest.is_none_or(|rest| rest.starts_with(':'));
+            assert!(has_domain, "add these to DOMAINS:\n{section}");
+        }
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ const LINES_MAX: usize = 40;
 #[test]
 fn passing_sweep_writes_no_files() {
     let steadfast = Steadfast::new();
-    let output = steadfast.run("run storm_one_for_all journal locks --seeds 0..4");
+    let output = steadfast.run("run storm_one_for_all journal --seeds 0..4");
     assert_eq!(output.code, 0, "{output:?}");
     output.assert_stdout_contains("\npassed\n");
     assert!(output.stderr.is_empty(), "{output:?}");
@@ -29,28 +29,38 @@ fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
 }
 
 #[test]
-fn many_scenarios_are_summarized_by_domain_unless_verbose() {
+fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
     let steadfast = Steadfast::new();
-    let line = "run journal adapter_model crdt_model status_model state_machine_model \
-        membership_model registry_race failure_model mailbox_model boot_model storm_one_for_all \
-        --seeds 0..1";
-    let summary = steadfast.run(line).stdout;
-    let domains = "DOMAIN supervision membership registry store coordination runtime all";
+    let summary = steadfast.run("run --quick").stdout;
+    let domains = "DOMAIN supervision cluster membership registry store coordination runtime all";
     assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
-    let supervision = summary.lines().nth(1).unwrap().split_whitespace();
-    assert_eq!(
-        supervision.take(3).collect::<Vec<_>>(),
-        ["supervision", "4", "4"]
-    );
-    let verbose = steadfast.run(&format!("{line} --verbose")).stdout;
-    for row in ["\nmailbox_model ", "\nFAULT ", "\ncrash "] {
+    let rows = summary.lines().skip(1).take(7);
+    let rows: Vec<Vec<_>> = rows.map(|row| row.split_whitespace().collect()).collect();
+    assert_eq!(rows[0][..3], ["supervision", "2", "6"]);
+    assert!(rows.iter().all(|row| row[3] != "0"), "{summary}");
+    let verdict = "no swallowed error: checked in 36 of 36 runs\npassed\n";
+    assert!(summary.contains(verdict), "{summary}");
+    let verbose = steadfast.run("run --quick --verbose --seeds 0").stdout;
+    for row in ["\njournal ", "\nFAULT ", "\ncrash ", "held in no run"] {
         assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
     }
-    let few = steadfast.run("run journal crdt_model --seeds 0..1").stdout;
+}
+
+#[test]
+fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
+    let steadfast = Steadfast::new();
+    // This model loses failures on purpose, and so has no error accounting.
+    let few = steadfast
+        .run("run journal failure_model --seeds 0..1")
+        .stdout;
     assert_eq!(
         rows_on_one_screen(&few),
-        ["SCENARIO", "journal", "crdt_model", "all"]
+        ["SCENARIO", "journal", "failure_model", "all"]
     );
+    assert!(few.contains("checked in 1 of 2 runs"), "{few}");
+    let failed = steadfast.run("run journal unsupervised_spawn --seeds 0..3 --shrink 0");
+    assert_eq!(failed.code, 10, "{failed:?}");
+    assert!(!failed.stdout.contains("checked in"), "{failed:?}");
 }
 
 #[test]
@@ -72,7 +82,7 @@ fn suggested_command_prints_a_failure_report() {
 #[test]
 fn sweep_digest_is_independent_of_the_number_of_jobs() {
     let steadfast = Steadfast::new();
-    // A few fast scenarios; `.ci/run` compares all, in the release build.
+    // A few fast scenarios; `tests/suite/determinism.rs` compares all.
     let run = |how: &str| {
         let scenarios = "storm_one_for_all journal registry_race registry_split";
         steadfast.json(&format!("run {scenarios} --format json {how}"))
@@ -92,7 +102,11 @@ fn sweep_digest_is_independent_of_the_number_of_jobs() {
 #[test]
 fn most_severe_outcome_determines_the_exit_code() {
     let steadfast = Steadfast::new();
-    let code = |line: &str| steadfast.run(&format!("run {line} --seeds 0..12")).code;
+    let code = |line: &str| {
+        steadfast
+            .run(&format!("run {line} --seeds 0..12 --shrink 0"))
+            .code
+    };
     assert_eq!(code("unsupervised_spawn"), 10);
     assert_eq!(code("wait_without_limit"), 11);
     assert_eq!(code("panic_at_boot"), 13);

@@ -40,6 +40,10 @@ pub(crate) struct SummaryOptions {
     pub(crate) error: Option<ExitCode>,
     /// The reachability assertions that held in no run.
     pub(crate) never_held: Vec<String>,
+    /// Whether the text omits those assertions, because the sweep is too short to reach them.
+    pub(crate) hides_assertions: bool,
+    /// Number of runs that were checked for both orphaned tasks and swallowed errors.
+    pub(crate) guarantee_runs: u64,
     /// Whether to print a row for every scenario and fault.
     pub(crate) verbose: bool,
 }
@@ -285,7 +289,7 @@ impl Summary {
             output.line("");
             self.write_failures(output);
         }
-        if !self.assertions_never_held.is_empty() {
+        if !self.assertions_never_held.is_empty() && !self.options.hides_assertions {
             output.line("");
             output.line("Reachability assertions that held in no run:");
             for name in &self.assertions_never_held {
@@ -310,6 +314,13 @@ impl Summary {
             rate(self.simulated_per_wall_second),
         ));
         output.line(format!("digest of all runs: {}", self.digest));
+        if self.options.guarantee_runs > 0 && self.worst() == ExitCode::Passed {
+            output.line(format!(
+                "no orphaned task and no swallowed error: checked in {} of {}",
+                with_separators(self.options.guarantee_runs),
+                pluralize(self.total.runs, "run"),
+            ));
+        }
         if let Some(shortfall) = self.shortfall() {
             output.line(shortfall);
         }

@@ -41,6 +41,10 @@ pub(crate) struct RunArguments {
     /// [default: 0..1000].
     #[arg(help_heading = RUNS, long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
+    /// Run a smoke test: by default, seeds 0..3, and of the built-in scenarios only a few from
+    /// each domain. Only --verbose lists the reachability assertions that it misses.
+    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "world", "time", "require_assertions"])]
+    pub(crate) quick: bool,
     /// Use the seed range that is unique to this date. --seeds is then relative to the
     /// start of that range.
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
@@ -131,7 +135,7 @@ impl RunArguments {
             if self.scenarios.is_empty() {
                 self.scenarios = config.scenarios.unwrap_or_default();
             }
-            if self.time.is_none() && self.world.world() == World::Simulated {
+            if self.time.is_none() && !self.quick && self.world.world() == World::Simulated {
                 self.seeds = self.seeds.or(config.seeds);
             }
             self.shrink = self.shrink.or(config.shrink);

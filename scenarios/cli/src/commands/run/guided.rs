@@ -98,6 +98,7 @@ pub(super) fn run_guided(
         error: error.map(|error| error.code),
         never_held,
         verbose: arguments.verbose,
+        ..SummaryOptions::default()
     };
     let explored = BTreeMap::from_iter(names.iter().map(ToString::to_string).zip(explored));
     let summary = Summary::new(total, options).with_explored(explored.clone());

@@ -1,18 +1,26 @@
 //! Suggestions that follow a sweep in which every run passed.
 
+use super::arguments::RunArguments;
 use crate::catalogue::Catalogue;
 use crate::output::Output;
 use crate::output::table::Table;
 use crate::shell::program;
 
 /// Prints the suggestions for a sweep of scenarios.
-pub(super) fn after_sweep(catalogue: &Catalogue, verbose: bool, output: &mut Output) {
+pub(super) fn after_sweep(catalogue: &Catalogue, arguments: &RunArguments, output: &mut Output) {
     let specimens = catalogue.iter().filter(|entry| entry.is_specimen());
     let names = specimens.map(|specimen| specimen.scenario.name());
     let example = names.min_by_key(|name| Some(*name) != catalogue.builtins.example_specimen);
     let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));
-    let seeds = ("run more seeds", "use --seeds A..B or --for 10m".to_owned());
-    write(example.into_iter().chain([seeds]), verbose, output);
+    let more = if arguments.quick {
+        (
+            "run a full sweep",
+            "omit --quick, in an optimized build".to_owned(),
+        )
+    } else {
+        ("run more seeds", "use --seeds A..B or --for 10m".to_owned())
+    };
+    write(example.into_iter().chain([more]), arguments.verbose, output);
 }
 
 /// Prints the suggestions for `--specimens`. `example` is a specimen and a seed that fails.

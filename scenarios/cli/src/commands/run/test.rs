@@ -22,11 +22,12 @@ pub(super) const SEEDS: u64 = 20;
 pub(super) const SHRINK: Duration = Duration::from_secs(60);
 
 /// The arguments of `run` that apply only to scenarios.
-const UNSUPPORTED: [&str; 8] = [
+const UNSUPPORTED: [&str; 9] = [
     "compare",
     "guided",
     "namespace",
     "nodes",
+    "quick",
     "searches",
     "specimens",
     "until_stable",
@@ -73,7 +74,7 @@ pub(super) fn run(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    if arguments.scenarios.len() > 1 || !arguments.is_plain_sweep() {
+    if arguments.scenarios.len() > 1 || arguments.quick || !arguments.is_plain_sweep() {
         return Err(CommandError::usage(
             "a test file runs alone, as a sweep over seeds",
             "see `test --help` for its options",
