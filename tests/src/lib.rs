@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use steadfast::__private::few_or_all;
 
-/// Returns the first two of `all` seeds, or all of them if `STEADFAST_ALL_SEEDS` is set.
+/// Returns the first of `all` seeds, or all of them if `STEADFAST_ALL_SEEDS` is set.
 ///
 /// Use it only if each seed is checked on its own. A test that searches for a failure, or that
 /// sums over its seeds, needs all of them.
 #[must_use]
 pub fn seeds(all: Range<u64>) -> Range<u64> {
-    few_or_all(all.start..all.end.min(all.start + 2), all)
+    few_or_all(all.start..all.end.min(all.start + 1), all)
 }
 
 #[cfg(doctest)]

@@ -14,10 +14,10 @@ fn own_scenarios(line: &str) -> CommandOutput {
 
 #[test]
 fn deterministic_scenarios_pass() {
-    let output = Steadfast::new().run("selftest boot locks --seeds 0..2");
+    let output = Steadfast::new().run("selftest boot journal --seeds 0..2");
     assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
     let expected = "boot: 2 seeds, deterministic across two processes\n\
-                    locks: 2 seeds, deterministic across two processes\n";
+                    journal: 2 seeds, deterministic across two processes\n";
     assert_eq!(output.stdout, expected);
     assert_eq!(Steadfast::new().run("selftest boat").code, 2);
 }

@@ -196,7 +196,8 @@ fn time_limited_sweep_equals_a_sweep_of_fewer_seeds() {
 #[test]
 fn time_limited_sweep_favours_whole_system_unless_it_has_seeds() {
     let steadfast = Steadfast::new();
-    let line = "run journal whole_system --for 1ms --format json --journal";
+    // The slow run of the first seed is in another shard.
+    let line = "run journal whole_system --for 1ms --shard 1/2 --jobs 1 --journal";
     let header = |name: &str| steadfast.read(name).lines().next().unwrap().to_owned();
     steadfast.run(&format!("{line} weighted"));
     let weight = r#""weight":{"scenario":1,"factor":17}"#;
@@ -227,7 +228,7 @@ fn time_limited_shards_are_merged_although_they_end_at_different_seeds() {
 fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
     let steadfast = Steadfast::new();
     // One run cannot reach every fence of the store.
-    let output = steadfast.run("run whole_system --seeds 1 --require-assertions");
+    let output = steadfast.run("run lock_model --seeds 1 --require-assertions");
     assert_eq!(output.code, 14, "{output:?}");
     output.assert_stderr_contains("held in no run");
     assert_eq!(
@@ -241,8 +242,8 @@ fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
 #[test]
 fn assertions_are_required_of_resumed_and_merged_journals() {
     let steadfast = Steadfast::new();
-    // The first shard has the run of `whole_system`, and the second that of `journal`.
-    let line = "run whole_system journal --seeds 1 --format json";
+    // The first shard has the run of `lock_model`, and the second that of `journal`.
+    let line = "run lock_model journal --seeds 1 --format json";
     let first = format!("{line} --shard 1/2 --journal 1.j");
     let never_held = steadfast.json(&first)["assertions_never_held"].clone();
     assert!(never_held.is_array());

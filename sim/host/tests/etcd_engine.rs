@@ -1,6 +1,6 @@
 //! Steadfast's etcd engine against three real etcd members, under crashes, partitions and pauses.
 //!
-//! Run it with `cargo test --workspace --features steadfast/etcd --test etcd_engine`.
+//! Run it with `cargo test --workspace --test etcd_engine`.
 //! `STEADFAST_ALL_SEEDS=100..200` selects other seeds.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
-use steadfast::__private::seeds_or;
+use steadfast::__private::{few_or_all, seeds_or};
 use steadfast::System;
 use steadfast::coordination::{Mutex, SessionOptions};
 use steadfast::runtime::NodeId;
@@ -287,7 +287,7 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         return std::io::stderr().write_all(notice.as_bytes()).unwrap();
     }
     let mut test = steadfast_sim::test("etcd_engine")
-        .seeds(seeds_or(0..2))
+        .seeds(seeds_or(0..few_or_all(1, 2)))
         .shrink(Duration::ZERO);
     for name in MEMBERS {
         test = test.process_host(name, member.clone());

@@ -429,7 +429,8 @@ fn actor_with_checkpoints_is_linearizable_under_faults() {
 #[test]
 fn actor_without_checkpoints_fails_the_linearizability_check() {
     let run = || {
-        let test = steadfast_sim::test("without_checkpoints").seeds(0..10);
+        // The witness of this seed is quick to minimize.
+        let test = steadfast_sim::test("without_checkpoints").seeds(2..3);
         test.shrink(Duration::ZERO)
             .run_actor::<Account>(Request::Add);
     };

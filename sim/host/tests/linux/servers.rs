@@ -141,13 +141,14 @@ fn etcd_client() -> Checked {
 }
 
 #[test]
-fn redis_keeps_acknowledged_writes() {
+fn redis_is_deterministic_and_keeps_acknowledged_writes() {
     // On a fast disk, hardly any crash falls between a write and its sync.
     let slow_disk = ExtendedFault::DiskThroughput {
         bytes_per_second: 100_000,
     };
     if let Some(test) = crashing(servers::redis(), redis_client) {
-        test.inject(slow_disk, "server", Duration::ZERO..4 * SECOND)
+        deterministic(test)
+            .inject(slow_disk, "server", Duration::ZERO..4 * SECOND)
             .run_programs();
     }
 }
@@ -168,9 +169,9 @@ fn redis_loses_writes_if_it_syncs_every_second() {
 }
 
 #[test]
-fn postgres_keeps_acknowledged_writes() {
+fn postgres_is_deterministic_and_keeps_acknowledged_writes() {
     if let Some(test) = crashing(servers::postgres(), postgres_client) {
-        test.run_programs();
+        deterministic(test).run_programs();
     }
 }
 
@@ -184,20 +185,8 @@ fn postgres_loses_writes_without_synchronous_commit() {
 }
 
 #[test]
-fn etcd_keeps_acknowledged_writes() {
+fn etcd_is_deterministic_and_keeps_acknowledged_writes() {
     if let Some(test) = crashing(servers::etcd(), etcd_client) {
-        test.run_programs();
-    }
-}
-
-#[test]
-fn servers_are_deterministic() {
-    let tests = [
-        crashing(servers::redis(), redis_client),
-        crashing(servers::postgres(), postgres_client),
-        crashing(servers::etcd(), etcd_client),
-    ];
-    for test in tests.into_iter().flatten() {
-        deterministic(test).seeds(seeds(1)).run_programs();
+        deterministic(test).run_programs();
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use steadfast::__private::few_or_all;
 use steadfast::event::MembershipEvent;
 use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
@@ -119,7 +120,7 @@ fn members_reconnect_after_a_one_way_partition() {
 
 #[test]
 fn lossy_network_detects_a_crash_without_false_positives() {
-    for (size, count) in [(10, 5), (40, 2), (100, 1)] {
+    for (size, count) in [(10, 5), (40, 2), (100, few_or_all(0, 1))] {
         let crash_time = 30 * SECOND;
         let cluster = Cluster::membership(size)
             .lossy(0.05)

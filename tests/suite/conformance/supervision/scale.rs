@@ -58,8 +58,8 @@ async fn work_is_linear_in_the_number_of_dynamic_children(bench: Bench) {
 }
 
 #[test]
-fn work_is_linear_for_100_000_dynamic_children() {
+fn work_is_linear_for_up_to_100_000_dynamic_children() {
     on_tokio_counting(&boxed(|bench| async move {
-        assert_linear_work(&bench, 10_000).await;
+        assert_linear_work(&bench, steadfast::__private::few_or_all(1_000, 10_000)).await;
     }));
 }

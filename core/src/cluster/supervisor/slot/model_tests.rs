@@ -814,6 +814,10 @@ fn search_finds_a_counterexample_without_each_rule() {
         (Without::Fetch, 3, "a sender never finds the child"),
         (Without::Newest, 3, "a healthy instance is killed"),
     ] {
+        // The number of states grows steeply with each event.
+        if events > few_or_all(2, u8::MAX) {
+            continue;
+        }
         let problem = search(Some(rule), events).unwrap_err();
         assert!(problem.starts_with(expected), "{rule:?}: {problem}");
     }

@@ -14,6 +14,9 @@ use steadfast_sim::{NodeId, Test, TestError, test};
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
+/// A seed in which a commit takes effect without a response.
+const FAILING_SEED: u64 = 14;
+
 /// Makes each deposit once, and checks the balance after each.
 #[tokio::main(flavor = "current_thread")]
 async fn customer() -> Result<(), TestError> {
@@ -78,8 +81,7 @@ fn retry_of_an_unknown_commit_deposits_twice() {
         return skip("the replay needs the `personality` system call, but `setarch -R` fails");
     }
 
-    // The search starts at a seed that fails.
-    let report = failure(test.seeds(14..100).shrink(10 * SECOND));
+    let report = failure(test.seeds(FAILING_SEED..100).shrink(10 * SECOND));
     assert!(report.contains("deposits made a balance of"), "{report}");
 
     let capsule = report
@@ -101,6 +103,6 @@ fn retry_of_an_unknown_commit_deposits_twice() {
 #[test]
 fn idempotent_retry_deposits_once() {
     if let Some(test) = bank(&["--idempotent"]) {
-        test.seeds(0..3).run_programs();
+        test.seeds(FAILING_SEED..FAILING_SEED + 2).run_programs();
     }
 }

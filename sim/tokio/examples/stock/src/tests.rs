@@ -103,7 +103,10 @@ fn assert_detected(name: &'static str, fixes: Fixes) {
     let capsule = std::fs::read_to_string(capsule).expect("the file can be read");
     let replay = catch_unwind(|| {
         let service = service(name, fixes).seeds(0..1);
-        service.replay(&capsule).run_programs();
+        service
+            .shrink(Duration::ZERO)
+            .replay(&capsule)
+            .run_programs();
     });
     let again = replay.expect_err("it fails again").downcast::<String>();
     assert!(
