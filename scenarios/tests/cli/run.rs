@@ -31,6 +31,7 @@ fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
 #[test]
 fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
     let steadfast = Steadfast::new();
+    steadfast.write("steadfast.toml", "scenarios = ['journal']\nseeds = '0..1'");
     let summary = steadfast.run("run --quick").stdout;
     let domains = "DOMAIN supervision cluster membership registry store coordination runtime all";
     assert_eq!(rows_on_one_screen(&summary).join(" "), domains);

@@ -42,7 +42,8 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RUNS, long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
     /// Run a smoke test: by default, seeds 0..3, and of the built-in scenarios only a few from
-    /// each domain. Only --verbose lists the reachability assertions that it misses.
+    /// each domain. This overrides the scenarios and seeds of steadfast.toml. Only --verbose lists
+    /// the reachability assertions that the runs miss.
     #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "world", "time", "require_assertions"])]
     pub(crate) quick: bool,
     /// Use the seed range that is unique to this date. --seeds is then relative to the
@@ -132,7 +133,7 @@ impl RunArguments {
         self.watchdog = self.watchdog.or(config.watchdog);
         // These settings do not apply to specimens, whose names and seed ranges differ.
         if !self.specimens {
-            if self.scenarios.is_empty() {
+            if self.scenarios.is_empty() && !self.quick {
                 self.scenarios = config.scenarios.unwrap_or_default();
             }
             if self.time.is_none() && !self.quick && self.world.world() == World::Simulated {
