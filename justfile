@@ -110,7 +110,7 @@ dist:
     .ci/dist
 
 # Run the checks that a change must pass.
-ready: check test (sim "--seeds" "1..11")
+ready: check test (sim "--seeds" "2..12")
 
 # Build the manual as a book in `target/book`, and check its links (needs mdbook).
 book:

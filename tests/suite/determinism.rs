@@ -17,8 +17,10 @@ use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
 use steadfast_sim::{Outcome, Scenario};
 
-/// Number of seeds per scenario and specimen.
-const SEEDS: u64 = 1;
+/// Returns the number of seeds per scenario and specimen.
+fn seed_count() -> u64 {
+    few_or_all(1, 2)
+}
 
 /// A scenario's name, a seed, the digest and the key of the outcome.
 type RunSummary = (String, u64, Digest, String);
@@ -39,7 +41,7 @@ fn run_separately(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> 
         assert_eq!(separation, Separation::Process);
         let mut runs = Vec::new();
         for scenario in compared(scenarios()) {
-            for seed in 0..SEEDS {
+            for seed in 0..seed_count() {
                 let source = Source::Seed(seed);
                 let planned = run_isolated(&*scenario, source, Keep::Report, watchdog()).unwrap();
                 let report = planned.run.report;
@@ -65,7 +67,7 @@ fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec
             runs.push((name, result.seed, report.digest, report.outcome.key()));
             ControlFlow::Continue(())
         };
-        let seeds = Seeds::new(0..SEEDS).unwrap();
+        let seeds = Seeds::new(0..seed_count()).unwrap();
         sweep.run(seeds, |_| (), record).unwrap();
         runs
     })
@@ -77,10 +79,10 @@ fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     let expected = run_separately(scenarios);
     assert_eq!(
         expected.len() as u64,
-        compared(scenarios()).len() as u64 * SEEDS
+        compared(scenarios()).len() as u64 * seed_count()
     );
     let swept = run_in_a_sweep(scenarios, 2);
-    assert_eq!(swept.len() as u64, scenarios().len() as u64 * SEEDS);
+    assert_eq!(swept.len() as u64, scenarios().len() as u64 * seed_count());
     assert_eq!(
         swept[..expected.len()],
         expected,
