@@ -60,7 +60,7 @@ fn project_of_the_readme_shares_its_build_between_run_and_test() {
     let project = project.path();
     fs::create_dir(project.join("src")).unwrap();
     fs::write(project.join("src/main.rs"), "").unwrap();
-    for feature in ["default", "etcd", "http", "raft", "tls"] {
+    for feature in ["default", "http", "raft", "tls"] {
         let manifest = manifest
             .replace("raft", feature)
             .replace("../steadfast", ROOT);

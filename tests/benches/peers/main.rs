@@ -3,7 +3,7 @@
 //! Prints the throughput of our network, of bare madsim and of turmoil, the cost of
 //! a process per seed, the resident memory over 10,000 seeds, how fast a replicated store is
 //! simulated, and the throughput of streams. A word given to `cargo bench -p
-//! steadfast-benches --bench peers -- WORD` picks one of `throughput`, `isolation`, `memory`,
+//! steadfast-benches -F peers --bench peers -- WORD` picks one of `throughput`, `isolation`, `memory`,
 //! `group` and `streams`.
 //!
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and

@@ -3,7 +3,7 @@
 //!
 //! Prints lookup cost by number of names and threads, the time and memory of a
 //! registration, the cost of mass exits, and how long queries delay writes.
-//! `cargo bench -p steadfast-benches --bench registry -- WORD` selects one of `lookup`,
+//! `just bench --bench registry -- WORD` selects one of `lookup`,
 //! `change`, `resident`, `death` and `query`; `large` adds 10 million names to `lookup`.
 //!
 //! It measures CPU time per thread, so other load has little effect.
