@@ -44,7 +44,8 @@ fn payments(gateway_arguments: &[&str]) -> Test {
     let gateway = Process::new(payments::run).args(gateway_arguments);
     let faults = Swarm::of(&[FaultKind::Crash, FaultKind::Cut, FaultKind::Pause]);
     test("payments")
-        .seeds(0..10)
+        // About one seed in ten finds the bug. The build determines which.
+        .seeds(0..40)
         .duration(30 * SECOND)
         .process_host("ledger", Process::new(payments::run).args(["ledger"]))
         .process_host("gateway", gateway.env("LEDGER_URL", "http://ledger:8080"))
