@@ -196,8 +196,7 @@ fn time_limited_sweep_equals_a_sweep_of_fewer_seeds() {
 #[test]
 fn time_limited_sweep_favours_whole_system_unless_it_has_seeds() {
     let steadfast = Steadfast::new();
-    // The slow run of the first seed is in another shard.
-    let line = "run journal whole_system --for 1ms --shard 1/2 --jobs 1 --journal";
+    let line = "run journal whole_system --for 1ms --format json --journal";
     let header = |name: &str| steadfast.read(name).lines().next().unwrap().to_owned();
     steadfast.run(&format!("{line} weighted"));
     let weight = r#""weight":{"scenario":1,"factor":17}"#;

@@ -78,10 +78,9 @@ fn unique_writes_are_linearized_for_any_number_of_clients() {
 
 /// The last of thousands of responses reports no value, which any earlier put contradicts.
 #[test]
-fn wrong_read_after_many_operations_has_minimal_witness() {
-    let operations = steadfast::__private::few_or_all(1_000, 5_000);
+fn wrong_read_after_thousands_of_operations_has_minimal_witness() {
     for clients in [3, 50] {
-        let mut history = texts(operations, clients);
+        let mut history = texts(5_000, clients);
         let reader = Label::from("reader");
         let (invoked, ended) = (Moment::at(1_000_000), Moment::at(1_000_001));
         history
@@ -94,7 +93,7 @@ fn wrong_read_after_many_operations_has_minimal_witness() {
         assert!(witness.minimal && witness.facts_count == 2, "{witness}");
         assert!(witness.facts[0].call.starts_with("put "), "{witness}");
     }
-    let history = with_a_wrong_read(registers(operations, 50, 5, 0), 1_000_000, Value::Int(-1));
+    let history = with_a_wrong_read(registers(5_000, 50, 5, 0), 1_000_000, Value::Int(-1));
     let witness = witness_of(check(&Register, &history, Bounds::default()));
     assert_eq!(witness.culprit.process, "reader");
     assert!(witness.minimal && witness.facts_count <= 2, "{witness}");
