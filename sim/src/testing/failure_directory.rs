@@ -211,13 +211,38 @@ impl Write for LimitedWriter {
 /// Returns the entries of a directory, excluding the newest `kept`, logs and the marker file.
 fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
     let mut entries = Vec::new();
-    for entry in fs::read_dir(directory)? {
+    for entry in unless_removed(fs::read_dir(directory))?
+        .into_iter()
+        .flatten()
+    {
         let entry = entry?;
-        if entry.file_name() != MARKER && entry.path().extension() != Some(LOGS.as_ref()) {
-            entries.push((entry.metadata()?.modified()?, entry.path()));
+        if entry.file_name() != MARKER
+            && entry.path().extension() != Some(LOGS.as_ref())
+            && let Some(metadata) = unless_removed(entry.metadata())?
+        {
+            entries.push((metadata.modified()?, entry.path()));
         }
     }
     entries.compact_sort();
     entries.truncate(entries.len().saturating_sub(kept));
     Ok(entries.into_iter().map(|(_, path)| path).collect())
+}
+
+/// Returns `None` for a missing file. Tests that fail at the same time remove the same old files.
+fn unless_removed<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_that_another_test_has_removed_has_no_entries() {
+        let root = tempfile::tempdir().unwrap();
+        assert!(oldest(&root.path().join("removed"), 0).unwrap().is_empty());
+    }
 }
