@@ -538,10 +538,12 @@ const BANS: &[Ban] = &[
             "core/src/cluster/remote_reply.rs",
             // The deadline of one call, while it is decoded.
             "core/src/cluster/messaging/caller.rs",
+            // A cache of facts about types, which are the same for all nodes.
+            "core/src/cluster/encoding/sites.rs",
             // The choice of one future to disable its timeout, during its poll.
             "core/src/store/raft/adapter/async_runtime.rs",
             // Tests whose `Deserialize` implementations need a context.
-            "core/src/actor/format/generated.rs",
+            "core/src/actor/format/generated/mod.rs",
             "core/src/actor/format/tests.rs",
         ],
         reason: "core has no global state",

@@ -10,7 +10,7 @@ use tracing::Level;
 use super::address::ActorError;
 use super::context::ActorContext;
 use super::definition::{Actor, ClusterActor};
-use crate::cluster::encoding::Draft;
+use crate::cluster::encoding::{Draft, SHIFTED, is_shifted};
 use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
 use crate::label::Label;
 use crate::process::Context;
@@ -85,6 +85,9 @@ pub(super) fn check_encoding<A: ClusterActor, T: Serialize + DeserializeOwned>(
             len_max: MESSAGE_LEN_MAX,
         };
         return unsendable::<A>(runtime, &too_large);
+    }
+    if bytes.as_ref().is_ok_and(|bytes| is_shifted(value, bytes)) {
+        return unsendable::<A>(runtime, &format_args!("`{}`: {SHIFTED}", type_name::<T>()));
     }
     // A skipped variant may be meant only for messages to the actor itself.
     if bytes != Err(postcard::Error::SerdeSerCustom) {

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::encoding::{SHIFTED, is_shifted};
 use super::error::Rejection;
 use super::remote_reply;
 use super::stack_guard::StackGuard;
@@ -46,6 +47,11 @@ pub enum Encoding {
     /// postcard, which identifies fields and variants by position. It is the fastest. The only
     /// compatible change is a new variant at the end of an enum. It does not support
     /// `serde_json::Value`, `tag`, `untagged`, `flatten` or `skip_serializing_if`.
+    ///
+    /// Variants with `skip` or `skip_deserializing` must be the last of their enum, and a field must
+    /// be skipped in both directions or in neither. The sender refuses a value that would otherwise
+    /// arrive as another one. It cannot check the value of a plain
+    /// [`Reply`](crate::process::Reply), only the replies of actors and tasks.
     #[default]
     Positional,
     /// MessagePack with the names of fields and variants, as for an actor's state. They can be
@@ -115,6 +121,18 @@ pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>,
     let bytes = bytes.map_err(Rejection::Unencodable)?;
     check_replies(found, replies)?;
     check_len(bytes.len())?;
+    Ok(bytes)
+}
+
+/// Like [`encode`], but fails if the bytes would decode to another value.
+pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+) -> Result<Vec<u8>, Rejection> {
+    let bytes = encode(value, replies)?;
+    if is_shifted(value, &bytes) {
+        return Err(Rejection::Unencodable(SHIFTED.into()));
+    }
     Ok(bytes)
 }
 

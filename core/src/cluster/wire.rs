@@ -27,7 +27,7 @@ pub(super) fn encode_message<M: Message>(
     let encoded = if const { M::ENCODING.is_named() } && encoding.is_named() {
         encode_named(message, replies)
     } else {
-        message::encode(message, replies)
+        message::encode_checked(message, replies)
     };
     encoded.map_err(|cause| explain(cause, M::__type_name(), encoding))
 }
@@ -38,12 +38,11 @@ pub(crate) fn encode_reply<M: Message, T: Serialize + DeserializeOwned>(
     encoding: Encoding,
 ) -> Result<Vec<u8>, Rejection> {
     let encoded = match encoding {
-        Encoding::Positional => message::encode(reply, 0),
+        Encoding::Positional => message::encode_checked(reply, 0),
         Encoding::Named if const { M::ENCODING.is_named() } => encode_named(reply, 0),
         // The caller's release has only switched the encoding, so it has the same type.
-        Encoding::Named => {
-            message::encode(reply, 0).and_then(|bytes| join(Ok(Encoded::positional(None, bytes))))
-        }
+        Encoding::Named => message::encode_checked(reply, 0)
+            .and_then(|bytes| join(Ok(Encoded::positional(None, bytes)))),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
 }
@@ -98,6 +97,12 @@ fn explain(cause: Rejection, type_name: &str, encoding: Encoding) -> Rejection {
     Rejection::Unencodable(match encoding {
         Encoding::Positional if *problem == needs_names => {
             format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
+        }
+        // postcard discards the text of serde's error.
+        Encoding::Positional if *problem == postcard::Error::SerdeSerCustom.to_string() => {
+            let remedy =
+                "to send a variant with `skip` or `skip_serializing`, remove that attribute";
+            format!("`{type_name}`: {problem}; {remedy}").into()
         }
         Encoding::Positional | Encoding::Named => format!("`{type_name}`: {problem}").into(),
     })
@@ -162,7 +167,8 @@ fn remedy(problem: &str, encoding: Encoding) -> String {
         }
         Encoding::Positional => format!(
             "if the two nodes have different releases, finish or roll back the upgrade; a type that \
-             changes or uses `skip_serializing_if` needs {NAMED}"
+             changes or uses `skip_serializing_if` needs {NAMED}, as does one that skips a field in \
+             one direction, or a variant before others"
         ),
         Encoding::Named if problem == postcard::Error::WontImplement.to_string() => {
             "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()

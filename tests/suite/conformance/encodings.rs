@@ -67,7 +67,17 @@ enum Second {
     },
 }
 
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Order {
+    Open,
+    #[serde(skip)]
+    Refresh,
+    Deposit(u8),
+    Withdraw(u8),
+}
+
 echo! {
+    Account(Order) Positional;
     Plain(First) Positional;
     Switched(First) Named;
     Changed(Second) Named;
@@ -167,6 +177,26 @@ fn undecodable_message_names_its_type_and_the_remedy_in_the_error_and_one_incide
                 assert!(error.to_string().contains(text), "{error}");
             }
             assert_eq!(count_incidents(&world, text), 1);
+            Ok(())
+        });
+}
+
+#[test]
+fn variant_after_a_skipped_one_fails_with_the_remedy() {
+    let test = mixed::<Account, Account>("skipped");
+    test.allow_site(std::any::type_name::<Account>())
+        .run(async |world| {
+            let actor = route::<Account>(&world, (1, 2), Order::Open).await?;
+            for (order, remedy) in [
+                (Order::Deposit(100), "to the end of their enum"),
+                (Order::Withdraw(100), "a variant before others"),
+                (Order::Refresh, "remove that attribute"),
+            ] {
+                let error = actor.call(order).await.unwrap_err();
+                assert!(error.to_string().contains(remedy), "{error}");
+                assert_matches!(error, RemoteError::NotDelivered(_));
+            }
+            assert_eq!(actor.call(Order::Open).await?, Order::Open);
             Ok(())
         });
 }

@@ -187,7 +187,10 @@ fn deserializer(bytes: &[u8]) -> rmp_serde::Deserializer<ReadRefReader<'_, [u8]>
     deserializer
 }
 
-fn from_named_quickly<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, Label> {
+pub(super) fn from_named_quickly<T: DeserializeOwned>(
+    bytes: &[u8],
+    form: Form,
+) -> Result<T, Label> {
     catch_errors(|| match form {
         Form::Readable => T::deserialize(&mut deserializer(bytes).with_human_readable()),
         Form::Compact => T::deserialize(&mut deserializer(bytes)),

@@ -66,7 +66,13 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
             if let Some(name) = comparison.dropped {
                 return Err(format!("its field {name:?} would be dropped").into());
             }
-            match self.tolerated(&comparison.unread, &encode, &decode)? {
+            match tolerated(
+                self.value,
+                self.is_equivalent,
+                &comparison.unread,
+                &encode,
+                &decode,
+            )? {
                 Some(bytes) => named = Cow::Owned(bytes),
                 None => return Ok(None),
             }
@@ -89,7 +95,14 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
         let mut copy = decode(&bytes).ok()?;
         let copied = Contents::of(&copy).ok()?;
         if !self.contents.has_values_of(&copied) {
-            bytes = self.tolerated(&FieldIds::new(), &encode, &decode).ok()??;
+            bytes = tolerated(
+                self.value,
+                self.is_equivalent,
+                &FieldIds::new(),
+                &encode,
+                &decode,
+            )
+            .ok()??;
             copy = decode(&bytes).ok()?;
         }
         let digest = Shape::of(&copy).ok()?.digest;
@@ -97,47 +110,6 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
             encoded: Encoded::positional(Some(digest), bytes),
             is_reordered: self.contents.hides_order_from(&copied),
         })
-    }
-
-    /// Encodes the value again, and returns the bytes if each difference of their copy has a harmless
-    /// cause. `unread` has the fields that the type only writes.
-    fn tolerated(
-        &self,
-        unread: &FieldIds,
-        encode: &dyn Fn() -> Result<Vec<u8>, Label>,
-        decode: &dyn Fn(&[u8]) -> Result<T, Label>,
-    ) -> Result<Option<Vec<u8>>, Label> {
-        let before = places(self.value, unread);
-        let bytes = encode()?;
-        let copy = decode(&bytes)?;
-        let copied = places(&copy, unread);
-        // A place differs even from itself if it has a nonce, or a clock or a shared counter that
-        // has advanced at any time since the first sample.
-        let after = places(self.value, unread);
-        let differs = |other: &Places, place: &u64| before.get(place) != other.get(place);
-        let all = before.keys().chain(copied.keys());
-        let mut altered =
-            Vec::from_iter(all.filter(|it| differs(&copied, it) && !differs(&after, it)));
-        if altered.is_empty()
-            || catch_errors(|| Ok::<_, Label>((self.is_equivalent)(self.value, &copy)))?
-        {
-            return Ok(Some(bytes));
-        }
-        // A hash map that is serialized into a string has another order in some copies.
-        let shuffled = |places: &Places, place| places.get(place).map(|scalars| scalars.shuffled);
-        if altered
-            .iter()
-            .all(|it| shuffled(&before, *it) == shuffled(&copied, *it))
-        {
-            for _ in 0..COPIES_MAX {
-                let other = places(&decode(&bytes)?, unread);
-                altered.retain(|place| other.get(*place) == copied.get(*place));
-                if altered.is_empty() {
-                    return Ok(Some(bytes));
-                }
-            }
-        }
-        Ok(None)
     }
 
     /// Describes how the value differs from the copy that its readable form decodes to.
@@ -168,4 +140,43 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
         };
         describe().unwrap_or_else(|problem| problem)
     }
+}
+
+/// Encodes the value again, and returns the bytes if each difference of their copy has a harmless
+/// cause. `unread` has the fields that the type only writes.
+pub(super) fn tolerated<T: Serialize>(
+    value: &T,
+    is_equivalent: IsEquivalent<T>,
+    unread: &FieldIds,
+    encode: &dyn Fn() -> Result<Vec<u8>, Label>,
+    decode: &dyn Fn(&[u8]) -> Result<T, Label>,
+) -> Result<Option<Vec<u8>>, Label> {
+    let before = places(value, unread);
+    let bytes = encode()?;
+    let copy = decode(&bytes)?;
+    let copied = places(&copy, unread);
+    // A place differs even from itself if it has a nonce, or a clock or a shared counter that
+    // has advanced at any time since the first sample.
+    let after = places(value, unread);
+    let differs = |other: &Places, place: &u64| before.get(place) != other.get(place);
+    let all = before.keys().chain(copied.keys());
+    let mut altered = Vec::from_iter(all.filter(|it| differs(&copied, it) && !differs(&after, it)));
+    if altered.is_empty() || catch_errors(|| Ok::<_, Label>(is_equivalent(value, &copy)))? {
+        return Ok(Some(bytes));
+    }
+    // A hash map that is serialized into a string has another order in some copies.
+    let shuffled = |places: &Places, place| places.get(place).map(|scalars| scalars.shuffled);
+    if altered
+        .iter()
+        .all(|it| shuffled(&before, *it) == shuffled(&copied, *it))
+    {
+        for _ in 0..COPIES_MAX {
+            let other = places(&decode(&bytes)?, unread);
+            altered.retain(|place| other.get(*place) == copied.get(*place));
+            if altered.is_empty() {
+                return Ok(Some(bytes));
+            }
+        }
+    }
+    Ok(None)
 }

@@ -36,6 +36,8 @@ const NAMES_MAX: usize = 128;
 const SAMPLES_MAX: usize = 128;
 /// The maximum number of fields that are only written, each counted once for each kind of struct.
 const UNREAD_MAX: usize = 256;
+/// The number of bytes after which [`are_read`] stops probing further places of one field.
+const PROBED_LEN_MAX: usize = 64 << 10;
 
 pub(crate) struct Comparison {
     pub(crate) layout: Layout,
@@ -163,6 +165,29 @@ impl Prober<'_> {
         }
         None
     }
+}
+
+/// Returns `true` if MessagePack decodes, and its type reads each field that has one of `names`.
+pub(super) fn are_read(named: &[u8], names: &[&str], decodes: &dyn Fn(&[u8]) -> bool) -> bool {
+    let mut probed = SortedMap::<_, SortedSet<u64>>::new();
+    let is_unread = |field: &Field<'_>| {
+        if !names.contains(&field.name) {
+            return false;
+        }
+        let places = probed.entry(field.id()).or_default();
+        places.len() * named.len() < PROBED_LEN_MAX
+            && places.insert(field.place())
+            && decodes(
+                &[
+                    &named[..field.value.start],
+                    POISON,
+                    &named[field.value.end..],
+                ]
+                .concat(),
+            )
+    };
+    decodes(named)
+        && scan::fields(named, &FieldIds::new()).is_ok_and(|all| !all.iter().any(is_unread))
 }
 
 /// Returns the keys that fewer fields have afterwards.

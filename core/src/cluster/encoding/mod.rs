@@ -15,18 +15,24 @@
 //! | `check.rs`, `contents/` | the comparison of a value with its decoded copy |
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
+//! | `positions.rs`, `sites.rs` | the check of a value in the default encoding, which is plain postcard |
 
 mod body;
 mod check;
 mod contents;
 mod draft;
 mod fields;
+mod positions;
 mod scan;
 mod shape;
+mod sites;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use body::{Body, Encoded, Form, Layout};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use body::{check_fields, from_named, to_named};
 pub(crate) use check::is_as_by_position;
 pub(crate) use draft::{Draft, Readers};
+pub(crate) use positions::{SHIFTED, is_shifted};
 pub(crate) use shape::Shape;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
 use super::record::{self, StartId, StoredRecord};
-use crate::cluster::encoding::{Readers, Shape};
+use crate::cluster::encoding::{Readers, SHIFTED, Shape, is_shifted};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
 use crate::cluster::message;
@@ -51,8 +51,12 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Res
     let copy: S = message::decode(&bytes).map_err(|problem| unloadable(&problem))?;
     if Shape::of(&copy)?.other_variants(&shape).next().is_some() {
         return Err(unloadable(
-            "a variant would change, as it does after one with `#[serde(skip)]`",
+            "a variant would change, as it does after one with `#[serde(skip)]`: move that one to \
+             the end of its enum",
         ));
+    }
+    if is_shifted(state, &bytes) {
+        return Err(unloadable(SHIFTED));
     }
     Ok(bytes)
 }

@@ -147,7 +147,7 @@ impl Walk<'_> {
 
 /// Returns a permutation of the numbers in which each bit depends on all others.
 #[inline]
-const fn mix(mut number: u64) -> u64 {
+pub(super) const fn mix(mut number: u64) -> u64 {
     number = (number ^ (number >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     number = (number ^ (number >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     number ^ (number >> 32)
@@ -250,7 +250,8 @@ impl<'a> Walker<'a> {
     fn variant(self, name: &str, variant: &str) -> u64 {
         self.walk
             .note(|traits| traits.has_names |= name != "Result");
-        mix(name_digest(name)) ^ name_digest(variant)
+        // The name of a field is combined with this by XOR, and may equal that of a variant.
+        mix(mix(name_digest(name)) ^ name_digest(variant))
     }
 
     /// Returns a string or bytes. `exact` is their digest.

@@ -1,7 +1,9 @@
-//! Generated types, and the next release of each, through the encoding of states.
+//! Generated types, and the next release of each, through the encodings of states and messages.
 //!
 //! A [`Type`] drives serde as a derived implementation would. Its records can be buffered, as with
 //! `flatten` and `tag`, or be read through a `serde_json::Value`.
+
+mod skips;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -33,6 +35,7 @@ enum Type {
     Record(Vec<Field>, Input),
     /// An internally tagged enum.
     Tagged(Vec<Vec<Field>>),
+    Enum(skips::Enum),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -87,6 +90,7 @@ enum Data {
     Optional(Option<Box<Self>>),
     List(Vec<Self>),
     Record(Vec<(&'static str, Self)>),
+    Variant(skips::Variant),
 }
 
 impl Default for Data {
@@ -166,6 +170,7 @@ impl Generator {
             Type::List(of) => Data::List((0..self.below(4)).map(|_| self.data(of)).collect()),
             Type::Set(of) => set((0..self.below(5)).map(|_| self.data(of)).collect(), false),
             Type::Record(fields, _) => Data::Record(record(self, fields)),
+            Type::Enum(of) => Data::Variant(of.data(self)),
             Type::Tagged(variants) => {
                 let variant = self.below(variants.len());
                 tagged(variant, record(self, &variants[variant]))
@@ -252,6 +257,7 @@ impl Serialize for Data {
             Self::Size(size) => size.serialize(output),
             Self::Optional(inner) => inner.serialize(output),
             Self::List(elements) => elements.serialize(output),
+            Self::Variant(variant) => variant.serialize(output),
             Self::Record(fields) => {
                 let mut record = output.serialize_struct("Record", fields.len())?;
                 for (name, data) in fields {
@@ -333,6 +339,7 @@ impl<'de> Deserialize<'de> for Data {
                         .map_err(Error::custom)?,
                 )
             }
+            Type::Enum(of) => Self::Variant(input.deserialize_enum(of.name, NAMES, &of)?),
             Type::Tagged(_) => match Variants::deserialize(input)? {
                 Variants::A(Variant(data)) | Variants::B(Variant(data)) => data,
             },

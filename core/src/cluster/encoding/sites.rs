@@ -1,0 +1,248 @@
+//! The structs and variants of a value that this thread has not yet verified.
+//!
+//! This walk runs for every positional message. It ignores all data, so the compiler removes it for
+//! parts such as a list of numbers.
+
+use std::any::type_name;
+use std::cell::{Cell, RefCell};
+use std::fmt::Display;
+
+use serde::de::value::Error;
+use serde::ser::{self, Serialize, Serializer};
+
+use super::contents::mix;
+use crate::cluster::message::catch_errors;
+use crate::collections::SortedSet;
+
+const RECENT_LEN: usize = 256;
+
+// One set per thread needs no lock, and keeps simulated runs independent. The types of the program
+// bound its size.
+thread_local! {
+    static VERIFIED: RefCell<SortedSet<u64>> = const { RefCell::new(SortedSet::new()) };
+    /// A direct-mapped cache of `VERIFIED`.
+    static RECENT: [Cell<u64>; RECENT_LEN] = const { [const { Cell::new(0) }; RECENT_LEN] };
+}
+
+/// The unverified sites of a value. A site is a struct or a variant, with its number of written
+/// fields, in one message type.
+#[derive(Default)]
+pub(super) struct Sites {
+    root: u64,
+    new: Vec<u64>,
+    /// The names of their fields.
+    pub(super) fields: Vec<&'static str>,
+    /// A field that `skip_serializing_if` has omitted. The effect of that depends on the data.
+    pub(super) omitted: Option<&'static str>,
+}
+
+impl Sites {
+    /// Creates an empty set for the message type that `root` identifies.
+    #[inline]
+    pub(super) fn new(root: usize) -> Self {
+        Self {
+            root: mix(root as u64),
+            ..Self::default()
+        }
+    }
+
+    /// Adds the sites of the value, and returns whether it must be verified.
+    #[inline]
+    pub(super) fn collect(&mut self, value: &impl Serialize) -> bool {
+        catch_errors(|| self.walk(value)).is_ok()
+            && (self.omitted.is_some() || !self.new.is_empty())
+    }
+
+    pub(super) fn mark_verified(&self) {
+        VERIFIED.with_borrow_mut(|verified| verified.extend(&self.new));
+    }
+
+    #[inline]
+    fn walk<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
+        value.serialize(Walker {
+            sites: self,
+            of: address(type_name::<T>()),
+        })
+    }
+
+    /// Returns whether this is the first occurrence of an unverified site.
+    #[cold]
+    fn add(&mut self, site: u64) -> bool {
+        if VERIFIED.with_borrow(|verified| verified.contains(&site)) {
+            RECENT.with(|recent| recent[slot(site)].set(site));
+            return false;
+        }
+        let is_new = !self.new.contains(&site);
+        self.new.extend(is_new.then_some(site));
+        is_new
+    }
+}
+
+/// Identifies a name without reading it. A name with two addresses is merely verified twice.
+#[inline]
+fn address(name: &'static str) -> u64 {
+    name.as_ptr().addr() as u64 ^ ((name.len() as u64) << 48)
+}
+
+#[inline]
+const fn slot(site: u64) -> usize {
+    (site >> 56) as usize % RECENT_LEN
+}
+
+type Walked = Result<(), Error>;
+
+struct Walker<'a> {
+    sites: &'a mut Sites,
+    /// The Rust type of the part, because serde's names omit modules and type parameters.
+    of: u64,
+}
+
+struct Parts<'a> {
+    sites: &'a mut Sites,
+    is_new: bool,
+}
+
+impl<'a> Walker<'a> {
+    #[inline]
+    fn site(self, name: &'static str, index: u32, len: usize) -> Result<Parts<'a>, Error> {
+        let Self { sites, of } = self;
+        let layout = mix((u64::from(index) << 32) | len as u64);
+        let site = of.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ address(name) ^ layout ^ sites.root;
+        let is_recent = RECENT.with(|recent| recent[slot(site)].get() == site);
+        let is_new = !is_recent && sites.add(site);
+        Ok(Parts { sites, is_new })
+    }
+
+    #[inline]
+    const fn collection(self) -> Result<Parts<'a>, Error> {
+        Ok(Parts {
+            sites: self.sites,
+            is_new: false,
+        })
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident($($type:ty)?)),*) => {$(
+        #[inline]
+        fn $method(self $(, _: $type)?) -> Walked {
+            Ok(())
+        }
+    )*};
+}
+
+macro_rules! containers {
+    ($($method:ident($($name:tt: $type:ty),*) => $start:ident $arguments:tt;)*) => {$(
+        #[inline]
+        fn $method(self, $($name: $type),*) -> Result<Parts<'a>, Error> {
+            self.$start $arguments
+        }
+    )*};
+}
+
+impl<'a> Serializer for Walker<'a> {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Parts<'a>;
+    type SerializeTuple = Parts<'a>;
+    type SerializeTupleStruct = Parts<'a>;
+    type SerializeTupleVariant = Parts<'a>;
+    type SerializeMap = Parts<'a>;
+    type SerializeStruct = Parts<'a>;
+    type SerializeStructVariant = Parts<'a>;
+
+    scalars! {
+        serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
+        serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64),
+        serialize_i128(i128), serialize_u128(u128), serialize_f32(f32), serialize_f64(f64),
+        serialize_bool(bool), serialize_char(char), serialize_str(&str), serialize_bytes(&[u8]),
+        serialize_none(), serialize_unit(), serialize_unit_struct(&'static str)
+    }
+
+    containers! {
+        serialize_seq(_: Option<usize>) => collection();
+        serialize_map(_: Option<usize>) => collection();
+        serialize_tuple(_: usize) => collection();
+        serialize_struct(name: &'static str, len: usize) => site(name, 0, len);
+        serialize_tuple_struct(name: &'static str, len: usize) => site(name, 0, len);
+        serialize_tuple_variant(name: &'static str, index: u32, _: &str, len: usize)
+            => site(name, index, len);
+        serialize_struct_variant(name: &'static str, index: u32, _: &str, len: usize)
+            => site(name, index, len);
+    }
+
+    #[inline]
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    fn collect_str<T: Display + ?Sized>(self, _: &T) -> Walked {
+        Ok(())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Walked {
+        self.sites.walk(value)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Walked {
+        self.sites.walk(value)
+    }
+
+    #[inline]
+    fn serialize_unit_variant(self, name: &'static str, index: u32, _: &str) -> Walked {
+        self.site(name, index, 0).map(drop)
+    }
+
+    #[inline]
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        index: u32,
+        _: &str,
+        value: &T,
+    ) -> Walked {
+        self.site(name, index, 1)?.sites.walk(value)
+    }
+}
+
+macro_rules! parts {
+    ($($trait:ident { $($method:ident($($name:ident)?)),* })*) => {$(
+        impl ser::$trait for Parts<'_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(
+                #[inline]
+                fn $method<T>(&mut self, $($name: &'static str,)? value: &T) -> Walked
+                where
+                    T: Serialize + ?Sized,
+                {
+                    $(if self.is_new {
+                        self.sites.fields.push($name);
+                    })?
+                    self.sites.walk(value)
+                }
+
+                $(fn skip_field(&mut self, $name: &'static str) -> Walked {
+                    self.sites.omitted = Some($name);
+                    Ok(())
+                })?
+            )*
+
+            #[inline]
+            fn end(self) -> Walked {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq { serialize_element() }
+    SerializeMap { serialize_key(), serialize_value() }
+    SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() }
+    SerializeTupleVariant { serialize_field() }
+    SerializeStruct { serialize_field(name) }
+    SerializeStructVariant { serialize_field(name) }
+}
