@@ -1,7 +1,7 @@
 //! The command line of `steadfast-cli`, extended with knowledge of the built-in scenarios.
 
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use steadfast_cli::__private::{Builtins, command_line_with};
 use steadfast_cli::{CaughtBy, Specimen};
@@ -107,16 +107,20 @@ fn domain(name: &str) -> Option<&'static str> {
 }
 
 fn is_in_catalogue(name: &str) -> bool {
-    catalogue().iter().any(|scenario| scenario.name() == name)
+    static NAMES: LazyLock<Vec<&str>> =
+        LazyLock::new(|| catalogue().iter().map(|it| it.name()).collect());
+    NAMES.contains(&name)
 }
 
 /// Returns whether a built-in scenario has the checkers of both guarantees. Any other scenario may
 /// run programs whose tasks and errors these checkers do not see.
 fn checks_guarantees(scenario: &dyn Scenario) -> bool {
-    let has = |name| scenario.checkers().iter().any(|it| it.name() == name);
-    is_in_catalogue(scenario.name())
-        && has(Orphans::new().name())
-        && has(ErrorAccounting::new().name())
+    if !is_in_catalogue(scenario.name()) {
+        return false;
+    }
+    let checkers = scenario.checkers();
+    let has = |name| checkers.iter().any(|it| it.name() == name);
+    has(Orphans::new().name()) && has(ErrorAccounting::new().name())
 }
 
 /// Returns the Rust expression for the built-in list that contains the scenario, if any.
