@@ -6,7 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +16,10 @@ use steadfast_sim::__private::isolation::{Separation, relay};
 use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
 use steadfast_sim::{Outcome, Scenario};
+use steadfast_tests::seeds;
 
-/// Returns the number of seeds per scenario and specimen.
-fn seed_count() -> u64 {
-    few_or_all(1, 2)
-}
+/// The seeds of each scenario and specimen.
+const SEEDS: Range<u64> = 0..2;
 
 /// A scenario's name, a seed, the digest and the key of the outcome.
 type RunSummary = (String, u64, Digest, String);
@@ -41,7 +40,7 @@ fn run_separately(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> 
         assert_eq!(separation, Separation::Process);
         let mut runs = Vec::new();
         for scenario in compared(scenarios()) {
-            for seed in 0..seed_count() {
+            for seed in seeds(SEEDS) {
                 let source = Source::Seed(seed);
                 let planned = run_isolated(&*scenario, source, Keep::Report, watchdog()).unwrap();
                 let report = planned.run.report;
@@ -67,7 +66,7 @@ fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec
             runs.push((name, result.seed, report.digest, report.outcome.key()));
             ControlFlow::Continue(())
         };
-        let seeds = Seeds::new(0..seed_count()).unwrap();
+        let seeds = Seeds::new(seeds(SEEDS)).unwrap();
         sweep.run(seeds, |_| (), record).unwrap();
         runs
     })
@@ -78,11 +77,11 @@ fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec
 fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     let expected = run_separately(scenarios);
     assert_eq!(
-        expected.len() as u64,
-        compared(scenarios()).len() as u64 * seed_count()
+        expected.len(),
+        compared(scenarios()).len() * seeds(SEEDS).count()
     );
     let swept = run_in_a_sweep(scenarios, 2);
-    assert_eq!(swept.len() as u64, scenarios().len() as u64 * seed_count());
+    assert_eq!(swept.len(), scenarios().len() * seeds(SEEDS).count());
     assert_eq!(
         swept[..expected.len()],
         expected,
