@@ -1,6 +1,5 @@
 //! Steadfast's integration tests: one binary, with one module per subject.
 
-mod catalogue;
 mod conformance;
 mod coordination_traces;
 mod damaged_files;

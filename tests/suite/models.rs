@@ -1,15 +1,16 @@
-//! Runs every action of the model scenarios. Some draw one action per seed, so a short sweep
-//! omits several.
+//! Properties of the plans of all scenarios. As unit tests, they would compile every scenario again.
 
 use std::collections::BTreeSet;
 
+use steadfast_scenarios::catalogue;
 use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, run_plan};
 
+/// Some models draw one action per seed, so a short sweep omits several.
 #[test]
 fn first_plan_with_each_action_passes() {
-    let mut models = steadfast_scenarios::catalogue();
+    let mut models = catalogue();
     models.retain(|scenario| scenario.name().ends_with("_model"));
     assert!(!models.is_empty());
     for model in models {
@@ -35,4 +36,26 @@ fn first_plan_with_each_action_passes() {
             );
         }
     }
+}
+
+#[test]
+fn scenarios_with_disk_faults_also_have_stalled_and_slow_disks() {
+    let mut with_disks = 0;
+    // The contract scenario has a fixed set of faults: those that the contract permits.
+    for scenario in catalogue()
+        .iter()
+        .filter(|scenario| scenario.name() != "runtime_contract")
+    {
+        let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
+        let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
+        let words: BTreeSet<_> = words.collect();
+        let disk_faults = ["torn_tail", "disk_error", "disk_full"];
+        if disk_faults.iter().any(|word| words.contains(word)) {
+            with_disks += 1;
+            let name = scenario.name();
+            assert!(words.contains("disk_stall"), "{name}: {words:?}");
+            assert!(words.contains("disk_delay"), "{name}: {words:?}");
+        }
+    }
+    assert!(with_disks > 10, "{with_disks}");
 }
