@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, process};
 
 use steadfast::__private::collections::CompactSort;
@@ -52,8 +53,10 @@ impl FailureDirectory {
     pub(super) fn open_in(target: &Path, test: &str) -> io::Result<Self> {
         let root = target.join(DIRECTORY);
         if !root.exists() {
-            // Create it atomically, because other tests may fail concurrently.
-            let new = target.join(format!("{DIRECTORY}-{}", process::id()));
+            // Create it atomically, because other tests may fail concurrently, also in this process.
+            static ATTEMPTS: AtomicU64 = AtomicU64::new(0);
+            let attempt = ATTEMPTS.fetch_add(1, Ordering::Relaxed);
+            let new = target.join(format!("{DIRECTORY}-{}-{attempt}", process::id()));
             fs::create_dir_all(&new)?;
             fs::write(new.join(MARKER), MARKER_TEXT)?;
             if fs::rename(&new, &root).is_err() {
