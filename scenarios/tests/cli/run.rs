@@ -48,6 +48,20 @@ fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
 }
 
 #[test]
+fn guarantees_are_claimed_after_merged_and_guided_sweeps() {
+    let steadfast = Steadfast::new();
+    for line in [
+        "run tasks --seeds 0..2 --journal all",
+        "merge all",
+        "run tasks --seeds 0..2 --guided",
+    ] {
+        steadfast
+            .run(line)
+            .assert_stdout_contains("no swallowed error: checked in 2 of 2 runs");
+    }
+}
+
+#[test]
 fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
     let steadfast = Steadfast::new();
     // This model loses failures on purpose, and so has no error accounting.

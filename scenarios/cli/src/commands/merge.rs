@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::run::test::inconclusive;
-use crate::catalogue::Builtins;
+use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
@@ -40,7 +40,7 @@ pub(crate) struct MergeArguments {
 
 pub(super) fn merge(
     arguments: &MergeArguments,
-    builtins: &Builtins,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let mut parts = Vec::new();
@@ -101,7 +101,7 @@ pub(super) fn merge(
         ..SummaryOptions::default()
     };
     let summary = Summary::new(totals, options);
-    write_summary(&summary, arguments.format, junit, builtins, output)?;
+    write_summary(&summary, arguments.format, junit, catalogue, output)?;
     Ok(summary.worst())
 }
 

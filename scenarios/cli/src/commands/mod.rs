@@ -87,7 +87,7 @@ pub(crate) fn execute(command: &Command, catalogue: &Catalogue) -> Result<ExitCo
         Command::List(arguments) => list::list(arguments, catalogue, &mut output),
         Command::Run(arguments) => run::run(arguments, catalogue, &mut output),
         Command::Test(arguments) => run::test::test(arguments, catalogue, &mut output),
-        Command::Merge(arguments) => merge::merge(arguments, &catalogue.builtins, &mut output),
+        Command::Merge(arguments) => merge::merge(arguments, catalogue, &mut output),
         Command::Replay(arguments) => replay::replay(arguments, catalogue, &mut output),
         Command::Shrink(arguments) => shrink::shrink(arguments, catalogue, &mut output),
         Command::Selftest(arguments) => selftest::selftest(arguments, catalogue, &mut output),

@@ -20,7 +20,7 @@ use std::thread;
 use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{PoolError, Sweep, Watchdog};
 
-use crate::catalogue::Builtins;
+use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
@@ -52,11 +52,11 @@ pub(crate) fn write_summary(
     summary: &Summary,
     format: Format,
     junit: Option<JunitFile>,
-    builtins: &Builtins,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
-        Format::Text => summary.write_text(builtins, output),
+        Format::Text => summary.write_text(catalogue, output),
         Format::Json => output.json(summary, "the summary")?,
     }
     annotations::write(summary);

@@ -14,7 +14,7 @@ use steadfast_sim::trace::Digest;
 use super::failure_groups::{FailureGroup, GROUPS_MAX};
 use super::results::Totals;
 use super::shard::Shard;
-use crate::catalogue::Builtins;
+use crate::catalogue::{Builtins, Catalogue};
 use crate::exit_code::ExitCode;
 use crate::output::Output;
 use crate::output::rows::Rows;
@@ -42,8 +42,6 @@ pub(crate) struct SummaryOptions {
     pub(crate) never_held: Vec<String>,
     /// Whether the text omits those assertions, because the sweep is too short to reach them.
     pub(crate) hides_assertions: bool,
-    /// Number of runs that were checked for both orphaned tasks and swallowed errors.
-    pub(crate) guarantee_runs: u64,
     /// Whether to print a row for every scenario and fault.
     pub(crate) verbose: bool,
 }
@@ -271,14 +269,25 @@ impl Summary {
         Some(format!("{word} after {runs} of {planned} runs"))
     }
 
-    pub(crate) fn write_text(&self, builtins: &Builtins, output: &mut Output) {
+    /// Returns the number of runs that were checked for both orphaned tasks and swallowed errors.
+    fn guarantee_runs(&self, catalogue: &Catalogue) -> u64 {
+        let checked = self.scenarios.iter().filter(|figures| {
+            let entry = catalogue
+                .iter()
+                .find(|it| *it.scenario.name() == *figures.name);
+            entry.is_some_and(|it| (catalogue.builtins.checks_guarantees)(&*it.scenario))
+        });
+        checked.map(|figures| figures.runs).sum()
+    }
+
+    pub(crate) fn write_text(&self, catalogue: &Catalogue, output: &mut Output) {
         for failure in self.failures.iter().take(REPORTS_MAX) {
             if let Some(report) = failure.text() {
                 output.line(report);
                 output.line("");
             }
         }
-        self.write_scenarios(builtins, output);
+        self.write_scenarios(&catalogue.builtins, output);
         if self.options.verbose && !self.faults.is_empty() {
             output.line("");
             self.write_faults(output);
@@ -314,10 +323,11 @@ impl Summary {
             rate(self.simulated_per_wall_second),
         ));
         output.line(format!("digest of all runs: {}", self.digest));
-        if self.options.guarantee_runs > 0 && self.worst() == ExitCode::Passed {
+        let guarantee_runs = self.guarantee_runs(catalogue);
+        if guarantee_runs > 0 && self.worst() == ExitCode::Passed {
             output.line(format!(
                 "no orphaned task and no swallowed error: checked in {} of {}",
-                with_separators(self.options.guarantee_runs),
+                with_separators(guarantee_runs),
                 pluralize(self.total.runs, "run"),
             ));
         }

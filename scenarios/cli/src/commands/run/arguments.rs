@@ -12,6 +12,7 @@ use steadfast_sim::sweep::{Seeds, Sweep};
 use super::config::Config;
 use super::date::Date;
 use super::test;
+use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
 use crate::options::{Format, WatchdogArguments, parse_duration, parse_jobs};
@@ -24,6 +25,9 @@ const OUT: &str = "capsules";
 
 /// Default timeout for shrinking each distinct failure.
 const SHRINK: Duration = Duration::from_secs(10);
+
+/// Default number of seeds per scenario with `--quick`.
+const SEEDS_QUICK: u64 = 3;
 
 /// Section headings in the help text.
 const RUNS: &str = "Run selection";
@@ -120,12 +124,23 @@ pub(crate) struct RunArguments {
 }
 
 impl RunArguments {
-    /// Returns these arguments with unset options filled in from `steadfast.toml`.
-    pub(crate) fn with_config(&self) -> Result<Self, CommandError> {
-        if self.no_config {
-            return Ok(self.clone());
+    /// Returns these arguments with unset options filled in from `--quick`, and then from
+    /// `steadfast.toml`.
+    pub(crate) fn resolved(&self, catalogue: &Catalogue) -> Result<Self, CommandError> {
+        let mut resolved = self.clone();
+        if self.quick {
+            resolved.seeds = Some(self.seeds_or_first(SEEDS_QUICK));
+            if self.scenarios.is_empty() {
+                let quick = catalogue.select(&[], "run", |entry| {
+                    entry.is_scenario() && (catalogue.builtins.is_quick)(entry.scenario.name())
+                })?;
+                resolved.scenarios = quick.iter().map(|it| it.name().to_owned()).collect();
+            }
         }
-        Ok(self.clone().with(Config::find()?))
+        if self.no_config {
+            return Ok(resolved);
+        }
+        Ok(resolved.with(Config::find()?))
     }
 
     fn with(mut self, config: Config) -> Self {
@@ -133,10 +148,10 @@ impl RunArguments {
         self.watchdog = self.watchdog.or(config.watchdog);
         // These settings do not apply to specimens, whose names and seed ranges differ.
         if !self.specimens {
-            if self.scenarios.is_empty() && !self.quick {
+            if self.scenarios.is_empty() {
                 self.scenarios = config.scenarios.unwrap_or_default();
             }
-            if self.time.is_none() && !self.quick && self.world.world() == World::Simulated {
+            if self.time.is_none() && self.world.world() == World::Simulated {
                 self.seeds = self.seeds.or(config.seeds);
             }
             self.shrink = self.shrink.or(config.shrink);

@@ -102,7 +102,7 @@ pub(super) fn run_guided(
     };
     let explored = BTreeMap::from_iter(names.iter().map(ToString::to_string).zip(explored));
     let summary = Summary::new(total, options).with_explored(explored.clone());
-    write_summary(&summary, arguments.format, junit, builtins, output)?;
+    write_summary(&summary, arguments.format, junit, catalogue, output)?;
     if arguments.format == Format::Text {
         write_explored(&explored, arguments, builtins, output);
     }

@@ -30,7 +30,7 @@ pub(super) fn run(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let arguments = &arguments.with_config()?;
+    let arguments = &arguments.resolved(catalogue)?;
     if arguments.has_test_file() {
         test::run(arguments, catalogue, output)
     } else if arguments.world.world() == World::Real {

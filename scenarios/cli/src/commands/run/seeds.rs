@@ -15,7 +15,7 @@ use super::arguments::RunArguments;
 use super::failures::{FailureHandler, Overtaking};
 use super::{next_steps, test};
 use crate::capsules::current_build;
-use crate::catalogue::{Builtins, Catalogue};
+use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -30,9 +30,8 @@ use crate::sweep::runs::{RunId, RunSet, Weight};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{missed_assertions, sweep_error, write_summary};
 
-/// Default number of seeds per scenario, without and with `--quick`.
+/// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
-const SEEDS_QUICK: u64 = 3;
 
 /// Maximum number of runs per sweep, because every run's digest is kept in memory.
 const RUNS_MAX: u64 = 100_000_000;
@@ -58,8 +57,6 @@ fn select_runs(
     let has_test_file = arguments.has_test_file();
     let count = if has_test_file {
         test::SEEDS
-    } else if arguments.quick {
-        SEEDS_QUICK
     } else {
         SEEDS_DEFAULT
     };
@@ -95,9 +92,7 @@ pub(super) fn run_seeds(
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let builtins = &catalogue.builtins;
-    let scenarios = catalogue.select(&arguments.scenarios, "run", |entry| {
-        entry.is_scenario() && (!arguments.quick || (builtins.is_quick)(entry.scenario.name()))
-    })?;
+    let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let test_file = scenarios.first().filter(|_| arguments.has_test_file());
     let runs = select_runs(arguments, &names, builtins)?;
@@ -140,21 +135,16 @@ pub(super) fn run_seeds(
         // Still report the results collected before the error.
         error.print();
     }
-    let guarantee_runs = (scenarios.iter().zip(&totals.scenarios))
-        .filter(|(scenario, _)| (builtins.checks_guarantees)(scenario.as_ref()))
-        .map(|(_, figures)| figures.runs)
-        .sum();
     let options = SummaryOptions {
         planned,
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
         never_held: totals.never_held(),
         hides_assertions: arguments.quick && !arguments.verbose,
-        guarantee_runs,
         verbose: arguments.verbose,
     };
     let summary = Summary::new(totals, options);
-    write_summary(&summary, arguments.format, junit, builtins, output)?;
+    write_summary(&summary, arguments.format, junit, catalogue, output)?;
     let has_passed = summary.worst() == ExitCode::Passed;
     if arguments.format == Format::Text && has_passed && test_file.is_none() {
         next_steps::after_sweep(catalogue, arguments, output);

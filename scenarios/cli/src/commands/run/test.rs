@@ -65,7 +65,7 @@ pub(crate) fn test(
             "use `run` for a built-in scenario",
         ));
     }
-    run(&arguments.with_config()?, catalogue, output)
+    run(&arguments.resolved(catalogue)?, catalogue, output)
 }
 
 /// Sweeps a test file. It is swept alone, so that other runs cannot make it look conclusive.
