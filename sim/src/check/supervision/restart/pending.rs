@@ -308,6 +308,8 @@ impl Supervisor {
         reason: &ExitReason,
         time: u64,
     ) -> Vec<Label> {
+        // A sibling that exits before its turn to be stopped still restarts with its group.
+        let after = self.stopped_for(id, process);
         let Some(child) = self.children.get_mut(id) else {
             return Vec::new();
         };
@@ -326,7 +328,11 @@ impl Supervisor {
         if was_requested || !requires_restart(child.restart, reason) {
             return Vec::new();
         }
-        self.add_pending(id, time, Duration::ZERO)
+        let added = self.add_pending(id, time, Duration::ZERO);
+        if let Some(restart) = self.pending.get_mut(id) {
+            restart.after = after;
+        }
+        added
     }
 
     fn start_failed(&mut self, id: &Label, time: u64) -> Vec<Label> {
