@@ -15,7 +15,9 @@ use crate::label::Label;
 use crate::process::{ExitReason, Node};
 use crate::runtime::{BoxFuture, Runtime};
 use crate::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
-use crate::supervision::{ChildSpec, Restart, StartError, Strategy, Supervisor, SupervisorSpec};
+use crate::supervision::{
+    ChildSpec, Restart, RestartLimit, StartError, Strategy, Supervisor, SupervisorSpec,
+};
 
 /// Starts the services of a node in order, restarts those that fail, and stops them in
 /// reverse.
@@ -110,8 +112,11 @@ fn build_tree(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), Boot
     let shared = SharedState::new(ServiceTable::new(plan, options));
 
     let mut services = SupervisorSpec::new(Strategy::DependentsForOne)
-        .intensity(spec.limit.intensity, spec.limit.period)
         .listener(Arc::new(ServicesListener(shared.clone())));
+    // An explicit limit would also count the restarts for a lost name.
+    if spec.limit != RestartLimit::default() {
+        services = services.intensity(spec.limit.intensity, spec.limit.period);
+    }
     if let Some(backoff) = spec.backoff {
         services = services.backoff(backoff);
     }

@@ -114,6 +114,7 @@ pub enum SupervisionEvent {
         delay: Duration,
         /// Restarts in the supervisor's window, this one included. It is 0 for a restart above the
         /// limit during an outage of the store, which is delayed by the period and does not count.
+        /// It is also 0 for the uncounted restart of a child whose name is lost or unavailable.
         in_window: u32,
     },
     /// A scheduled restart was cancelled, because the child was stopped on request before

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 
+use super::names::Names;
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use crate::collections::SortedMap;
@@ -75,6 +76,10 @@ struct State {
     traps_exits: bool,
     /// Whether an abnormal exit means that it has skipped its cleanup.
     must_finish: bool,
+    /// Whether it was requested to stop, other than for a lost name.
+    is_stop_requested: bool,
+    /// Boxed, because few processes have one.
+    names: Option<Box<Names>>,
     signals: VecDeque<Signal>,
     /// The failures that are reported if the process exits without reading them.
     unread: SortedMap<ProcessId, UnreadExit>,
@@ -105,6 +110,8 @@ impl Control {
                 exit: None,
                 traps_exits: trap,
                 must_finish: false,
+                is_stop_requested: false,
+                names: None,
                 signals: VecDeque::new(),
                 unread: SortedMap::new(),
                 start,
@@ -273,6 +280,21 @@ impl Control {
         };
         let mut state = self.state.lock();
         state.signals.retain(|signal| *signal != normal_exit);
+    }
+
+    pub(super) fn record_stop_request(&self) {
+        self.state.lock().is_stop_requested = true;
+    }
+
+    pub(super) fn with_names(&self, change: impl FnOnce(&mut Option<Box<Names>>)) {
+        change(&mut self.state.lock().names);
+    }
+
+    /// Returns the reason that replaces `reason`, if the exit is due to a name.
+    pub(super) fn name_exit(&self, reason: &ExitReason) -> Option<ExitReason> {
+        let mut state = self.state.lock();
+        let names = state.names.take().filter(|_| !state.is_stop_requested)?;
+        names.exit_reason(reason)
     }
 
     pub(super) fn must_finish(&self) -> bool {

@@ -14,6 +14,7 @@
 //! | `table.rs` | the parents, links and monitors of all processes |
 //! | `control.rs` | the exit request and signal queue of one process |
 //! | `stop.rs` | the state of a node's stop, and what it has lost |
+//! | `names.rs` | the exit reason of a process that has lost a name |
 //! | `reply.rs` | a oneshot channel |
 //! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
 
@@ -21,6 +22,7 @@ mod context;
 mod control;
 mod current;
 mod mailbox;
+mod names;
 mod node;
 pub(crate) mod panic_location;
 pub(crate) mod reply;

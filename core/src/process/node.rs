@@ -379,7 +379,12 @@ impl<R: Runtime> Node<R> {
         process: ProcessId,
         reason: &ExitReason,
     ) {
-        self.with_table(|table, wakers| table.exit(process, from, reason, false, wakers));
+        self.with_table(|table, wakers| {
+            if let (ExitReason::Shutdown(_), Some(entry)) = (reason, table.entry(process)) {
+                entry.control.record_stop_request();
+            }
+            table.exit(process, from, reason, false, wakers);
+        });
     }
 
     /// Unlinks two processes.
@@ -513,6 +518,9 @@ impl<R: Runtime> Node<R> {
         if has_failed && control.must_finish() {
             self.erased().lose(Concern::Process(process), Loss::PROCESS);
         }
+        // This follows the account of losses, because such a process has completed its cleanup.
+        let name_exit = control.name_exit(reason);
+        let reason = name_exit.as_ref().unwrap_or(reason);
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);

@@ -296,6 +296,11 @@ impl ChildFailed {
         }
     }
 
+    /// Returns `true` if the child has lost a name, or cannot register one for now.
+    pub(super) fn is_name_outage(&self) -> bool {
+        matches!(self, Self::Ended { reason, .. } | Self::Start { reason, .. } if reason.is_name_outage())
+    }
+
     /// Returns `true` if the failure is reported even when the child is restarted. The
     /// normal exit of a permanent child is not.
     pub(super) const fn is_abnormal(&self) -> bool {

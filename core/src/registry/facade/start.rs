@@ -6,12 +6,14 @@ use super::registry::Registry;
 use super::shared::Shared;
 use super::supervisors::{self, SupervisionTree};
 use crate::event::{Event, RegistryEvent};
+use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{BackendParts, BackendSpec, Host, SharedHost};
 use crate::registry::config::{RegistryConfig, RegistryConfigError};
 use crate::registry::data::{RegistryChange, RegistryError};
 use crate::registry::watch::Hub;
+use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
 use crate::supervision::{StartChildError, StartError, Supervisor};
 
@@ -127,6 +129,14 @@ pub(super) fn assemble(
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("{process} ({path}) has lost a name: {detail}")]
+struct NameLost {
+    process: ProcessId,
+    path: Label,
+    detail: Label,
+}
+
 /// The host of the backends of one registry.
 struct NodeHost {
     registry: Label,
@@ -175,6 +185,19 @@ impl Host for NodeHost {
     }
 
     fn exit(&self, process: ProcessId, reason: &ExitReason) {
-        self.node.exit(process, reason);
+        let (ExitReason::Shutdown(Some(detail)), Some(path)) = (reason, self.node.path(process))
+        else {
+            return self.node.exit(process, reason);
+        };
+        self.node.exit_for_name(process, detail);
+        let detail = detail.clone();
+        self.node
+            .failure(NameLost {
+                process,
+                path,
+                detail,
+            })
+            .about([Concern::Process(process)])
+            .report(Severity::Warning);
     }
 }

@@ -3,6 +3,9 @@
 //! The cluster supervisor and a backend detect the end of a process independently, so a child can
 //! start while this node still lists its predecessor. The child does not evict that holder: only
 //! the backend can release a name without violating its own guarantees.
+//!
+//! The node also records each registration in a backend that spans nodes, so that a supervisor can
+//! distinguish an unavailable name from a crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use std::time::Duration;
 use super::shared::Shared;
 use super::subscription::RegistrySubscription;
 use super::writes::{Progress, RegisterAllError};
-use crate::process::ProcessId;
+use crate::process::{Node, ProcessId};
 use crate::registry::config::{BackendConfig, RegistryConfig};
 use crate::registry::data::{Key, Query, Registered, Registration, RegistryChange, RegistryError};
 use crate::registry::watch::Notice;
@@ -44,10 +47,17 @@ pub(super) fn register<'a>(
     request: Registration,
     limit: Duration,
 ) -> Progress<'a, Result<Registered, RegistryError>> {
-    match Successor::of(shared, config, std::slice::from_ref(&request)) {
+    if !shared.backend.read(|backend| backend.sees_other_nodes()) {
+        return shared.register(request, limit);
+    }
+    shared
+        .node
+        .record_name_request(request.process, &request.key);
+    let progress = match Successor::of(shared, config, std::slice::from_ref(&request)) {
         Some(successor) => successor.retry(move || shared.register(request.clone(), limit)),
         None => shared.register(request, limit),
-    }
+    };
+    recording_refusal(&shared.node, progress)
 }
 
 /// See [`Registry::register_all`](super::Registry::register_all).
@@ -57,9 +67,43 @@ pub(super) fn register_all<'a>(
     requests: Vec<Registration>,
     limit: Duration,
 ) -> Progress<'a, Result<Vec<Registered>, RegisterAllError>> {
-    match Successor::of(shared, config, &requests) {
+    if !shared.backend.read(|backend| backend.sees_other_nodes()) {
+        return shared.register_all(requests, limit);
+    }
+    for request in &requests {
+        shared
+            .node
+            .record_name_request(request.process, &request.key);
+    }
+    let progress = match Successor::of(shared, config, &requests) {
         Some(successor) => successor.retry(move || shared.register_all(requests.clone(), limit)),
         None => shared.register_all(requests, limit),
+    };
+    recording_refusal(&shared.node, progress)
+}
+
+/// Records an error that a restart of this node would not repair.
+fn recording_refusal<'a, T: 'a, E: AsRef<RegistryError> + 'a>(
+    node: &'a Node,
+    progress: Progress<'a, Result<T, E>>,
+) -> Progress<'a, Result<T, E>> {
+    let record = move |error: &E| {
+        let error: &RegistryError = error.as_ref();
+        // Two live processes of one node that compete for a name are a bug in the program.
+        if matches!(error, RegistryError::AlreadyRegistered { holder, .. } if !node.is_alive(*holder))
+            || matches!(
+                error,
+                RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. }
+            )
+        {
+            node.record_name_refusal(error.to_string());
+        }
+    };
+    match progress {
+        Progress::Done(result) => Progress::Done(result.inspect_err(record)),
+        Progress::Waiting(result) => {
+            Progress::Waiting(Box::pin(async move { result.await.inspect_err(record) }))
+        }
     }
 }
 
@@ -70,15 +114,12 @@ struct Successor<'a> {
 }
 
 impl<'a> Successor<'a> {
-    /// Returns `None` unless the backend spans nodes and all requests are for cluster children.
+    /// Returns `None` unless all requests are for cluster children.
     fn of(
         shared: &'a Arc<Shared>,
         config: &RegistryConfig,
         requests: &[Registration],
     ) -> Option<Self> {
-        if !shared.backend.read(|backend| backend.sees_other_nodes()) {
-            return None;
-        }
         let cluster = shared.node.extension::<ClusterLiveness>()?;
         let is_child = |request: &Registration| cluster.0.is_cluster_child(request.process);
         requests.iter().all(is_child).then(|| Self {

@@ -330,6 +330,9 @@ impl<F: Clone> DynamicMachine<F> {
         env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
+        // The flags do not record whether the program has set the limit.
+        self.lifecycle.tolerates_outages =
+            self.flags.limit == DynamicSupervisorFlags::default().limit;
         let limits = (self.flags.limit, self.flags.backoff);
         match self
             .lifecycle

@@ -16,6 +16,15 @@ use crate::supervision::policy::{
 };
 use crate::types::{Restart, ShutdownPolicy};
 
+/// The least delays before the restarts of a child whose name is unavailable.
+const NAME_BACKOFF: Backoff = Backoff {
+    base: Duration::from_millis(100),
+    factor: 2.0,
+    cap: Duration::from_secs(5),
+    jitter: 0.0,
+    reset_after: Duration::from_secs(5),
+};
+
 /// The outcome of a start.
 #[derive(Debug)]
 pub(super) enum StartOutcome {
@@ -55,7 +64,8 @@ pub(super) struct ChildLifecycle<F> {
     pub(super) children: Children<F>,
     /// Restarts that count against the supervisor's limit.
     pub(super) window: Window,
-    /// Whether a restart above the supervisor's limit is only delayed during an outage.
+    /// Whether restarts are exempt from the supervisor's limit while the store or a name is
+    /// unavailable.
     pub(super) tolerates_outages: bool,
 }
 
@@ -368,7 +378,11 @@ impl<F: Clone> ChildLifecycle<F> {
             return RestartDecision::ChildLimitExceeded;
         }
         let shared = self.window.check(limit, env.now);
-        let is_exempt = !shared.allowed && self.tolerates_outages && (env.has_outage)();
+        // A name can be taken for days. If those restarts filled the window, a single crash of a
+        // sibling would exceed the limit.
+        let lacks_name = failure.is_name_outage();
+        let is_exempt =
+            self.tolerates_outages && (lacks_name || !shared.allowed && (env.has_outage)());
         if !shared.allowed && !is_exempt {
             let RestartLimit { intensity, period } = limit;
             let number = shared.in_window;
@@ -392,7 +406,13 @@ impl<F: Clone> ChildLifecycle<F> {
         }
         child.restarts += 1;
         let delay = restart_delay(child, backoff, uptime, env);
-        let (delay, in_window) = if is_exempt {
+        let (delay, in_window) = if is_exempt && lacks_name {
+            if uptime >= NAME_BACKOFF.reset_after {
+                child.name_attempts = 0;
+            }
+            child.name_attempts = child.name_attempts.saturating_add(1);
+            (delay.max(NAME_BACKOFF.delay(child.name_attempts, 0.0)), 0)
+        } else if is_exempt {
             (delay.max(limit.period), 0)
         } else {
             self.window.record(env.now);

@@ -94,6 +94,8 @@ pub(super) struct Child<F> {
     pub(super) window: Window,
     /// Restarts since the backoff was last reset.
     pub(super) attempts: u32,
+    /// Consecutive restarts for an unavailable name.
+    pub(super) name_attempts: u32,
     /// The total number of restarts. Selects the random number for jitter.
     pub(super) restarts: u64,
     /// The handle from a nested supervisor's start acknowledgement.
@@ -216,6 +218,7 @@ impl<F> Children<F> {
             starts: 0,
             window: Window::default(),
             attempts: 0,
+            name_attempts: 0,
             restarts: 0,
             info: None,
             limit_exceeded: None,

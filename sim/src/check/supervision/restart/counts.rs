@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
-use steadfast::process::ProcessId;
+use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 
 use crate::check::framework::{ClockTolerance, Deadlines, Findings, invariants, remove_terminated};
@@ -32,6 +32,8 @@ struct Window {
     intensity: u32,
     period: Duration,
     restarts: VecDeque<Restarted>,
+    /// The children whose latest exit was due to a lost or unavailable name.
+    nameless: SortedSet<Label>,
     /// The time at which the intensity was exceeded.
     exceeded: Option<u64>,
     /// Whether the supervisor has begun to stop, for any reason.
@@ -111,10 +113,11 @@ impl RestartCounts {
                 in_window,
                 ..
             } => {
+                let lacks_name = window.nameless.remove(child);
                 // A count of zero means that the supervisor did not count the restart.
                 if *in_window == 0 {
                     let before = window.advance(clocks, id.node, time);
-                    if window.may_exempt(&before, *delay) {
+                    if window.may_exempt(&before, *delay, lacks_name) {
                         return;
                     }
                 }
@@ -125,14 +128,21 @@ impl RestartCounts {
                 let until = clocks.latest(id.node, time, time, Self::STOPS_WITHIN);
                 self.due.set(until, id);
             }
+            E::ChildExited { child, reason, .. } | E::ChildStartFailed { child, reason, .. }
+                if is_due_to_name(reason) =>
+            {
+                window.nameless.insert(child.clone());
+            }
+            E::ChildExited { child, .. }
+            | E::ChildStartFailed { child, .. }
+            | E::ChildRemoved { child, .. } => {
+                window.nameless.remove(child);
+            }
             E::SupervisorStopping { .. } => window.stopping = true,
             E::SupervisorStarted { .. }
             | E::ChildAdded { .. }
-            | E::ChildRemoved { .. }
             | E::ChildStarted { .. }
-            | E::ChildStartFailed { .. }
             | E::ChildIgnored { .. }
-            | E::ChildExited { .. }
             | E::RestartCancelled { .. }
             | E::ChildStopping { .. }
             | E::ChildKilled { .. }
@@ -159,21 +169,35 @@ impl RestartCounts {
     }
 }
 
+/// Returns `true` if an error ends with one of the documented causes for a name.
+fn is_due_to_name(reason: &ExitReason) -> bool {
+    let causes = [
+        ": the process has lost its name",
+        ": the name is unavailable for now",
+    ];
+    matches!(reason, ExitReason::Error(error) if causes.iter().any(|it| error.to_string().ends_with(it)))
+}
+
 impl Window {
+    const NAME_DELAY_MIN: Duration = Duration::from_millis(100);
+
     const fn new(intensity: u32, period: Duration) -> Self {
         Self {
             intensity,
             period,
             restarts: VecDeque::new(),
+            nameless: SortedSet::new(),
             exceeded: None,
             stopping: false,
         }
     }
 
     /// Returns `true` if a restart may go uncounted, as during an outage of the store: the window
-    /// is full, and the restart is delayed until it is empty.
-    fn may_exempt(&self, before: &Count, delay: Duration) -> bool {
-        self.exceeded.is_none() && delay >= self.period && before.max >= self.intensity as usize
+    /// is full, and the restart is delayed until it is empty. A child that lacks its name needs
+    /// only a short delay.
+    fn may_exempt(&self, before: &Count, delay: Duration, lacks_name: bool) -> bool {
+        let outlasts_window = delay >= self.period && before.max >= self.intensity as usize;
+        self.exceeded.is_none() && (outlasts_window || lacks_name && delay >= Self::NAME_DELAY_MIN)
     }
 
     /// Handles a scheduled restart.

@@ -74,6 +74,21 @@ fn uncounted_restart_needs_a_full_window_and_a_delay_of_one_period() {
 }
 
 #[test]
+fn uncounted_restart_for_a_name_needs_its_cause_and_a_delay() {
+    let uncounted = |text: &'static str, delay| {
+        let reason = ExitReason::failed(text);
+        let trace = tree()
+            .exited(2, reason.clone())
+            .child_exited(1, "a", 2, reason, false);
+        violated(trace.scheduled(1, "a", delay, 0))
+    };
+    let lost = "s:k: the process has lost its name";
+    assert!(uncounted(lost, 100).is_empty());
+    assert_eq!(uncounted(lost, 99), ["restarts_are_counted"]);
+    assert_eq!(uncounted("a bug", 100), ["restarts_are_counted"]);
+}
+
+#[test]
 fn restart_just_outside_window_is_not_counted() {
     let later = restart(twice().after(1), 4, 2);
     assert!(violated(later).is_empty());

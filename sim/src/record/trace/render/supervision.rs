@@ -41,7 +41,7 @@ fn predicate(renderer: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
         E::ChildExited { process, reason, expected: false, .. } =>
             "exited unasked, was {}: {}", renderer.process(*process), exit(reason);
         E::RestartScheduled { delay, in_window: 0, .. } =>
-            "to be restarted in {delay:?}, not counted during an outage of the store";
+            "to be restarted in {delay:?}, not counted during an outage of the store or a name";
         E::RestartScheduled { delay, in_window, .. } =>
             "to be restarted in {delay:?}, {in_window} in the window";
         E::RestartCancelled { .. } => "will not be restarted, as asked";

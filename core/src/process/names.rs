@@ -1,0 +1,106 @@
+//! The exit reason of a process that has lost a name, or was refused one.
+//!
+//! `ExitReason` cannot gain a variant, so such an exit is an error with a fixed last cause. That
+//! also reaches the processes that fail with the holder, such as its links.
+
+use super::node::Node;
+use crate::label::Label;
+use crate::types::{ErrorCause, ExitReason, Key, ProcessId};
+
+const LOST: &str = "the process has lost its name";
+const REFUSED: &str = "the name is unavailable for now";
+
+/// The registry's reports about one process.
+#[derive(Default)]
+pub(super) struct Names {
+    /// The detail of the exit signal for a lost name, which contains its key.
+    lost: Option<Label>,
+    /// Whether the process has since registered that name again, or is doing so.
+    is_reclaimed: bool,
+    /// The error of its latest refused registration.
+    refusal: Option<String>,
+}
+
+impl Names {
+    /// Returns the reason to publish for a process whose body has ended with `reason`.
+    pub(super) fn exit_reason(self, reason: &ExitReason) -> Option<ExitReason> {
+        let is_signal = matches!(reason, ExitReason::Shutdown(detail) if *detail == self.lost);
+        let lost = self.lost.filter(|_| is_signal || !self.is_reclaimed);
+        let mut error = match reason {
+            ExitReason::Normal | ExitReason::Shutdown(_) => ErrorCause {
+                message: lost.clone()?,
+                causes: Vec::new(),
+            },
+            ExitReason::Error(error) => error.clone(),
+            ExitReason::Panic(_) | ExitReason::Killed | ExitReason::NoProcess => return None,
+        };
+        // A process that has handled a refusal, and fails with another error, has crashed.
+        let refusal = self.refusal.filter(|it| error.to_string().contains(it));
+        let cause = lost.map(|_| LOST).or(refusal.map(|_| REFUSED))?;
+        error.causes.push(cause.into());
+        (error.causes.len() <= ErrorCause::DEPTH_MAX).then_some(ExitReason::Error(error))
+    }
+}
+
+impl ExitReason {
+    /// Returns `true` if the exit is due to a lost name.
+    pub(crate) fn is_name_loss(&self) -> bool {
+        self.ends_with(LOST)
+    }
+
+    /// Returns `true` if the exit is due to a lost or refused name.
+    pub(crate) fn is_name_outage(&self) -> bool {
+        self.is_name_loss() || self.ends_with(REFUSED)
+    }
+
+    fn ends_with(&self, cause: &str) -> bool {
+        matches!(self, Self::Error(it) if it.causes.last().unwrap_or(&it.message).ends_with(cause))
+    }
+}
+
+impl Node {
+    /// Sends the exit signal `Shutdown(detail)` for a lost name. The exit then reaches the parent as
+    /// an error, unless the process is also requested to stop.
+    pub(crate) fn exit_for_name(&self, process: ProcessId, detail: &Label) {
+        self.with_table(|table, wakers| {
+            if let Some(entry) = table.entry(process)
+                && entry.parent.is_some()
+            {
+                entry.control.with_names(|names| {
+                    let names = names.get_or_insert_default();
+                    if std::mem::take(&mut names.is_reclaimed) || names.lost.is_none() {
+                        names.lost = Some(detail.clone());
+                    }
+                });
+            }
+            let reason = ExitReason::Shutdown(Some(detail.clone()));
+            table.exit(process, None, &reason, false, wakers);
+        });
+    }
+
+    /// Records the beginning of a registration. At its end, the name could already be lost again.
+    pub(crate) fn record_name_request(&self, process: ProcessId, key: &Key) {
+        if let Some(entry) = self.table().entry(process) {
+            entry.control.with_names(|names| {
+                if let Some(names) = names
+                    && let Some(lost) = &names.lost
+                {
+                    names.is_reclaimed |= lost.contains(&format!("{key} "));
+                }
+            });
+        }
+    }
+
+    /// Records that a registration by the calling process has failed for a reason outside this node.
+    pub(crate) fn record_name_refusal(&self, error: String) {
+        if let Some(process) = self.current_process()
+            && let Some(entry) = self.table().entry(process)
+        {
+            entry.control.with_names(|names| {
+                let names = names.get_or_insert_default();
+                names.refusal = Some(error);
+                names.is_reclaimed = false;
+            });
+        }
+    }
+}
