@@ -55,8 +55,8 @@ impl fmt::Display for Timestamp {
 
 /// A node's clock.
 ///
-/// Clocks of different nodes can run at different rates and show different wall times. This
-/// crate never compares readings across nodes.
+/// Clocks of different nodes can run at different rates and show different wall times. No
+/// safety property of this crate depends on comparing readings across nodes.
 pub trait Clock {
     /// Returns the monotonic time, which never decreases within an incarnation.
     ///
@@ -66,7 +66,7 @@ pub trait Clock {
     fn now(&self) -> Timestamp;
 
     /// Returns the wall-clock time since the Unix epoch. It can jump in either direction,
-    /// so use it for display and certificates, never for decisions.
+    /// so use it for display, certificates and breaking ties, never for safety.
     fn unix_time(&self) -> Duration;
 
     /// Completes once [`now`](Self::now) reaches `deadline`: never earlier, and immediately

@@ -11,13 +11,18 @@ use serde::{Deserialize, Serialize};
 /// node received any message from a peer is ordered after all claims of nodes that had
 /// received one. Otherwise a restarted node, whose clock is reset, would take names from
 /// long-standing holders.
+///
+/// The clock is hybrid: it never lags its node's wall clock, in microseconds. Claims on two sides
+/// of a partition are therefore ordered by time, up to the skew of the clocks. All nodes agree on
+/// the order whatever the skew.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub struct Stamp {
-    /// Whether the claiming node had not yet received a message from any peer.
+    /// Whether the claiming node had not yet received a message from any peer, or had just started
+    /// and still lacked the names of one.
     pub alone: bool,
-    /// The Lamport clock of the claiming node.
+    /// The hybrid logical clock of the claiming node.
     pub clock: u64,
 }
 

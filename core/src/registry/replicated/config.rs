@@ -13,8 +13,8 @@ use crate::runtime::Port;
 #[serde(rename_all = "snake_case")]
 pub enum OnConflict {
     /// The process receives an exit signal with
-    /// [`ExitReason::Shutdown`](crate::process::ExitReason) and the new holder. If
-    /// restarted, it finds the name taken.
+    /// [`ExitReason::Shutdown`](crate::process::ExitReason) and the new holder. The exit of a
+    /// child is then an error, whose restart does not count against a default limit.
     Exit,
     /// The process keeps running without the name. Subscriptions are notified.
     Tell,

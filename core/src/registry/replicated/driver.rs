@@ -23,8 +23,9 @@ use crate::runtime::{
 };
 use crate::sync::yield_now;
 
-/// Startup timeout of the driver.
-pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// Startup timeout of the driver. The driver bounds its own wait, and a pause of the node during
+/// that wait must not fail the start.
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The message size needed for the largest registration. Encoded metadata takes up to twice
 /// its weight.
@@ -67,6 +68,8 @@ struct Driver {
     tick: Timestamp,
     /// Time at which pending local changes are pushed, if any.
     flush: Option<Timestamp>,
+    /// Time at which the start is acknowledged at the latest, until it is.
+    ready_by: Option<Timestamp>,
     timer: Option<(Timestamp, Sleep)>,
     /// Whether remote changes are waiting to be applied.
     behind: bool,
@@ -99,17 +102,30 @@ pub(super) async fn run(
         inbox,
         tick: now,
         flush: None,
+        ready_by: Some(now),
         timer: None,
         behind: false,
         send_failures: BTreeMap::new(),
     };
     driver.shared.lock().driven = true;
     driver.schedule_tick(now);
-    driver.context.ready();
+    driver.review_start();
     driver.run().await
 }
 
 impl Driver {
+    /// Acknowledges the start once it no longer waits for the first synchronization.
+    fn review_start(&mut self) {
+        let now = self.context.runtime().now();
+        let until = self.shared.lock().replica.review_first_sync(now);
+        if self.ready_by.is_some() {
+            self.ready_by = until;
+            if until.is_none() {
+                self.context.ready();
+            }
+        }
+    }
+
     async fn run(&mut self) -> Result<ExitReason, ExitReason> {
         loop {
             for _ in 0..self.context.runtime().threshold("registry.turn", BATCH) {
@@ -127,6 +143,7 @@ impl Driver {
     async fn handle_next(&mut self) -> Result<Option<ExitReason>, ExitReason> {
         match poll_fn(|task| self.poll_next(task)).await {
             Input::Signal(Signal::Exit { reason, .. }) => {
+                self.ready_by = None;
                 // Changes that still wait for the push delay would otherwise not reach the peers.
                 self.flush_changes()?;
                 self.announce_end().await?;
@@ -159,6 +176,7 @@ impl Driver {
             Input::Due => self.run_due_timers()?,
         }
         self.send()?;
+        self.review_start();
         Ok(None)
     }
 
@@ -183,6 +201,7 @@ impl Driver {
             return Poll::Ready(Input::Backlog);
         }
         let due = self.flush.map_or(self.tick, |flush| flush.min(self.tick));
+        let due = self.ready_by.map_or(due, |ready_by| ready_by.min(due));
         let timer = match &mut self.timer {
             Some((at, timer)) if *at == due => timer,
             _ => {

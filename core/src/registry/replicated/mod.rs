@@ -8,6 +8,7 @@
 //! | `view.rs`, `conflict.rs` | the view for readers; conflict resolution |
 //! | `replica.rs`, `effect.rs` | the state machine (no I/O): local requests, incremental bulk changes |
 //! | `protocol.rs`, `responses.rs`, `peer.rs`, `snapshot.rs`, `wire.rs` | membership, propagation of changes, anti-entropy, snapshots, messages |
+//! | `first_sync.rs` | the wait of a starting node for the names of its peers |
 //! | `inspection.rs` | statistics, audits, export and import |
 //! | `shared_replica.rs`, `backend.rs` | the replica behind its lock, and the `Backend` implementation |
 //! | `driver.rs`, `feed.rs` | the process that sends and receives, and its source of membership |
@@ -19,6 +20,7 @@ mod driver;
 mod effect;
 mod error;
 mod feed;
+mod first_sync;
 mod holdings;
 mod inspection;
 mod log;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::config::{OnConflict, ReplicatedConfig};
 use super::conflict::Claim;
 use super::effect::Effect;
+use super::first_sync::FirstSync;
 use super::holdings::{Applied, Holdings};
 use super::log::Log;
 use super::meta::{Meta, Written};
@@ -77,6 +78,7 @@ pub(super) struct Replica {
     pub(super) clock: u64,
     /// Whether no message from a peer has been received yet.
     pub(super) alone: bool,
+    pub(super) first_sync: Option<FirstSync>,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) view: View,
     pub(super) meta: Meta,
@@ -136,6 +138,7 @@ impl Replica {
             pushed: 0,
             clock: 0,
             alone: true,
+            first_sync: None,
             peers: BTreeMap::new(),
             meta: Meta::default(),
             meta_unsent: BTreeSet::new(),
@@ -170,7 +173,7 @@ impl Replica {
     pub(super) const fn stamp(&mut self) -> Stamp {
         self.clock += 1;
         Stamp {
-            alone: self.alone,
+            alone: self.alone || self.first_sync.is_some(),
             clock: self.clock,
         }
     }

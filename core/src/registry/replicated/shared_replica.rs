@@ -12,6 +12,7 @@ use super::driver;
 use super::effect::Effect;
 use super::error::{Dropped, ReplicationCounts};
 use super::feed::MemberFeed;
+use super::first_sync::FirstSync;
 use super::inspection::{self, PeerStats};
 use super::replica::Replica;
 use super::row::Origin;
@@ -86,6 +87,7 @@ pub(super) struct Shared {
     pub(super) config: Arc<ReplicatedConfig>,
     pub(super) readers: Readers,
     pub(super) codec: Codec,
+    runtime: AnyRuntime,
     state: Mutex<State>,
     /// Number of callers waiting for the lock.
     waiting: AtomicUsize,
@@ -194,6 +196,7 @@ impl Replicated {
             config,
             readers,
             codec,
+            runtime: runtime.clone(),
             state,
             waiting: AtomicUsize::new(0),
         });
@@ -338,8 +341,11 @@ impl Shared {
         // User-supplied values are dropped after the lock is released, because their
         // destructors can run arbitrary code.
         let mut deferred = Deferred::default();
+        // A hybrid logical clock. The bound leaves room for its increments.
+        let wall = i64::try_from(self.runtime.unix_time().as_micros()).map_or(0, i64::unsigned_abs);
         let (result, driver) = {
             let mut state = self.lock();
+            state.replica.clock = state.replica.clock.max(wall);
             let result = f(&mut state.replica);
             for effect in state.replica.effects() {
                 self.apply_to_table(&mut state.table, &effect);
@@ -478,6 +484,10 @@ pub(in crate::registry) fn clustered(
 ) -> BackendSpec {
     BackendSpec::driven(move |node: &Node, host| {
         let backend = Replicated::build(host, node.runtime(), config);
+        backend.shared.lock().replica.first_sync = Some(FirstSync {
+            seeds: membership.seeds.clone(),
+            since: node.runtime().now(),
+        });
         let members = Membership::new(node.runtime(), membership)
             .expect("the configuration of the registry was validated");
         let listener = members.clone();

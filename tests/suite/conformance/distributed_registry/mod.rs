@@ -4,6 +4,7 @@
 mod conflicts;
 mod consistent;
 mod fixture;
+mod lost_names;
 mod members;
 mod on_tokio;
 mod remote_holders;
