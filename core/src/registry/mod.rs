@@ -139,7 +139,7 @@ pub use facade::{
     RegistryOperation, RegistrySubscription, StartRegistryError, SwitchError, SwitchOptions,
     Switched, Via, ViaCallError, ViaError,
 };
-pub(crate) use facade::{ClusterLiveness, Liveness};
+pub(crate) use facade::{ClusterLiveness, Liveness, create};
 pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
 

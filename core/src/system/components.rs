@@ -13,9 +13,9 @@ use super::{etcd, status, store_checks};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
 use crate::process::Node;
-use crate::registry::consistent::Consistent;
+use crate::registry::backend::DefaultStore;
 use crate::registry::replicated::ReplicatedConfig;
-use crate::registry::{BackendConfig, Registry, RegistryConfig};
+use crate::registry::{self, BackendConfig, Registry, RegistryConfig, StartRegistryError};
 use crate::runtime::{Clock as _, Identity as _};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
@@ -324,21 +324,30 @@ impl Components {
         // Nodes that are not yet known may join later.
         let shared = cluster.len() > 1 || config.joins(node.runtime().node());
         let registry = registry_config(config, cluster, shared);
-        let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
-            && shared
-        {
-            let store = self.coordinator.as_ref().map(Coordinator::store);
-            let store = store.ok_or_else(|| SystemError::Config {
-                field: "registry",
-                problem: "has the backend `consistent`, but there is no `store`".into(),
-            })?;
-            let backend = Consistent::spec(registry.consistent(session), store.clone());
-            let backend = backend.map_err(|error| SystemError::start("registry", error))?;
-            Registry::new_on(node, "names", backend, registry).await
-        } else {
-            Registry::new(node, "names", registry).await
+        // Each node has its own store in memory.
+        let is_private = matches!(config.store, Some(StoreSettings::Memory {}));
+        let store = match &self.coordinator {
+            Some(it) if !(shared && is_private) => DefaultStore::System(it.store().clone()),
+            _ if shared => DefaultStore::Missing,
+            _ => DefaultStore::Private,
         };
-        let started = started.map_err(|error| SystemError::start("registry", error))?;
+        let failed = |error| {
+            if error == StartRegistryError::NoStore {
+                SystemError::Config {
+                    field: "registry",
+                    problem:
+                        "has the backend `consistent`, but there is no `store` that the nodes share"
+                            .into(),
+                }
+            } else {
+                SystemError::start("registry", error)
+            }
+        };
+        let backend = registry
+            .backend_spec()
+            .map_err(|error| failed(error.into()))?;
+        let started = registry::create(node.clone(), "names".into(), backend, registry, store);
+        let started = started.await.map_err(failed)?;
         self.start_child("registry", started.child_spec()).await?;
         self.sources.set_registry(&started);
         self.registry = Some(started);

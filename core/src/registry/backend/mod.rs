@@ -22,8 +22,9 @@ mod write_result;
 
 pub use super::data::EntryParts;
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
-pub(super) use spec::BackendParts;
 pub use spec::BackendSpec;
+pub(crate) use spec::DefaultStore;
+pub(super) use spec::{BackendParts, Inherited, MissingStore};
 pub use takeover::{BackendSnapshot, NameConflict, PrepareTakeover, TransferEntry};
 pub use traits::{Backend, Host, SharedHost};
 pub use write_result::Answer;

@@ -5,8 +5,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::traits::{Backend, SharedHost};
+use crate::label::Label;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, Runtime};
+use crate::store::Store;
 use crate::supervision::ChildSpec;
 
 /// A constructed backend and its driver, if any.
@@ -15,8 +17,55 @@ pub(crate) struct BackendParts {
     pub(crate) driver: Option<ChildSpec>,
 }
 
+/// The store of a `consistent` backend that a configuration selects.
+#[derive(Clone, Default)]
+pub(crate) enum DefaultStore {
+    /// A new one in memory, because the registry belongs to one node.
+    #[default]
+    Private,
+    /// The store of the registry's system.
+    System(Store),
+    /// None. The node has peers, so a private store would give a name several holders.
+    Missing,
+}
+
+/// A `consistent` backend was selected with [`DefaultStore::Missing`].
+#[derive(Debug, thiserror::Error)]
+#[error("the backend `consistent` needs a `store` that all nodes of the cluster share")]
+pub(crate) struct MissingStore;
+
+/// The settings of a registry that a built-in backend keeps unless it has its own.
+#[derive(Clone, Default)]
+pub(crate) struct Inherited {
+    pub(crate) store: DefaultStore,
+    pub(crate) owner_only: bool,
+    pub(crate) indexes: Vec<Label>,
+    pub(crate) entries_max: Option<usize>,
+}
+
+impl Inherited {
+    /// Merges the settings into those of a backend.
+    pub(crate) fn apply(
+        &self,
+        owner_only: &mut bool,
+        indexes: &mut Vec<Label>,
+        entries_max: &mut usize,
+        default_entries_max: usize,
+    ) {
+        *owner_only |= self.owner_only;
+        if indexes.is_empty() {
+            indexes.clone_from(&self.indexes);
+        }
+        if *entries_max == default_entries_max {
+            *entries_max = self.entries_max.unwrap_or(default_entries_max);
+        }
+    }
+}
+
+type Constructed = Result<BackendParts, MissingStore>;
+
 /// Constructs a backend for a host.
-type Constructor = Box<dyn FnOnce(&Node, SharedHost) -> BackendParts + Send>;
+type Constructor = Box<dyn FnOnce(&Node, SharedHost, &Inherited) -> Constructed + Send>;
 
 /// A constructor for a backend and its optional driver: a child process that, for example,
 /// communicates with other nodes.
@@ -30,9 +79,11 @@ impl<R: Runtime> BackendSpec<R> {
     pub fn new<B: Backend + 'static>(
         make: impl FnOnce(&Node<R>, SharedHost) -> B + Send + 'static,
     ) -> Self {
-        let make = |node: &Node, host| BackendParts {
-            backend: Arc::new(make(&node.cast(), host)),
-            driver: None,
+        let make = |node: &Node, host, _: &Inherited| {
+            Ok(BackendParts {
+                backend: Arc::new(make(&node.cast(), host)),
+                driver: None,
+            })
         };
         Self(Box::new(make), PhantomData)
     }
@@ -42,12 +93,22 @@ impl<R: Runtime> BackendSpec<R> {
     pub fn driven<B: Backend + 'static>(
         make: impl FnOnce(&Node<R>, SharedHost) -> (Arc<B>, ChildSpec<R>) + Send + 'static,
     ) -> Self {
-        let make = |node: &Node, host| {
+        let make = |node: &Node, host, _: &Inherited| {
             let (backend, driver) = make(&node.cast(), host);
-            BackendParts {
+            Ok(BackendParts {
                 backend,
                 driver: Some(driver.cast()),
-            }
+            })
+        };
+        Self(Box::new(make), PhantomData)
+    }
+
+    /// Creates a spec that depends on the registry to which it is given.
+    pub(crate) fn inheriting(
+        resolve: impl FnOnce(&Inherited) -> Result<Self, MissingStore> + Send + 'static,
+    ) -> Self {
+        let make = |node: &Node, host, inherited: &Inherited| {
+            resolve(inherited)?.make(node, host, &Inherited::default())
         };
         Self(Box::new(make), PhantomData)
     }
@@ -57,8 +118,8 @@ impl<R: Runtime> BackendSpec<R> {
         BackendSpec(self.0, PhantomData)
     }
 
-    pub(crate) fn make(self, node: &Node, host: SharedHost) -> BackendParts {
-        (self.0)(node, host)
+    pub(crate) fn make(self, node: &Node, host: SharedHost, inherited: &Inherited) -> Constructed {
+        (self.0)(node, host, inherited)
     }
 }
 

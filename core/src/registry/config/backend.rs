@@ -38,7 +38,7 @@ pub enum BackendConfig {
     /// Registers a name only after a consistent store has confirmed it, and rejects changes
     /// while the store is unavailable.
     Consistent {
-        /// The store to use. For a store shared by several nodes, use
+        /// The store to use. For any other store, use
         /// [`Consistent::spec`](crate::registry::consistent::Consistent::spec).
         #[serde(default)]
         store: StoreConfig,
@@ -53,7 +53,8 @@ pub enum BackendConfig {
 #[serde(tag = "engine", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum StoreConfig {
-    /// A private in-memory store, for a single-node cluster.
+    /// For the registry of a [`System`](crate::System), the system's store. A system without
+    /// a store or peers, and any other registry, gets a private store in memory.
     #[default]
     Local,
 }
@@ -84,7 +85,7 @@ impl BackendConfig {
         }
     }
 
-    /// Selects the `consistent` backend on a private local store.
+    /// Selects the `consistent` backend on the [default store](StoreConfig::Local).
     #[must_use]
     pub fn consistent(session: ConsistentConfig) -> Self {
         Self::Consistent {

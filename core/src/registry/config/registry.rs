@@ -9,8 +9,8 @@ use super::backend::{BackendConfig, StoreConfig};
 use super::monitor::MonitorConfig;
 use crate::label::Label;
 use crate::membership;
-use crate::registry::backend::BackendSpec;
-use crate::registry::consistent::{Consistent, ConsistentConfig};
+use crate::registry::backend::{BackendSpec, DefaultStore, Inherited, MissingStore};
+use crate::registry::consistent::Consistent;
 use crate::registry::data::{Keys, RegistryError, check_scope};
 use crate::registry::local::{Local, MemoryOptions};
 use crate::registry::replicated::clustered;
@@ -237,7 +237,8 @@ impl RegistryConfig {
     }
 
     /// Returns a spec of the configured backend, for
-    /// [`Registry::switch_to`](crate::registry::Registry::switch_to).
+    /// [`Registry::switch_to`](crate::registry::Registry::switch_to). The registry keeps its
+    /// `owner_only`, `indexes` and `entries_max` where this configuration has the default.
     ///
     /// # Errors
     ///
@@ -249,10 +250,30 @@ impl RegistryConfig {
 
     /// Returns a spec of `backend` with this configuration's common options.
     pub(crate) fn backend_spec_for(&self, backend: &BackendConfig) -> BackendSpec {
+        let mut config = self.clone().backend(backend.clone());
+        BackendSpec::inheriting(move |inherited| {
+            let Self {
+                owner_only,
+                indexes,
+                entries_max,
+                ..
+            } = &mut config;
+            inherited.apply(
+                owner_only,
+                indexes,
+                entries_max,
+                Self::default().entries_max,
+            );
+            config.resolve(&inherited.store)
+        })
+    }
+
+    /// Resolves the configured backend. Every start, switch and failover selects it here.
+    fn resolve(&self, store: &DefaultStore) -> Result<BackendSpec, MissingStore> {
         let mut options = MemoryOptions::new().entries_max(self.entries_max);
         options.owner_only = self.owner_only;
         options.indexed.clone_from(&self.indexes);
-        match backend {
+        Ok(match &self.backend {
             BackendConfig::Memory {} => {
                 BackendSpec::new(|node, host| Local::memory(host, node.runtime(), options))
             }
@@ -275,17 +296,28 @@ impl RegistryConfig {
             BackendConfig::Consistent {
                 store: StoreConfig::Local,
                 session,
-            } => Consistent::on_local_store(self.consistent(session)),
-        }
+            } => {
+                let mut session = (**session).clone();
+                session.owner_only = self.owner_only;
+                session.indexes.clone_from(&self.indexes);
+                session.entries_max = self.entries_max;
+                match store {
+                    DefaultStore::Private => Consistent::on_local_store(session),
+                    DefaultStore::System(store) => Consistent::driven(session, store.clone()),
+                    DefaultStore::Missing => return Err(MissingStore),
+                }
+            }
+        })
     }
 
-    /// Returns `session` merged with the options common to all backends.
-    pub(crate) fn consistent(&self, session: &ConsistentConfig) -> ConsistentConfig {
-        let mut session = session.clone();
-        session.owner_only = self.owner_only;
-        session.indexes.clone_from(&self.indexes);
-        session.entries_max = self.entries_max;
-        session
+    /// Returns the settings that a switch keeps.
+    pub(crate) fn inherited(&self, store: DefaultStore) -> Inherited {
+        Inherited {
+            store,
+            owner_only: self.owner_only,
+            indexes: self.indexes.clone(),
+            entries_max: Some(self.entries_max),
+        }
     }
 
     pub(crate) const fn deadline(&self) -> Duration {

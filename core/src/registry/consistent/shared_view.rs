@@ -123,8 +123,9 @@ impl Consistent {
     }
 
     /// Returns a spec of this backend on a possibly shared store, for
-    /// [`Registry::new_on`](crate::registry::Registry::new_on). Only `config` applies:
-    /// `owner_only` and the indexes of the registry's own configuration are ignored.
+    /// [`Registry::new_on`](crate::registry::Registry::new_on). A switch keeps the
+    /// registry's `owner_only`, `indexes` and `entries_max` where `config` has the default.
+    /// `new_on` applies only `config`.
     ///
     /// # Errors
     ///
@@ -134,10 +135,26 @@ impl Consistent {
         store: Store,
     ) -> Result<BackendSpec<R>, ConsistentConfigError> {
         config.validate()?;
-        Ok(Self::driven(config, store).cast())
+        let spec = BackendSpec::inheriting(move |inherited| {
+            let mut config = config;
+            let ConsistentConfig {
+                owner_only,
+                indexes,
+                entries_max,
+                ..
+            } = &mut config;
+            inherited.apply(
+                owner_only,
+                indexes,
+                entries_max,
+                ConsistentConfig::default().entries_max,
+            );
+            Ok(Self::driven(config, store))
+        });
+        Ok(spec.cast())
     }
 
-    fn driven(config: ConsistentConfig, store: Store) -> BackendSpec {
+    pub(in crate::registry) fn driven(config: ConsistentConfig, store: Store) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
             let backend = Self::build(host, node.runtime(), config);
             let driver = backend.driver("session".into(), store);

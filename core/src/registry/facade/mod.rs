@@ -35,6 +35,7 @@ pub use key_lock::KeyGuard;
 pub use metrics::{OperationStats, RegistryOperation};
 pub use registry::Registry;
 pub use start::StartRegistryError;
+pub(crate) use start::create;
 pub use subscription::RegistrySubscription;
 pub(crate) use successor::{ClusterLiveness, Liveness};
 pub use switch::{SwitchError, SwitchOptions, Switched};

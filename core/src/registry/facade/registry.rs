@@ -21,7 +21,7 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, Node, ProcessId};
 use crate::registry::backend::{
-    Backend, BackendHealth, BackendParts, BackendSpec, BackendStats, SharedHost,
+    Backend, BackendHealth, BackendParts, BackendSpec, BackendStats, DefaultStore, SharedHost,
 };
 use crate::registry::config::RegistryConfig;
 use crate::registry::data::{
@@ -157,12 +157,18 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         make: impl FnOnce(SharedHost) -> B,
     ) -> Self {
-        let make = Box::new(|_: &Node, host| BackendParts {
-            backend: Arc::new(make(host)),
+        let host = start::new_host(node.erased(), name.into());
+        let parts = BackendParts {
+            backend: Arc::new(make(host.clone())),
             driver: None,
-        });
-        let config = RegistryConfig::default();
-        start::assemble(node.erased(), name.into(), config, make).cast()
+        };
+        start::assemble(
+            host,
+            parts,
+            RegistryConfig::default(),
+            DefaultStore::Private,
+        )
+        .cast()
     }
 
     /// Returns a handle to the same registry with the runtime type erased.

@@ -9,7 +9,7 @@ use super::key_lock::KeyLocks;
 use super::metrics::Metrics;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
-use crate::registry::backend::{Answer, Backend, SharedHost};
+use crate::registry::backend::{Answer, Backend, Inherited, SharedHost};
 use crate::registry::data::{Key, Query, RegistryEntry, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
@@ -41,6 +41,7 @@ pub(in crate::registry) struct Shared {
     pub(super) switches: Arc<KeyLocks>,
     pub(super) metrics: Metrics,
     pub(super) watch_capacity: usize,
+    pub(super) inherited: Inherited,
 }
 
 impl Shared {
@@ -49,6 +50,7 @@ impl Shared {
         (node, host): (Node, SharedHost),
         hub: Arc<Hub>,
         watch_capacity: usize,
+        inherited: Inherited,
     ) -> Self {
         Self {
             backend: ActiveBackend::new(backend),
@@ -62,6 +64,7 @@ impl Shared {
             switches: Arc::default(),
             metrics: Metrics::default(),
             watch_capacity,
+            inherited,
         }
     }
 

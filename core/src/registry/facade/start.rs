@@ -9,7 +9,9 @@ use crate::event::{Event, RegistryEvent};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
-use crate::registry::backend::{BackendParts, BackendSpec, Host, SharedHost};
+use crate::registry::backend::{
+    BackendParts, BackendSpec, DefaultStore, Host, Inherited, MissingStore, SharedHost,
+};
 use crate::registry::config::{RegistryConfig, RegistryConfigError};
 use crate::registry::data::{RegistryChange, RegistryError};
 use crate::registry::watch::Hub;
@@ -42,12 +44,13 @@ pub enum StartRegistryError {
     /// a retry can succeed depends on the cause.
     #[error("the registry's supervisor failed to start as a child")]
     Child(#[from] StartChildError),
+    /// The node has peers and the `consistent` backend, but no store that they share. Not
+    /// retryable.
+    #[error("{}", MissingStore)]
+    NoStore,
 }
 
 impl_into_exit_reason!(StartRegistryError);
-
-/// Constructs the backend of a registry.
-type Constructor<'a> = Box<dyn FnOnce(&Node, SharedHost) -> BackendParts + 'a>;
 
 type Started = BoxFuture<'static, Result<Registry, StartRegistryError>>;
 
@@ -65,7 +68,7 @@ pub(super) fn start(node: Node, name: Label, config: RegistryConfig) -> Started 
 pub(super) fn new(node: Node, name: Label, config: RegistryConfig) -> Started {
     Box::pin(async move {
         let backend = config.backend_spec()?;
-        create_with_scopes(node, name, backend, config).await
+        create(node, name, backend, config, DefaultStore::Private).await
     })
 }
 
@@ -78,19 +81,27 @@ pub(super) fn new_on(
 ) -> Started {
     Box::pin(async move {
         config.validate()?;
-        create_with_scopes(node, name, backend, config).await
+        create(node, name, backend, config, DefaultStore::Private).await
     })
 }
 
-async fn create_with_scopes(
+/// Creates a registry with its scopes, from a valid configuration.
+pub(crate) async fn create(
     node: Node,
     name: Label,
     backend: BackendSpec,
     config: RegistryConfig,
+    store: DefaultStore,
 ) -> Result<Registry, StartRegistryError> {
     let scopes = config.scopes.clone();
-    let make = Box::new(|node: &Node, host| backend.make(node, host));
-    let registry = assemble(node, name, config, make);
+    let host = new_host(node.clone(), name);
+    let inherited = Inherited {
+        store,
+        ..Inherited::default()
+    };
+    let parts = backend.make(&node, host.clone(), &inherited);
+    let parts = parts.map_err(|MissingStore| StartRegistryError::NoStore)?;
+    let registry = assemble(host, parts, config, inherited.store);
     for (scope, keys) in scopes {
         let opened = registry.open_scope(&scope, keys).await;
         opened.map_err(|source| StartRegistryError::Scope { scope, source })?;
@@ -98,25 +109,35 @@ async fn create_with_scopes(
     Ok(registry)
 }
 
-/// Creates a registry with the backend returned by `make`, without scopes or processes.
+pub(super) fn new_host(node: Node, registry: Label) -> Arc<NodeHost> {
+    let hub = Arc::default();
+    Arc::new(NodeHost {
+        registry,
+        node,
+        hub,
+    })
+}
+
+/// Creates a registry without scopes or processes.
 pub(super) fn assemble(
-    node: Node,
-    name: Label,
+    host: Arc<NodeHost>,
+    BackendParts { backend, driver }: BackendParts,
     config: RegistryConfig,
-    make: Constructor<'_>,
+    store: DefaultStore,
 ) -> Registry {
-    let hub = Arc::new(Hub::default());
-    let host: SharedHost = Arc::new(NodeHost {
-        registry: name,
-        node: node.clone(),
-        hub: hub.clone(),
-    });
-    let BackendParts { backend, driver } = make(&node, host.clone());
+    let (node, hub) = (host.node.clone(), host.hub.clone());
+    let host: SharedHost = host;
     host.announce(RegistryEvent::RegistryStarted {
         registry: host.registry().clone(),
         backend: backend.kind().into(),
     });
-    let shared = Shared::new(backend, (node.clone(), host), hub, config.watch_capacity);
+    let shared = Shared::new(
+        backend,
+        (node.clone(), host),
+        hub,
+        config.watch_capacity,
+        config.inherited(store),
+    );
     let shared = Arc::new(shared);
     let hook: Weak<Shared> = Arc::downgrade(&shared);
     node.on_exit(hook);
@@ -138,7 +159,7 @@ struct NameLost {
 }
 
 /// The host of the backends of one registry.
-struct NodeHost {
+pub(super) struct NodeHost {
     registry: Label,
     node: Node,
     /// Outlives backend switches, and so preserves the subscriptions.

@@ -217,7 +217,12 @@ impl Switch {
             .await
             .map_err(|_| busy)?;
 
-        let parts = backend.make(node, shared.host.clone());
+        let parts = backend.make(node, shared.host.clone(), &shared.inherited);
+        let parts = parts
+            .map_err(|error| SwitchError::NotReady {
+                why: error.to_string().into(),
+            })
+            .inspect_err(|why| self.report_failure("consistent", why))?;
         let to = parts.backend.kind();
         let switched = if parts.backend.claimant().is_some() {
             self.to_prepared(parts).await

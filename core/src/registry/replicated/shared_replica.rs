@@ -232,8 +232,9 @@ impl Replicated {
     /// Returns a spec of this backend, for
     /// [`Registry::new_on`](crate::registry::Registry::new_on) and
     /// [`Registry::switch_to`](crate::registry::Registry::switch_to). See
-    /// [`child_spec`](Self::child_spec) for `feed`. Only `config` applies: `owner_only` and
-    /// the indexes of the registry's own configuration are ignored.
+    /// [`child_spec`](Self::child_spec) for `feed`. A switch keeps the
+    /// registry's `owner_only`, `indexes` and `entries_max` where `config` has the default.
+    /// `new_on` applies only `config`.
     ///
     /// # Errors
     ///
@@ -249,7 +250,23 @@ impl Replicated {
     {
         config.validate()?;
         let feed = Arc::new(move || Box::new(feed()) as Box<dyn MemberFeed>);
-        Ok(Self::driven(config, feed).cast())
+        let spec = BackendSpec::inheriting(move |inherited| {
+            let mut config = config;
+            let ReplicatedConfig {
+                owner_only,
+                indexes,
+                entries_max,
+                ..
+            } = &mut config;
+            inherited.apply(
+                owner_only,
+                indexes,
+                entries_max,
+                ReplicatedConfig::default().entries_max,
+            );
+            Ok(Self::driven(config, feed))
+        });
+        Ok(spec.cast())
     }
 
     fn driven(config: ReplicatedConfig, feed: FeedFactory) -> BackendSpec {
