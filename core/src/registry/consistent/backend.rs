@@ -2,7 +2,7 @@
 
 use super::config::OnLoss;
 use super::job::{Job, Reply};
-use super::shared_view::Consistent;
+use super::shared::Consistent;
 use super::view::{Effects, Role, View};
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::encoding::encoded;
 use super::job::{Job, Pending};
 use super::plan::{TransactResult, guarded};
-use super::shared_view::Shared;
+use super::shared::Shared;
 use super::view::Role;
 use crate::failure::Severity;
 use crate::label::Label;

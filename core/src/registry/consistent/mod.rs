@@ -8,7 +8,7 @@
 //! | `view.rs` | this node's view and its own registrations (no I/O) |
 //! | `handles.rs` | the handles of registrations that are in flight |
 //! | `job.rs`, `plan.rs` | queued changes and their transactions (no I/O) |
-//! | `shared_view.rs`, `backend.rs` | the view behind its lock, and the `Backend` implementation |
+//! | `shared.rs`, `backend.rs` | the view behind its lock, and the `Backend` implementation |
 //! | `driver.rs` | the process that maintains the session and calls the store |
 
 mod backend;
@@ -18,11 +18,11 @@ mod encoding;
 mod handles;
 mod job;
 mod plan;
-mod shared_view;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod view;
 
 pub use config::{ConsistentConfig, ConsistentConfigError, OnLoss};
 pub use driver::ConsistencyError;
-pub use shared_view::Consistent;
+pub use shared::Consistent;
