@@ -96,7 +96,7 @@
 //! | backend | a change completes | on timeout |
 //! |---|---|---|
 //! | `memory`, `partitioned` | immediately | |
-//! | one that contacts other nodes | within [`with_limit`](Registry::with_limit) or the configured `deadline_ms` | `DeadlineExceeded`; the change may still take effect, which a lookup reveals |
+//! | one that contacts other nodes | within [`with_limit`](Registry::with_limit) or the configured `deadline_ms` | `DeadlineExceeded`; the change [may have happened](RegistryError::may_have_happened) |
 //!
 //! # Source layout
 //!

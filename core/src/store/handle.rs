@@ -239,6 +239,35 @@ impl Store {
             .await
     }
 
+    /// Reads all keys of a range at one revision, in pages. Also returns that revision.
+    pub(crate) async fn read_all(
+        &self,
+        range: &KeyRange,
+        page_len: usize,
+    ) -> Result<(Vec<Entry>, Revision), ReadError> {
+        let mut page = self.read(Read::new(range.clone()).limit(page_len)).await?;
+        let revision = page.revision;
+        let mut entries = Vec::new();
+        loop {
+            entries.append(&mut page.entries);
+            let Some(last) = entries.last().filter(|_| page.more) else {
+                return Ok((entries, revision));
+            };
+            page = self
+                .read(
+                    Read::new(range.after(&last.key))
+                        .at(revision)
+                        .limit(page_len),
+                )
+                .await?;
+        }
+    }
+
+    /// Returns `true` if both handles use one engine.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.engine, &other.engine)
+    }
+
     /// Performs a linearizable read of one key.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{Clock as _, Identity as _, Observer as _};
-use crate::store::{Change, KeyRange, Read, ReadError, Revision, Unavailable, WatchError};
+use crate::store::{Change, KeyRange, ReadError, Revision, Unavailable, WatchError};
 use crate::sync::{first, join};
 use crate::types::{Key, Member};
 
@@ -97,20 +97,7 @@ async fn load(directory: &Directory) -> Result<Revision, ReadError> {
     let all = KeyRange::prefix(record::ROOT);
     let runtime = directory.runtime();
     let page_len = runtime.threshold("cluster.directory.page", PAGE);
-    let mut page = directory
-        .store()
-        .read(Read::new(all.clone()).limit(page_len))
-        .await?;
-    let revision = page.revision;
-    let mut entries = Vec::new();
-    loop {
-        entries.append(&mut page.entries);
-        let Some(last) = entries.last().filter(|_| page.more) else {
-            break;
-        };
-        let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
-        page = directory.store().read(read).await?;
-    }
+    let (entries, revision) = directory.store().read_all(&all, page_len).await?;
     update(directory, Source::Load, |view| {
         let before = std::mem::take(&mut view.records.watched);
         runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());

@@ -12,19 +12,24 @@
 //! | `write_result.rs` | the immediate or deferred result of a write |
 //! | `spec.rs` | construction of a backend and its driver |
 //! | `takeover.rs` | the state transferred in a switch, and the reservation of names |
+//! | `standby.rs`, `outlet.rs` | running beside the active backend, without notifying subscribers |
 //! | `report.rs` | health and statistics |
 
+mod outlet;
 mod report;
 mod spec;
+mod standby;
 mod takeover;
 mod traits;
 mod write_result;
 
 pub use super::data::EntryParts;
+pub(super) use outlet::{Notification, Outlet};
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 pub use spec::BackendSpec;
 pub(crate) use spec::DefaultStore;
 pub(super) use spec::{BackendParts, Inherited, MissingStore};
+pub(super) use standby::{Position, Revisions, Standby, Visible};
 pub use takeover::{BackendSnapshot, NameConflict, PrepareTakeover, TransferEntry};
 pub use traits::{Backend, Host, SharedHost};
 pub use write_result::Answer;

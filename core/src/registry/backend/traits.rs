@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::report::{BackendHealth, BackendStats};
+use super::standby::Standby;
 use super::takeover::{BackendSnapshot, PrepareTakeover};
 use super::write_result::Answer;
 use crate::event::RegistryEvent;
@@ -67,6 +68,9 @@ pub trait Host: Send + Sync {
 /// scan neither blocks changes nor is blocked by them. Changes are linearizable per name:
 /// if several processes race for a free name, exactly one is registered and the others
 /// receive the holder in their error.
+///
+/// A change whose outcome is unknown must fail with [`RegistryError::DeadlineExceeded`]. Every
+/// other error means that it had no effect.
 ///
 /// Keys, metadata and queries are validated before they reach the backend.
 pub trait Backend: Send + Sync + fmt::Debug {
@@ -275,10 +279,16 @@ pub trait Backend: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Returns the operations for a switch of the cluster, which only built-in backends have.
+    #[doc(hidden)]
+    fn standby(&self) -> Option<&dyn Standby> {
+        None
+    }
+
     /// Loads the state exported by another backend. Called on an empty backend while
     /// changes are blocked; for a [`PrepareTakeover`], after it has claimed the names.
     /// Produces no notifications, because the same entries are visible before and after.
-    /// Revisions may change.
+    /// They should keep their revisions, by which watchers identify them.
     ///
     /// # Errors
     ///

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
+use crate::registry::data::RegistryError;
 
 /// The policy for processes that lose their names when the node's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -34,7 +35,7 @@ pub struct ConsistentConfig {
     /// Delay before the driver retries a failed store request. Defaults to 250 ms.
     #[serde(rename = "retry_ms", with = "crate::milliseconds")]
     pub retry: Duration,
-    /// Maximum number of queued changes. Defaults to 4096.
+    /// Maximum number of unfinished changes. Defaults to 4096.
     pub queue_max: usize,
     /// The policy for processes that lose their names. By default, they exit.
     pub on_loss: OnLoss,
@@ -89,6 +90,13 @@ impl ConsistentConfig {
     pub const fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
+    }
+
+    /// Returns the error for a change whose session has ended before its outcome was known.
+    pub(super) const fn unknown_outcome(&self) -> RegistryError {
+        RegistryError::DeadlineExceeded {
+            limit: self.answer_limit,
+        }
     }
 
     /// Validates the configuration.

@@ -1,50 +1,29 @@
-//! The driver: maintains the store session, consumes the watch and executes changes. All
+//! The driver: renews the session, consumes the watch and sends the writer's transactions. All
 //! waiting in this backend happens here.
-//!
-//! It is the node's only writer, and builds the view from the watch. A caller's next read
-//! reflects the result of its previous request. Callers do not write to the store themselves,
-//! because nothing would then complete a cancelled request.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::encoding::encoded;
-use super::job::{Job, Pending};
-use super::plan::{TransactResult, guarded};
 use super::shared::Shared;
-use super::view::Role;
+use super::state::{Link, Role, State, Stepped};
+use super::writer::{Input, Room};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, impl_into_exit_reason};
-use crate::runtime::{AnyRuntime, Clock};
-use crate::store::{
-    self, Compare, KeepAlive, KeyRange, LeaseEnd, Operation, Read, Revision, Store, Transaction,
-    Watch,
-};
-use crate::sync::{Either, either};
+use crate::registry::backend::Host as _;
+use crate::runtime::{Clock, timeout};
+use crate::store::{KeepAlive, LeaseEnd, Store, Transaction, Watch, WatchError};
+use crate::sync::{Either, either, first};
 
 /// Startup timeout of the driver.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for closing the session.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for each of the last deletions and the revocation of the lease.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Maximum number of deletions per transaction.
-const DELETE_BATCH: usize = 64;
-
-/// The next request to the store.
-enum Work {
-    /// Keys to delete, each with its creation revision.
-    Delete(Vec<(store::Key, Revision)>),
-    /// A registry-wide value of the previous backend, to be written if absent.
-    Inherit(Label, Transaction),
-    /// A change requested by a caller.
-    Change(Transaction, Pending),
-}
+/// The end of a session, and the number of names lost with it if the writer has detected it.
+type Ended = (LeaseEnd, Option<usize>);
 
 struct Driver<'a> {
     context: &'a Context,
@@ -54,25 +33,18 @@ struct Driver<'a> {
 
 /// Runs the driver process.
 pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> ExitReason {
-    let store = store.within(shared.config.answer_limit);
     let driver = Driver {
         context: &context,
         shared: &shared,
-        store: store.clone(),
+        store: store.within(shared.config.answer_limit),
     };
-    let reason = {
-        let retired = shared.until(|view| view.role == Role::Retired);
-        let exit_requested = context.exit_requested();
-        match either(either(exit_requested, retired), Box::pin(driver.serve())).await {
-            Either::Left(Either::Left(reason)) => Some(reason),
-            Either::Left(Either::Right(())) => None,
-            Either::Right(never) => match never {},
-        }
-    };
+    let retired = shared.until(|state| state.role == Role::Retired);
+    let stopped = either(context.exit_requested(), retired);
+    let Either::Left(stopped) = either(stopped, Box::pin(driver.serve())).await;
     driver.close().await;
-    match reason {
-        Some(reason) => reason,
-        None => {
+    match stopped {
+        Either::Left(reason) => reason,
+        Either::Right(()) => {
             // The current or the next backend switch stops this driver.
             context.ready();
             context.exit_requested().await
@@ -85,270 +57,209 @@ impl Driver<'_> {
     async fn serve(&self) -> Infallible {
         loop {
             let keep_alive = self.session().await;
-            let work = either(self.watch_store(), self.execute_work());
-            let end = match either(keep_alive.run(), work).await {
-                Either::Left(end) => end,
-                Either::Right(Either::Left(never) | Either::Right(never)) => match never {},
-            };
-            let (lost, jobs) = self.shared.step(|view| {
-                let entries = view.own_count();
-                let lost = (view.role == Role::Active).then_some(entries);
-                // Changes queued under an expired session cannot succeed.
-                let jobs = std::mem::take(&mut view.queue);
-                ((lost, jobs), view.session_lost())
-            });
-            // The destructor of a job's handle may use the registry. Its caller must also have
-            // received its exit signal before the request fails.
-            drop(jobs);
-            if let Some(entries) = lost {
+            let renewal = async { (keep_alive.run().await, None) };
+            let (end, lost) = first(renewal, first(self.watch(), self.write())).await;
+            *self.shared.lease.lock() = None;
+            let entries = self.step(Input::Closed).ended.or(lost).unwrap_or(0);
+            if self.shared.host.is_open() {
                 let registry = self.shared.host.registry().clone();
-                let error = ConsistencyError::SessionLost {
+                self.report(ConsistencyError::SessionLost {
                     registry,
                     entries,
                     end,
-                };
-                self.report(error);
-            }
-        }
-    }
-
-    /// Resumes the session of a crashed predecessor, or opens a new one.
-    async fn session(&self) -> KeepAlive<AnyRuntime> {
-        let clock = || self.context.runtime().clone();
-        let before = self.shared.lock().lease_handle.clone();
-        let keep_alive = match before {
-            Some(before) => before.resume(clock()),
-            None => loop {
-                let ttl = self.shared.config.ttl;
-                match KeepAlive::grant(&self.store, clock(), ttl).await {
-                    Ok(keep_alive) => break keep_alive,
-                    Err(error) => self.report_outage(error.to_string()),
-                }
-                self.wait_to_retry().await;
-            },
-        };
-        let handle = keep_alive.handle();
-        self.shared.update(|view| {
-            view.session = Some(handle.lease());
-            view.lease_handle = Some(handle);
-        });
-        keep_alive
-    }
-
-    /// Closes the session, which releases all names of this node.
-    async fn close(&self) {
-        let (session, jobs) = self.shared.step(|view| {
-            view.driven = false;
-            let jobs = std::mem::take(&mut view.queue);
-            let session = view.session;
-            let mut effects = view.session_lost();
-            // This is a requested shutdown: the caller that stops the registry decides what
-            // happens to the holders.
-            effects.exits.clear();
-            ((session, jobs), effects)
-        });
-        drop(jobs);
-        if let Some(lease) = session {
-            // If revocation fails, the lease expires on its own.
-            drop(self.store.within(CLOSE_TIMEOUT).revoke(lease).await);
-        }
-    }
-
-    /// Watches all keys of the registry, and resynchronizes whenever the watch ends.
-    async fn watch_store(&self) -> Infallible {
-        'resynchronize: loop {
-            let why = match self.read_all().await {
-                Ok(mut watch) => {
-                    self.context.ready();
-                    loop {
-                        match watch.next().await {
-                            Ok(changes) => self.apply(&changes),
-                            // This is routine for a quiet range, and the store is available.
-                            Err(store::WatchError::Compacted { .. }) => continue 'resynchronize,
-                            Err(error) => break error.to_string(),
-                        }
-                    }
-                }
-                Err(why) => why,
-            };
-            self.report_outage(why);
-            self.wait_to_retry().await;
-        }
-    }
-
-    fn apply(&self, changes: &store::Changes) {
-        let admits = |process| self.shared.host.admits(process);
-        self.shared.step(|view| ((), view.apply(changes, &admits)));
-    }
-
-    /// Reads all keys at one revision and starts a watch from there.
-    async fn read_all(&self) -> Result<Watch, String> {
-        let range = self.shared.lock().layout.all();
-        let page = self.store.limits().read_len_max;
-        let read = Read::new(range.clone()).limit(page);
-        let mut reading = self.store.read(read).await.map_err(|e| e.to_string())?;
-        let revision = reading.revision;
-        let mut all = BTreeMap::new();
-        loop {
-            let more = reading.more;
-            let found = reading.entries.into_iter();
-            let found = found.filter(|entry| range.contains(&entry.key));
-            let before = all.len();
-            all.extend(found.map(|entry| (entry.key.clone(), entry)));
-            let last = all.last_key_value().map(|(key, _)| key.to_vec());
-            let (true, Some(mut next)) = (more && all.len() > before, last) else {
-                break;
-            };
-            next.push(0);
-            let read = Read::new(KeyRange::since(next)).at(revision).limit(page);
-            reading = self.store.read(read).await.map_err(|e| e.to_string())?;
-        }
-        let watch = self.store.watch_from(range, revision.next()).await;
-        let watch = watch.map_err(|e| e.to_string())?;
-        let admits = |process| self.shared.host.admits(process);
-        self.shared.step(|view| {
-            let effects = view.resync(&all, revision, &admits);
-            view.driven = true;
-            view.outage = None;
-            ((), effects)
-        });
-        Ok(watch)
-    }
-
-    /// Executes pending work sequentially.
-    async fn execute_work(&self) -> Infallible {
-        loop {
-            match poll_fn(|task| self.poll_work(task.waker())).await {
-                Work::Delete(deletions) => self.delete(deletions).await,
-                Work::Inherit(field, transaction) => {
-                    if self.transact(transaction, &[]).await.is_err() {
-                        self.wait_to_retry().await;
-                        continue;
-                    }
-                    self.shared.update(|view| {
-                        // Unless the watch has delivered the field, it was deleted before a resync.
-                        if view.inherited.remove(&field).is_some() {
-                            view.fields.remove(&field);
-                        }
-                    });
-                }
-                Work::Change(transaction, pending) => {
-                    let result = self.transact(transaction, &pending.store_keys()).await;
-                    let admits = |process| self.shared.host.admits(process);
-                    let registry = self.shared.host.registry().clone();
-                    self.shared
-                        .step(|view| ((), view.complete(&registry, pending, result, &admits)));
-                }
-            }
-        }
-    }
-
-    /// Returns the next work item. Deletions come first, so that the name of an exited
-    /// process is free before it is requested again. Inherited values follow, then callers'
-    /// changes in FIFO order.
-    fn poll_work(&self, waker: &Waker) -> Poll<Work> {
-        // Declared first, so that the handles of cancelled and rejected jobs outlive the lock.
-        let mut handles = Vec::new();
-        let mut view = self.shared.lock();
-        if view.driven {
-            if !view.deletions.is_empty() {
-                let runtime = self.context.runtime();
-                let batch_len = runtime.threshold("registry.deletions", DELETE_BATCH);
-                let deletions = view.deletions.iter().take(batch_len);
-                let deletions = deletions.map(|(store_key, create)| (store_key.clone(), *create));
-                return Poll::Ready(Work::Delete(deletions.collect()));
-            }
-            if view.role == Role::Active
-                && let Some((field, value)) = view.inherited.first_key_value()
-            {
-                let store_key = view.layout.field(field);
-                let put = Operation::put(store_key.clone(), encoded(value));
-                let transaction = Transaction::when([Compare::missing(store_key)]).then([put]);
-                return Poll::Ready(Work::Inherit(field.clone(), transaction));
-            }
-            let admits = |process| self.shared.host.admits(process);
-            while let Some(job) = view.queue.pop_front() {
-                if let Job::Register { rows, .. } = &job {
-                    handles.extend(rows.iter().filter_map(|row| row.handle.clone()));
-                }
-                if !job.is_awaited() {
-                    continue;
-                }
-                if let Some((transaction, pending)) = view.plan(job, &admits) {
-                    return Poll::Ready(Work::Change(transaction, pending));
-                }
-            }
-        }
-        view.waker = Some(waker.clone());
-        Poll::Pending
-    }
-
-    /// Deletes the keys whose creation revision is unchanged: in one transaction if all
-    /// are, otherwise individually.
-    async fn delete(&self, deletions: Vec<(store::Key, Revision)>) {
-        let mut all = vec![deletions];
-        while let Some(batch) = all.pop() {
-            let compares = batch.iter();
-            let compares = compares
-                .map(|(store_key, create)| Compare::create_revision(store_key.clone(), *create));
-            let store_keys = Vec::from_iter(batch.iter().map(|(store_key, _)| store_key.clone()));
-            let deletes = store_keys.iter().cloned().map(Operation::delete);
-            let result = if batch.len() == 1 {
-                self.transact(guarded(compares.collect(), deletes), &store_keys)
-                    .await
-            } else {
-                self.transact(Transaction::when(compares).then(deletes), &[])
-                    .await
-            };
-            match &result {
-                // The deletions stay queued and are retried.
-                Err(_) => self.wait_to_retry().await,
-                Ok(done) if !done.succeeded && batch.len() > 1 => {
-                    all.extend(batch.into_iter().map(|one| vec![one]));
-                    continue;
-                }
-                Ok(_) => {}
-            }
-            if result.is_ok() {
-                self.shared.update(|view| {
-                    for (store_key, create) in &batch {
-                        if view.deletions.get(store_key) == Some(create) {
-                            view.deletions.remove(store_key);
-                        }
-                    }
                 });
             }
         }
     }
 
-    /// Runs a transaction that is [`guarded`] by these keys, and waits until the view reflects it.
-    async fn transact(
-        &self,
-        transaction: Transaction,
-        store_keys: &[store::Key],
-    ) -> TransactResult {
-        let done = self.store.transact(transaction).await?;
+    fn step(&self, input: Input) -> Stepped {
+        self.shared.update(|state| state.step(input))
+    }
+
+    /// Resumes the session of a crashed predecessor, or opens a new one.
+    async fn session(&self) -> KeepAlive {
+        let clock = || self.context.runtime().clone();
+        let before = self.shared.lease.lock().clone();
+        let keep_alive = match before {
+            Some(before) => before.resume(clock()),
+            None => loop {
+                match KeepAlive::grant(&self.store, clock(), self.shared.config.ttl).await {
+                    Ok(keep_alive) => break keep_alive,
+                    Err(error) => self.wait_for_store(error.to_string()).await,
+                }
+            },
+        };
+        let lease = self.shared.lease.lock().insert(keep_alive.handle()).lease();
         self.shared
-            .until(|view| view.reflects(&done, store_keys))
-            .await;
-        Ok(done)
+            .update(|state| state.step(Input::Opened(lease, state.layout.session(lease))));
+        keep_alive
     }
 
-    async fn wait_to_retry(&self) {
-        let pause = self.shared.config.retry;
-        self.context.runtime().sleep(pause).await;
-    }
-
-    /// Reports that the store is unavailable, once per outage.
-    fn report_outage(&self, why: String) {
-        let why = Label::from(why);
-        let first = self
+    /// Closes the session, which releases all names of this node.
+    async fn close(&self) {
+        // Other nodes receive the cause of a removal only with its deletion.
+        let flushed = self
             .shared
-            .update(|view| view.outage.replace(why.clone()).is_none());
-        if first {
+            .until(|it| it.role == Role::Retired || !it.writer.is_behind());
+        // Discarded: the end of the lease deletes the rest.
+        let _flushed = timeout(
+            self.context.runtime(),
+            CLOSE_TIMEOUT,
+            either(flushed, self.write()),
+        )
+        .await;
+        self.shared.update(|state| {
+            state.link = Link::Stopped;
+            state.step(Input::Closed);
+            state.reject_all();
+            // The caller that stops the registry decides what happens to the holders.
+            state.view.out.exits.clear();
+        });
+        let handle = self.shared.lease.lock().take();
+        if let Some(handle) = handle {
+            // If revocation fails, the lease expires on its own.
+            drop(
+                self.store
+                    .within(CLOSE_TIMEOUT)
+                    .revoke(handle.lease())
+                    .await,
+            );
+        }
+    }
+
+    /// Watches all keys of the registry, and reloads them whenever the watch ends or stalls.
+    async fn watch(&self) -> Ended {
+        loop {
+            match self.load_and_watch().await {
+                Ok(Some(lost)) => return (LeaseEnd::Gone, Some(lost)),
+                Ok(None) => {}
+                Err(why) => self.wait_for_store(why).await,
+            }
+        }
+    }
+
+    /// Returns the number of lost names if the session has ended.
+    async fn load_and_watch(&self) -> Result<Option<usize>, String> {
+        let range = self.shared.lock().layout.all();
+        let loaded = self
+            .store
+            .read_all(&range, self.store.limits().read_len_max)
+            .await;
+        let (entries, revision) = loaded.map_err(|it| it.to_string())?;
+        if let Some(lost) = self.step(Input::Loaded(entries, revision)).ended {
+            return Ok(Some(lost));
+        }
+        let followed = async {
+            let watch = self.store.watch_from(range, revision.next()).await?;
+            self.shared.update(|state| {
+                if state.link != Link::Lagging {
+                    state.link = Link::Up;
+                }
+            });
+            self.context.ready();
+            self.follow(watch).await
+        };
+        match followed.await {
+            // This is routine for a quiet range, and the store is available.
+            Err(WatchError::Compacted { .. }) => Ok(None),
+            result => result.map_err(|it| it.to_string()),
+        }
+    }
+
+    async fn follow(&self, mut watch: Watch) -> Result<Option<usize>, WatchError> {
+        loop {
+            let stalled = async {
+                self.shared
+                    .until(|it| {
+                        it.link == Link::Lagging || it.writer.mirror.watched < it.writer.written()
+                    })
+                    .await;
+                self.context.runtime().sleep(self.shared.config.ttl).await;
+            };
+            let Either::Left(changes) = either(watch.next(), stalled).await else {
+                // The leader serves reads even if this node's replica has stalled.
+                let mut state = self.shared.lock();
+                let lags = state.writer.mirror.watched < state.writer.written();
+                state.link = if lags { Link::Lagging } else { Link::Up };
+                return Ok(None);
+            };
+            let changes = changes?;
+            let stepped = self.shared.update(|state| {
+                state.link = Link::Up;
+                state.step(Input::Watched(changes))
+            });
+            if stepped.ended.is_some() {
+                return Ok(stepped.ended);
+            }
+        }
+    }
+
+    /// Sends transactions. Gives the session up if names that no process holds may have been in the
+    /// store for a TTL without any progress, so that the lease removes them.
+    async fn write(&self) -> Ended {
+        let (runtime, config) = (self.context.runtime(), &self.shared.config);
+        let mut stalled_since = None;
+        loop {
+            let transaction = self
+                .shared
+                .wait_for(|state| {
+                    stalled_since.take_if(|_| !state.writer.is_behind());
+                    self.next_transaction(state)
+                })
+                .await;
+            let since = *stalled_since.get_or_insert(runtime.now());
+            let response = self.store.transact(transaction).await;
+            if let Ok(done) = &response {
+                // Only the watch has the cause of another node's removal.
+                let watched = self.shared.until(|it| !it.writer.overtakes_watch(done));
+                timeout(runtime, config.retry, watched).await.unwrap_or(());
+            }
+            let has_failed = response.is_err();
+            let stepped = self.step(Input::Response(response));
+            if stepped.ended.is_some() {
+                return (LeaseEnd::Gone, stepped.ended);
+            } else if stepped.has_progressed {
+                stalled_since = None;
+            } else if has_failed {
+                if self.shared.lock().writer.is_behind() && runtime.now().since(since) >= config.ttl
+                {
+                    return (LeaseEnd::Orphaned, None);
+                }
+                runtime.sleep(config.retry).await;
+            }
+        }
+    }
+
+    fn next_transaction(&self, state: &mut State) -> Option<Transaction> {
+        let limits = self.store.limits();
+        if state.link != Link::Stopped {
+            state.advance(limits);
+        }
+        let writes = limits.transaction_len_max.saturating_sub(1);
+        let room = Room {
+            // The two writes of a registry-wide value must share a transaction.
+            writes: self
+                .context
+                .runtime()
+                .tuned("registry.writes", writes, 2)
+                .max(2),
+            bytes: limits.transaction_bytes_max / 2,
+        };
+        state.step(Input::Send(room)).transaction
+    }
+
+    /// Reports that the store is unavailable, once per outage, and waits before a retry.
+    async fn wait_for_store(&self, why: String) {
+        let why = Label::from(why);
+        let before = self.shared.update(|state| {
+            state.reject_queued(&why);
+            std::mem::replace(&mut state.link, Link::Down(why.clone()))
+        });
+        if !matches!(before, Link::Down(_)) {
             let registry = self.shared.host.registry().clone();
             self.report(ConsistencyError::StoreSilent { registry, why });
         }
+        self.context.runtime().sleep(self.shared.config.retry).await;
     }
 
     fn report(&self, error: ConsistencyError) {
@@ -358,7 +269,11 @@ impl Driver<'_> {
 
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
-        self.shared.lock().driven = false;
+        let mut state = self.shared.lock();
+        // The next driver must not report the same outage again.
+        if !matches!(state.link, Link::Down(_)) {
+            state.link = Link::Stopped;
+        }
     }
 }
 

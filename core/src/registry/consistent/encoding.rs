@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Key, Keys, Metadata};
+use crate::registry::data::{Cause, Key, Keys, Metadata};
 use crate::runtime::{Incarnation, NodeId};
-use crate::store::{self, KeyRange};
+use crate::store::{self, KeyRange, LeaseId, Revision};
 
 /// A decoded store key.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub(super) enum DecodedKey {
     Registration(Key, Keys),
     /// A registry-wide value.
     Field(Label),
+    /// A [`SessionRecord`].
+    Session(LeaseId),
 }
 
 /// The key layout of one registry. Every component but the last is length-prefixed, so that
@@ -27,6 +29,9 @@ pub(super) struct KeyLayout {
 const NAME: u8 = b'n';
 const MEMBER: u8 = b'g';
 const FIELD: u8 = b'm';
+// Releases before 0.1.6 ignore these.
+const SESSION: u8 = b's';
+const LAST_DELETION: u8 = b'd';
 
 impl KeyLayout {
     pub(super) fn new(registry: &Label) -> Self {
@@ -54,7 +59,7 @@ impl KeyLayout {
         key: &Key,
         node: NodeId,
         incarnation: Incarnation,
-        life: u64,
+        session: u64,
         number: u64,
     ) -> store::Key {
         let mut bytes = self.start_key(MEMBER);
@@ -62,7 +67,7 @@ impl KeyLayout {
         put_part(&mut bytes, &key.name);
         bytes.extend_from_slice(&node.0.to_be_bytes());
         bytes.extend_from_slice(&incarnation.0.to_be_bytes());
-        bytes.extend_from_slice(&life.to_be_bytes());
+        bytes.extend_from_slice(&session.to_be_bytes());
         bytes.extend_from_slice(&number.to_be_bytes());
         bytes.into()
     }
@@ -71,6 +76,17 @@ impl KeyLayout {
         let mut bytes = self.start_key(FIELD);
         bytes.extend_from_slice(field.as_bytes());
         bytes.into()
+    }
+
+    pub(super) fn session(&self, lease: LeaseId) -> store::Key {
+        let mut bytes = self.start_key(SESSION);
+        bytes.extend_from_slice(&lease.0.to_be_bytes());
+        bytes.into()
+    }
+
+    /// Returns the key that every deletion of a registry-wide value rewrites.
+    pub(super) fn last_deletion(&self) -> store::Key {
+        self.start_key(LAST_DELETION).into()
     }
 
     /// Decodes a key. Returns `None` if it does not follow this layout.
@@ -90,6 +106,9 @@ impl KeyLayout {
                 Some(DecodedKey::Registration(key, Keys::Duplicate))
             }
             FIELD => Some(DecodedKey::Field(text(rest)?)),
+            SESSION => Some(DecodedKey::Session(LeaseId(u64::from_be_bytes(
+                rest.try_into().ok()?,
+            )))),
             _ => None,
         }
     }
@@ -128,14 +147,46 @@ pub(super) struct Row {
     pub(super) priority: i32,
 }
 
+/// The last transaction of a session, stored under its lease.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct SessionRecord {
+    pub(super) sequence: u64,
+    /// The session's rows that were modified after this revision belong to an incomplete batch.
+    pub(super) staged_after: Option<Revision>,
+    /// The reasons for the transaction's deletions, in the order of their keys.
+    pub(super) releases: Vec<Release>,
+}
+
+/// The reason why a node deletes a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) enum Release {
+    Unregistered,
+    Exited,
+    NodeGone,
+    ScopeClosed,
+}
+
+impl From<Release> for Cause {
+    fn from(release: Release) -> Self {
+        match release {
+            Release::Unregistered => Self::Unregistered,
+            Release::Exited => Self::Exited,
+            Release::NodeGone => Self::NodeGone,
+            Release::ScopeClosed => Self::ScopeClosed,
+        }
+    }
+}
+
 /// Encodes a value.
-pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
+pub(in crate::registry) fn encoded<T: Serialize>(value: &T) -> store::Value {
     let bytes = postcard::to_allocvec(value);
     bytes.expect("encoding to memory cannot fail").into()
 }
 
 /// Decodes a value. Returns `None` if the bytes are malformed.
-pub(super) fn decoded<T: for<'de> Deserialize<'de>>(value: &store::Value) -> Option<T> {
+pub(in crate::registry) fn decoded<T: for<'de> Deserialize<'de>>(
+    value: &store::Value,
+) -> Option<T> {
     postcard::from_bytes(value.as_bytes()).ok()
 }
 

@@ -5,23 +5,25 @@
 //! |---|---|
 //! | `config.rs` | the configuration |
 //! | `encoding.rs` | the keys and values in the store |
-//! | `view.rs` | this node's view and its own registrations (no I/O) |
-//! | `handles.rs` | the handles of registrations that are in flight |
-//! | `job.rs`, `plan.rs` | queued changes and their transactions (no I/O) |
-//! | `shared.rs`, `backend.rs` | the view behind its lock, and the `Backend` implementation |
+//! | `mirror.rs`, `writer.rs` | the known contents of the store; the state machine that changes them |
+//! | `view.rs`, `state.rs` | the registrations that readers see, and their derivation from the writer (no I/O) |
+//! | `requests.rs` | callers' changes, their writes and their results (no I/O) |
+//! | `shared.rs`, `backend.rs`, `takeover.rs` | the state behind its lock, and the backend's traits |
 //! | `driver.rs` | the process that maintains the session and calls the store |
 
 mod backend;
 mod config;
 mod driver;
 mod encoding;
-mod handles;
-mod job;
-mod plan;
+mod mirror;
+mod requests;
 mod shared;
+mod state;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod view;
+mod writer;
 
 pub use config::{ConsistentConfig, ConsistentConfigError, OnLoss};
 pub use driver::ConsistencyError;

@@ -1,29 +1,30 @@
-//! The consistent backend and its locked view, shared by callers and the driver.
+//! The consistent backend and its locked state, shared by callers and the driver.
 
 use std::fmt;
-use std::future::poll_fn;
-use std::sync::{Arc, MutexGuard};
-use std::task::Poll;
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use super::config::{ConsistentConfig, ConsistentConfigError};
 use super::driver;
-use super::view::{Effects, Role, View};
+use super::state::State;
 use crate::label::Label;
-use crate::process::{ExitReason, Node, ProcessId};
-use crate::registry::backend::{BackendSpec, SharedHost};
+use crate::process::Node;
+use crate::registry::backend::{BackendSpec, Host as _, Outlet, SharedHost};
 use crate::registry::tables::Readers;
-use crate::runtime::{AnyRuntime, Clock, Runtime};
-use crate::store::{LocalOptions, LocalStore, Store};
+use crate::runtime::{AnyRuntime, Runtime};
+use crate::store::{LeaseHandle, LocalOptions, LocalStore, Store};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Notify};
 
 pub(super) struct Shared {
-    pub(super) host: SharedHost,
+    pub(super) host: Arc<Outlet>,
     pub(super) config: Arc<ConsistentConfig>,
     pub(super) readers: Readers,
-    pub(super) runtime: AnyRuntime,
-    view: Mutex<View>,
+    pub(super) store: OnceLock<Store>,
+    /// The lease renewal state, which lets a restarted driver resume the session.
+    pub(super) lease: Mutex<Option<LeaseHandle>>,
+    state: Mutex<State>,
+    changed: Notify,
 }
 
 /// A backend that registers a name only after a [store](crate::store::Store) has confirmed
@@ -31,18 +32,20 @@ pub(super) struct Shared {
 ///
 /// | situation | behavior |
 /// |---|---|
-/// | a name is registered | one store transaction, which succeeds if the name is free in the store |
+/// | a name is registered | it succeeds if the name is free in the store; concurrent changes of a node share transactions |
 /// | the store is unavailable | changes fail with `Unavailable`; existing registrations remain while the node's session is known to be valid |
-/// | a registration has an indeterminate result | it may still take effect; it then has its handle only if it is among the node's latest 1,024 such registrations |
+/// | a response of the store is lost | the backend determines the outcome and repeats the change if necessary, until the caller's timeout |
+/// | a change times out or is cancelled | a lookup on this node shows the final outcome of a new registration or a removal; other nodes may briefly list a registration that is then withdrawn. Any other change may take effect later, but not after a later change of the same name or value has succeeded. |
+/// | a batch exceeds one transaction | its rows become visible together, but already block registrations on other nodes while it is written |
 /// | a node fails | its names are released when its session TTL expires |
 /// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
-/// | a holder exits | its names are removed locally at once, and from the store as soon as it is available |
+/// | a holder exits | its names are removed locally at once, and from the store by the next transactions. A node that completes none for a TTL ends its session, so they are free within twice the TTL and one `answer_limit`. |
 /// | scopes | each node opens its own; nodes that open a scope with the same key kind share its names |
 /// | a registry switches to this backend | its names are first claimed in the store; a name held there by a remote process stays with that process, and the switch fails unless the caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
-/// | registry-wide values | stored without a lease; on a switch, the previous backend's values are written only where none exists |
+/// | registry-wide values | stored without a lease, and changed by compare-and-set, so a node that rewrites one without pause can make other writers time out; on a switch of one node, the previous backend's values are written only where none exists |
 ///
-/// **Read consistency.** Reads are local. They return the state delivered by the store's
-/// watch: a state that the store actually had, monotonic but possibly stale. This node's
+/// **Read consistency.** Reads are local. The state of each name is one that the store
+/// actually had, monotonic but possibly stale. This node's
 /// own changes are visible before they return. To be certain that a name is free, register
 /// it; no other operation is linearizable.
 ///
@@ -86,20 +89,14 @@ impl Consistent {
         let registry = host.registry().clone();
         let stream = format!("registry {registry} consistent");
         let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
-        let view = View::new(
-            host.node(),
-            host.incarnation(),
-            runtime.now(),
-            &registry,
-            config.clone(),
-            table,
-        );
         let shared = Arc::new(Shared {
-            host,
+            state: Mutex::new(State::new(host.clone(), config.clone(), table)),
+            host: Outlet::new(host),
             config,
             readers,
-            runtime: runtime.clone(),
-            view: Mutex::new(view),
+            store: OnceLock::new(),
+            lease: Mutex::default(),
+            changed: Notify::default(),
         });
         Self { shared }
     }
@@ -115,6 +112,7 @@ impl Consistent {
 
     fn driver(&self, id: Label, store: Store) -> ChildSpec {
         let shared = self.shared.clone();
+        shared.store.get_or_init(|| store.clone());
         let body = move |context| driver::run(context, shared.clone(), store.clone());
         ChildSpec::worker(id, body)
             .trap_exit(true)
@@ -182,80 +180,52 @@ impl Consistent {
 
 impl fmt::Debug for Consistent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let view = self.shared.lock();
+        let state = self.shared.lock();
         f.debug_struct("Consistent")
-            .field("session", &view.session)
-            .field("entries", &view.visible_count())
+            .field("session", &state.writer.lease())
+            .field("entries", &state.view.entries.len())
             .finish_non_exhaustive()
     }
 }
 
 impl Shared {
-    pub(super) fn lock(&self) -> MutexGuard<'_, View> {
-        self.view.lock()
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
     }
 
-    /// Runs `f` on the view and applies the resulting side effects.
-    pub(super) fn step<T>(&self, f: impl FnOnce(&mut View) -> (T, Effects)) -> T {
-        let (result, exits) = self.step_without_exits(f);
-        for (process, reason) in &exits {
+    /// Runs `f` on the state, applies its side effects and wakes the driver.
+    pub(super) fn update<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        let result = self.apply(f);
+        self.changed.notify_all();
+        result
+    }
+
+    fn apply<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.lock();
+        let result = f(&mut state);
+        let effects = std::mem::take(&mut state.view.out);
+        for notification in &effects.notifications {
+            notification.deliver(&*self.host);
+        }
+        drop(state);
+        for (process, reason) in &effects.exits {
             self.host.exit(*process, reason);
+        }
+        for action in effects.unlocked {
+            action();
         }
         result
     }
 
-    /// Like [`step`](Self::step), for a change without side effects on the host.
-    pub(super) fn update<T>(&self, f: impl FnOnce(&mut View) -> T) -> T {
-        self.step(|view| (f(view), Effects::default()))
-    }
-
-    /// Like [`step`](Self::step), but returns the exit signals instead of sending them.
-    pub(super) fn step_without_exits<T>(
+    /// Runs `f` now and after each update, until it returns a value.
+    pub(super) fn wait_for<T>(
         &self,
-        f: impl FnOnce(&mut View) -> (T, Effects),
-    ) -> (T, Vec<(ProcessId, ExitReason)>) {
-        // User-supplied values are dropped after the lock is released, because their
-        // destructors can run arbitrary code.
-        let (result, effects, waker) = {
-            let mut view = self.lock();
-            let (result, mut effects) = f(&mut view);
-            match view.role {
-                Role::Active => self.notify(&effects),
-                Role::Candidate { .. } => {
-                    view.deferred.changes.append(&mut effects.changes);
-                    view.deferred.exits.append(&mut effects.exits);
-                }
-                Role::Retired => effects.exits.clear(),
-            }
-            (result, effects, view.waker.take())
-        };
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-        (result, effects.exits)
+        mut f: impl FnMut(&mut State) -> Option<T>,
+    ) -> impl Future<Output = T> {
+        self.changed.wait_for(move || self.apply(&mut f))
     }
 
-    /// Waits until `condition` holds for the view. Only the driver may wait.
-    pub(super) fn until(&self, condition: impl Fn(&View) -> bool) -> impl Future<Output = ()> {
-        poll_fn(move |task| {
-            let mut view = self.lock();
-            if condition(&view) {
-                return Poll::Ready(());
-            }
-            view.waker = Some(task.waker().clone());
-            Poll::Pending
-        })
-    }
-
-    fn notify(&self, effects: &Effects) {
-        if let Some(event) = &effects.before {
-            self.host.announce(event.clone());
-        }
-        if !effects.changes.is_empty() {
-            self.host.changed(&effects.changes);
-        }
-        if let Some(event) = &effects.after {
-            self.host.announce(event.clone());
-        }
+    pub(super) fn until(&self, condition: impl Fn(&State) -> bool) -> impl Future<Output = ()> {
+        self.changed.until(move || condition(&self.lock()))
     }
 }

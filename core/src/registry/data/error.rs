@@ -9,8 +9,8 @@ use crate::process::{ProcessId, impl_into_exit_reason};
 
 /// An error from a registry operation.
 ///
-/// All backends return only these errors, which the conformance suite verifies. Unless a
-/// variant states otherwise, the operation had no effect.
+/// All backends return only these errors, which the conformance suite verifies. The operation had
+/// no effect, unless it [may have happened](Self::may_have_happened).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RegistryError {
     /// Another process holds the name. Retryable once the name is released.
@@ -133,15 +133,15 @@ pub enum RegistryError {
         /// The limit.
         limit: usize,
     },
-    /// The backend is temporarily unavailable, for example because it has no quorum. `why`
-    /// states whether the change may have taken effect. A retry may succeed.
+    /// The backend is temporarily unavailable, for example because it has no quorum. A retry
+    /// may succeed.
     #[error("the registry is unavailable: {why}")]
     Unavailable {
         /// The reason.
         why: Label,
     },
-    /// The operation timed out. The change may still take effect; look up the name to
-    /// determine the outcome.
+    /// The operation timed out, or its session ended before the store responded. The change
+    /// [may have happened](Self::may_have_happened).
     #[error("registry operation timed out after {limit:?}")]
     DeadlineExceeded {
         /// The timeout that elapsed.
@@ -152,6 +152,16 @@ pub enum RegistryError {
 impl_into_exit_reason!(RegistryError);
 
 impl RegistryError {
+    /// Returns `true` if the outcome of the change is unknown, and `false` if it had no effect.
+    ///
+    /// With the built-in backends, a lookup on the same node then shows the final outcome of a new
+    /// registration or a removal. Another change may still take effect, but not after a later one
+    /// has succeeded.
+    #[must_use]
+    pub const fn may_have_happened(&self) -> bool {
+        matches!(self, Self::DeadlineExceeded { .. })
+    }
+
     pub(crate) fn unavailable(why: impl Into<Label>) -> Self {
         Self::Unavailable { why: why.into() }
     }

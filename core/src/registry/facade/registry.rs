@@ -269,13 +269,12 @@ impl<R: Runtime> Registry<R> {
 /// Changes validate their arguments, wait for any backend switch, and call the backend. A
 /// local backend completes immediately. A backend that contacts other nodes must complete
 /// within this handle's timeout (see [`with_limit`](Self::with_limit)), or the change fails
-/// with `DeadlineExceeded`. It may then still take effect without the caller being
-/// notified; look up the name to determine the outcome.
+/// with `DeadlineExceeded`. Only after that error is the outcome
+/// [unknown](RegistryError::may_have_happened).
 ///
 /// # Cancel safety
 ///
-/// Dropping the future cancels the change as far as the backend can. Use a lookup to
-/// determine whether it took effect.
+/// Dropping the future cancels the change as far as the backend can, like a timeout.
 impl<R: Runtime> Registry<R> {
     /// Maximum number of registrations in one call to [`register_all`](Self::register_all).
     pub const ROWS_MAX: usize = writes::ROWS_MAX;

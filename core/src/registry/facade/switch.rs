@@ -413,7 +413,10 @@ impl Switch {
         }
         let remote = visible.into_iter();
         let remote = remote.filter(|entry| !self.registry.shared.host.is_local(entry.process));
-        let kept = all_entries(new).into_iter();
+        // A claimant reports its remote registrations when it takes charge.
+        let kept = all_entries(new)
+            .into_iter()
+            .filter(|_| new.claimant().is_none());
         let kept: SortedSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
             .collect();
@@ -475,7 +478,7 @@ fn export(
 ) -> Result<(BackendSnapshot, usize), SwitchError> {
     let mut snapshot = old.export().map_err(SwitchError::Export)?;
     let remote = snapshot.remote_entries;
-    if !new.sees_other_nodes() || new.claimant().is_some() {
+    if !new.sees_other_nodes() || new.claimant().is_some() || new.kind() != old.kind() {
         if remote > 0 && !options.gives_up_remote {
             return Err(SwitchError::RemoteEntries { entries: remote });
         }

@@ -33,7 +33,8 @@ pub enum RegisterAllError {
         #[source]
         error: RegistryError,
     },
-    /// The batch was rejected as a whole, or timed out.
+    /// The batch was rejected as a whole, or it
+    /// [may have happened](RegistryError::may_have_happened).
     #[error(transparent)]
     Whole(RegistryError),
 }
@@ -141,12 +142,12 @@ impl Shared {
         self.change(RegistryOperation::RegisterAll, limit, move |backend| {
             backend.register_all(requests).map(move |result| {
                 result.map_err(|(row, error)| match keys.get(row) {
-                    Some(key) => RegisterAllError::Row {
+                    Some(key) if !error.may_have_happened() => RegisterAllError::Row {
                         row,
                         key: key.clone(),
                         error,
                     },
-                    None => RegisterAllError::Whole(error),
+                    Some(_) | None => RegisterAllError::Whole(error),
                 })
             })
         })

@@ -1,5 +1,7 @@
 //! The `Backend` implementation of the replicated backend.
 
+use std::collections::BTreeMap;
+
 use super::inspection;
 use super::replica::Replica;
 use super::shared_replica::Replicated;
@@ -7,7 +9,8 @@ use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::backend::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, PartitionStats, ScopeStats,
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Host as _, Outlet,
+    PartitionStats, Position, Revisions, ScopeStats, Standby, Visible,
 };
 use crate::registry::data::{
     Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal, Update,
@@ -21,6 +24,24 @@ type Response<T> = Answer<Result<T, RegistryError>>;
 impl Replicated {
     fn apply<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> Answer<T> {
         Answer::Now(self.shared.step(f))
+    }
+
+    /// Calls `f` under the lock, with a view that has no partly applied snapshot. If it returns
+    /// revisions, renumbers the view.
+    fn with_visible(&self, f: impl FnOnce(&Visible) -> Option<Revisions>) -> Visible {
+        let mut state = self.shared.lock();
+        // Each pass completes at least one snapshot.
+        while state.table.hidden.is_some() {
+            drop(state);
+            self.shared.step(Replica::finish_arrival);
+            state = self.shared.lock();
+        }
+        let visible = state.table.visible(state.replica.view.revision());
+        if let Some(revisions) = f(&visible) {
+            state.table.renumber(&revisions);
+            state.replica.view.renumber(&revisions);
+        }
+        visible
     }
 }
 
@@ -79,7 +100,7 @@ impl Backend for Replicated {
         self.apply(|replica| replica.update(update))
     }
 
-    table_reads!();
+    table_reads!(table);
 
     fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
         self.apply(|replica| replica.write_meta(field, Some(value)))
@@ -175,8 +196,15 @@ impl Backend for Replicated {
     }
 
     fn import(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
+        let previous = Visible::from(&snapshot);
         self.shared
-            .step_silently(|replica| inspection::import(replica, snapshot))
+            .step_silently(|replica| inspection::import(replica, snapshot))?;
+        self.with_visible(|current| Some(previous.reconcile(current).0));
+        Ok(())
+    }
+
+    fn standby(&self) -> Option<&dyn Standby> {
+        Some(self)
     }
 
     fn retire(&self) {
@@ -191,5 +219,44 @@ impl Backend for Replicated {
         };
         // User-supplied values are dropped after the lock is released.
         drop(gone);
+    }
+}
+
+impl Standby for Replicated {
+    fn outlet(&self) -> &Outlet {
+        &self.shared.host
+    }
+
+    fn position(&self) -> Option<Position> {
+        let replica = &self.shared.lock().replica;
+        Some(Position {
+            life: replica.me.life,
+            sequence: replica.own.sequence,
+        })
+    }
+
+    fn has_reached(&self, node: NodeId, Position { life, sequence }: Position) -> bool {
+        let state = self.shared.lock();
+        let peer = state.replica.peers.get(&node);
+        peer.is_some_and(|it| it.life == Some(life) && it.applied() >= Some(sequence))
+    }
+
+    fn values(&self) -> BTreeMap<Label, Value> {
+        let state = self.shared.lock();
+        let values = state.replica.meta.present();
+        values
+            .map(|(field, value)| (field.clone(), value.clone()))
+            .collect()
+    }
+
+    fn step_down(&self) -> Visible {
+        self.with_visible(|_| {
+            self.shared.host.close();
+            None
+        })
+    }
+
+    fn adopt(&self, previous: &Visible) {
+        self.with_visible(|current| Some(self.shared.host.adopt(previous, current)));
     }
 }

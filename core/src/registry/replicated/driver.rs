@@ -15,6 +15,7 @@ use super::wire::PACKET_LEN;
 use crate::failure::{Failure, Severity};
 use crate::membership::OpenError;
 use crate::process::{Context, ExitReason, Signal};
+use crate::registry::backend::Host as _;
 use crate::registry::data::{Key, Metadata};
 use crate::runtime::audit::Concern;
 use crate::runtime::{

@@ -114,7 +114,6 @@ pub(super) fn import(
         let what = "the number of registrations on this node";
         return Err(RegistryError::limit_reached(what, limit));
     }
-    replica.view.continue_revisions(snapshot.revision);
     for (scope, keys) in &snapshot.scopes {
         replica.open_scope(scope, *keys)?;
     }

@@ -22,7 +22,7 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::{Membership, MembershipConfig};
 use crate::process::{ExitReason, Node, ProcessId};
-use crate::registry::backend::{BackendSpec, SharedHost};
+use crate::registry::backend::{BackendSpec, Host as _, Outlet, SharedHost};
 use crate::registry::data::{RegistryChange, RegistryEntry};
 use crate::registry::tables::{Hidden, Readers, RevealGuard, Table};
 use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
@@ -83,7 +83,7 @@ pub(super) struct State {
 }
 
 pub(super) struct Shared {
-    pub(super) host: SharedHost,
+    pub(super) host: Arc<Outlet>,
     pub(super) config: Arc<ReplicatedConfig>,
     pub(super) readers: Readers,
     pub(super) codec: Codec,
@@ -192,7 +192,7 @@ impl Replicated {
             driver: None,
         });
         let shared = Arc::new(Shared {
-            host,
+            host: Outlet::new(host),
             config,
             readers,
             codec,

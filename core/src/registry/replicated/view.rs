@@ -10,6 +10,7 @@ use super::row::Row;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
+use crate::registry::backend::Revisions;
 use crate::registry::data::{
     Cause, EntryParts, Key, Keys, Metadata, RegistryChange, RegistryEntry, Rule,
 };
@@ -112,8 +113,15 @@ impl View {
     }
 
     /// Continues the revision numbering of the previous backend.
-    pub(super) fn continue_revisions(&mut self, revision: u64) {
-        self.revision = self.revision.max(revision);
+    pub(super) fn renumber(&mut self, revisions: &Revisions) {
+        let contenders = self
+            .scopes
+            .values_mut()
+            .flat_map(|it| it.names.values_mut().flatten());
+        for revision in contenders.filter_map(|it| it.revision.as_mut()) {
+            *revision = revisions.entries[&*revision].revision;
+        }
+        self.revision = revisions.last;
     }
 
     pub(super) const fn scopes(&self) -> &Scopes {

@@ -185,7 +185,7 @@ impl Readers {
 /// Implements the [`Backend`](crate::registry::Backend) methods that read registrations,
 /// for a backend with `self.shared.readers` and a table in `self.shared.lock()`.
 macro_rules! table_reads {
-    () => {
+    ($($table:ident).+) => {
         fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
             self.shared.readers.holder(scope, name)
         }
@@ -203,7 +203,7 @@ macro_rules! table_reads {
         }
 
         fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
-            let candidates = self.shared.lock().table.frozen(scope, query, || ())?;
+            let candidates = self.shared.lock().$($table).+.frozen(scope, query, || ())?;
             Ok(candidates.count(scope, query))
         }
 
@@ -214,13 +214,13 @@ macro_rules! table_reads {
             f: &mut dyn FnMut(),
         ) -> Result<Vec<RegistryEntry>, RegistryError> {
             // The lock is held only while the candidates are copied.
-            let candidates = self.shared.lock().table.frozen(scope, query, f)?;
+            let candidates = self.shared.lock().$($table).+.frozen(scope, query, f)?;
             Ok(candidates.select(scope, query))
         }
 
         fn held_by(&self, process: ProcessId) -> Vec<Key> {
             let (held, hidden) = {
-                let table = &self.shared.lock().table;
+                let table = &self.shared.lock().$($table).+;
                 (table.held_by(process), table.hidden)
             };
             let is_visible =

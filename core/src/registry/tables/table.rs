@@ -19,6 +19,7 @@ use super::size::Size;
 use super::visibility::Hidden;
 use crate::label::Label;
 use crate::process::ProcessId;
+use crate::registry::backend::{Revisions, Visible};
 use crate::registry::data::{Key, Keys, Query, RegistryEntry, RegistryError, WeakEntry};
 
 /// The registrations of one partition.
@@ -251,6 +252,27 @@ impl Table {
     pub(crate) fn entries_of(&self, scope: &str) -> Vec<RegistryEntry> {
         let rows = self.scopes.get(scope).map(|scope| scope.rows.iter());
         rows.into_iter().flatten().cloned().collect()
+    }
+
+    /// Returns all scopes and registrations, with the backend's highest revision.
+    pub(crate) fn visible(&self, revision: u64) -> Visible {
+        let mut entries = Vec::from_iter(self.scopes.keys().flat_map(|it| self.entries_of(it)));
+        entries.sort_by_key(|entry| entry.revision);
+        Visible {
+            scopes: self.scopes().collect(),
+            entries,
+            revision,
+        }
+    }
+
+    /// Replaces all registrations. The table must have no readers yet.
+    pub(crate) fn renumber(&mut self, revisions: &Revisions) {
+        for entry in self.visible(0).entries {
+            self.remove_existing(&entry);
+        }
+        for entry in revisions.entries.values() {
+            self.add(entry);
+        }
     }
 
     /// Returns the registrations that may match a query, using the most selective index.

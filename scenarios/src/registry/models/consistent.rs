@@ -258,14 +258,14 @@ impl Model<'_> {
         }
         self.heal().await?;
         expect_eq!(
-            "names in the store",
+            "leased keys, of which one is the session's record",
             all()
                 .await?
                 .entries
                 .iter()
                 .filter(|entry| entry.lease.is_some())
                 .count(),
-            0,
+            1,
         )
     }
 
@@ -306,8 +306,8 @@ impl Model<'_> {
         }
     }
 
-    /// Checks every pair of a write with an unknown outcome and a later one, while the view lags. The
-    /// second must last if it succeeds, and otherwise have no effect.
+    /// Checks every pair of a write whose transaction has an unknown outcome and a later one, while
+    /// the watch lags. Both have exact results, and the last one that succeeds lasts.
     async fn overtake(&self) -> Checked {
         use Write::{Register, Unregister, Update};
         let Replica {
@@ -319,26 +319,19 @@ impl Model<'_> {
                     self.write(Register(0)).await?;
                     self.store.stall_watches(true);
                     self.store.fail_next(fault);
-                    expect_matches!(
-                        "the first write",
-                        self.write(first).await,
-                        Err(RegistryError::Unavailable { .. })
-                    )?;
-                    let mut writing = Polled::start(self.write(second));
-                    self.world.sleep(ms(10)).await;
-                    self.store.stall_watches(false);
-                    let last = match (fault, first, second, writing.wait(self.world).await) {
-                        (Fault::LateRequest, .., result) => result.map(|()| second)?,
-                        (_, Unregister, Unregister, result) => {
+                    self.write(first).await?;
+                    let last = match (first, second, self.write(second).await) {
+                        (Unregister, Update(_) | Unregister, result) => {
                             expect_matches!(
-                                "a repeated removal",
+                                "a change of a removed name",
                                 result,
                                 Err(RegistryError::NotRegistered { .. })
                             )?;
                             first
                         }
-                        (.., result) => result.map_or(first, |()| second),
+                        (.., result) => result.map(|()| second)?,
                     };
+                    self.store.stall_watches(false);
                     self.store.deliver_late().await;
                     self.heal().await?;
                     let found = registry.list(NAMES)?.pop().map(|it| it.metadata.clone());
@@ -367,12 +360,15 @@ impl Model<'_> {
         expect_eq!("the previous value", before, Some(false.into()))?;
         self.store.stall_watches(true);
         self.store.fail_next(Fault::LostAnswer);
-        expect_matches!("a deletion", registry.delete_meta("field").await, Err(_))?;
-        let mut retry = Polled::start(registry.delete_meta("field"));
-        self.world.sleep(ms(10)).await;
-        expect_eq!("its retry, while the view lags", retry.output(), None)?;
+        for before in [Some(true.into()), None] {
+            expect_eq!(
+                "the deleted value",
+                registry.delete_meta("field").await?,
+                before
+            )?;
+        }
         self.store.stall_watches(false);
-        expect_eq!("its retry", retry.wait(self.world).await?, None)
+        Ok(())
     }
 
     /// Checks that a node switching to the store releases a conflicting name only if the

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::Label;
 use steadfast::process::{Context, Node, ProcessId};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
@@ -44,7 +43,6 @@ struct Client {
     id: ProcessId,
     registry: Registry<SimRuntime>,
     recorder: HistoryRecorder,
-    held: SortedSet<Label>,
 }
 
 impl Client {
@@ -60,43 +58,37 @@ impl Client {
         holder(self.id.node, self.id.incarnation)
     }
 
-    /// Tries to register a name. After an indeterminate result the name counts as held, so
-    /// that it is unregistered later.
-    async fn register(&mut self, name: &Label) {
+    /// Tries to register a name.
+    async fn register(&self, name: &Label) {
         let call = self.invoke(name, Value::Null, self.me());
-        let wanted = Registration::new(SCOPE, name, self.id);
-        match self.registry.register(wanted).await {
-            Ok(registered) => {
-                self.held.insert(name.clone());
-                if registered.fresh {
-                    call.ok(());
-                } else {
-                    // An earlier indeterminate registration took effect.
-                    call.ok(false);
-                }
-            }
+        match self
+            .registry
+            .register(Registration::new(SCOPE, name, self.id))
+            .await
+        {
+            Ok(_) => call.ok(()),
             Err(RegistryError::AlreadyRegistered { .. }) => call.ok(false),
             Err(error) => {
-                self.held.insert(name.clone());
                 record_error(call, &error);
+                if error.may_have_happened() && !self.holds(name) {
+                    // The backend withdraws a registration that is committed after its timeout.
+                    self.invoke(name, self.me(), Value::Null).unknown();
+                }
             }
         }
     }
 
-    /// Unregisters a name that the client holds or may hold.
-    async fn unregister(&mut self, name: &Label) {
+    /// Returns whether the client holds a name. A lookup shows that even after a timeout.
+    fn holds(&self, name: &str) -> bool {
+        self.registry.whereis(SCOPE, name) == Ok(Some(self.id))
+    }
+
+    /// Unregisters a name that the client holds.
+    async fn unregister(&self, name: &Label) {
         let call = self.invoke(name, self.me(), Value::Null);
         let removal = Removal::new(SCOPE, name).of(self.id);
         match self.registry.unregister(removal).await {
-            Ok(_) => {
-                self.held.remove(name);
-                call.ok(());
-            }
-            // An earlier indeterminate registration has not taken effect, or not yet.
-            Err(RegistryError::NotRegistered { .. } | RegistryError::Changed { .. }) => {
-                self.held.remove(name);
-                call.failed();
-            }
+            Ok(_) => call.ok(()),
             Err(error) => record_error(call, &error),
         }
     }
@@ -104,11 +96,10 @@ impl Client {
 
 /// Records that a call has had no effect if its error states that.
 fn record_error(call: RecordedCall, error: &RegistryError) {
-    if matches!(error, RegistryError::Unavailable { why } if why.starts_with("nothing has changed"))
-    {
-        call.failed();
-    } else {
+    if error.may_have_happened() {
         call.unknown();
+    } else {
+        call.failed();
     }
 }
 
@@ -134,11 +125,10 @@ fn record_releases(runtime: &SimRuntime) {
 async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
     let id = context.id();
     let runtime = context.runtime();
-    let mut client = Client {
+    let client = Client {
         id,
         registry,
         recorder: HistoryRecorder::of_node(runtime, HISTORY),
-        held: SortedSet::new(),
     };
     let names = names();
     let mut rng = runtime.stream(&format!("player {}", id.node));
@@ -146,7 +136,7 @@ async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>
         let pause = Duration::from_millis(1 + rng.below(PAUSE_MAX));
         runtime.sleep(pause).await;
         let name = &names[rng.below(NAMES) as usize];
-        if client.held.contains(name) {
+        if client.holds(name) {
             client.unregister(name).await;
         } else {
             client.register(name).await;

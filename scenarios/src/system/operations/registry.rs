@@ -57,7 +57,7 @@ pub(super) async fn contend(caller: &mut Caller) -> Outcome {
     let exerciser = exerciser(caller)?;
     let kind = exerciser.registry.backend_kind();
     let is_local = exerciser.has_local_backend();
-    // A node writes to the store sequentially.
+    // Each step waits for the store.
     let steps_max = if kind == "consistent" { 8 } else { 24 };
     for _ in 0..caller.rng.between(1, steps_max) {
         exerciser.step(caller.limit, &mut caller.rng).await?;

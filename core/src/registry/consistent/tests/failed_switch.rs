@@ -69,14 +69,14 @@ impl Interceptor for FailingEngine {
 fn store_outage_at_any_point_leaves_the_registry_unchanged() {
     run_in_memory(|fixture| async move {
         let process = fixture.process();
-        for number in 0..100 {
+        for number in 0..130 {
             fixture.register_in("s", &number.to_string(), process).await;
         }
         fixture.registry.put_meta("epoch", 7).await.unwrap();
         let before = fixture.registry.list("s").unwrap();
         let mut watch = fixture.watch();
-        // Importing all names takes four transactions.
-        for transactions in 0..4 {
+        // Importing all names takes two transactions.
+        for transactions in 0..2 {
             let store = FailingEngine::store(&fixture.store, transactions);
             let spec = consistent_spec(&store);
             let rejected = fixture.registry.switch_to(spec, WITHIN).await;
@@ -91,7 +91,7 @@ fn store_outage_at_any_point_leaves_the_registry_unchanged() {
         }
         assert_eq!(watch.try_next(), None);
         fixture.register_in("s", "next", process).await;
-        assert_eq!(fixture.switch(WITHIN).await, Ok(101));
+        assert_eq!(fixture.switch(WITHIN).await, Ok(131));
         fixture.assert_audit_passes();
     });
 }

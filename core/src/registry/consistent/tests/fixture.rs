@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
-use crate::registry::consistent::encoding::{KeyLayout, Row, encoded};
+use crate::registry::consistent::encoding::{DecodedKey, KeyLayout, Row, encoded};
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::data::{Key, Keys, Metadata, Query, Registration, RegistryError};
 use crate::registry::{
@@ -131,8 +131,16 @@ impl Fixture {
 
     /// Returns the number of keys that the registry has in the store.
     pub(super) async fn rows(&self) -> usize {
-        let all = Read::new(KeyLayout::new(&"names".into()).all());
-        self.store.read(all).await.unwrap().entries.len()
+        let layout = KeyLayout::new(&"names".into());
+        let all = self
+            .store
+            .read(Read::new(layout.all()))
+            .await
+            .unwrap()
+            .entries;
+        let keys = all.iter().filter_map(|it| layout.decode(&it.key));
+        keys.filter(|it| !matches!(it, DecodedKey::Session(_)))
+            .count()
     }
 
     pub(super) async fn child(&self, id: &str) -> ProcessId {

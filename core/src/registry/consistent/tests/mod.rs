@@ -2,5 +2,6 @@
 
 mod failed_switch;
 mod fixture;
+mod search;
 mod sessions;
 mod switch;

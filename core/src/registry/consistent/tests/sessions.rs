@@ -1,16 +1,13 @@
 //! Tests of session expiry, unresponsive stores and driver crashes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::fixture::{LIMIT, TTL, WITHIN, run};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
+use crate::registry::Notice;
 use crate::registry::consistent::encoding::KeyLayout;
-use crate::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
-use crate::registry::data::{
-    Cause, Handle, Key, Registration, RegistryChange, RegistryError, Removal,
-};
-use crate::registry::{Notice, Registry};
+use crate::registry::consistent::{ConsistentConfig, OnLoss};
+use crate::registry::data::{Cause, Key, Registration, RegistryChange, RegistryError, Removal};
 use crate::runtime::timeout;
 use crate::store::KeyRange;
 
@@ -223,29 +220,6 @@ fn cancelled_queued_change_is_not_applied() {
         assert!(!fixture.in_store("k").await);
         assert_eq!(fixture.holder("k"), None);
         fixture.assert_audit_passes();
-    });
-}
-
-#[test]
-fn end_of_the_session_drops_the_handles_of_indeterminate_requests() {
-    run(&ConsistentConfig::default(), |fixture| async move {
-        let mut created = None;
-        let _registry = Registry::with_backend(&fixture.node, "other", |host| {
-            let config = ConsistentConfig::default();
-            let backend = Consistent::new(host, fixture.node.runtime(), config).unwrap();
-            created.insert(backend).clone()
-        });
-        let backend = created.unwrap();
-        let value = Arc::new(());
-        let request = Registration::new("s", "k", fixture.process());
-        let mut view = backend.shared.lock();
-        let key = view.layout.name(&request.key);
-        view.handles
-            .add(&key, &request.handle(Handle::new(value.clone())));
-        let effects = view.session_lost();
-        assert_eq!(Arc::strong_count(&value), 2);
-        drop(effects);
-        assert_eq!(Arc::strong_count(&value), 1);
     });
 }
 

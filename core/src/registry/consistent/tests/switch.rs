@@ -67,7 +67,7 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
             assert_eq!(fixture.switch(WITHIN).await, Ok(73));
             assert_eq!(registry.backend_kind(), "consistent");
             assert_eq!(view(), before);
-            assert!(revisions().min() > last, "revisions decreased");
+            assert_eq!(revisions().max(), last);
             assert!(registry.address::<u32>("s", "a").is_ok());
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
             fixture.assert_audit_passes();

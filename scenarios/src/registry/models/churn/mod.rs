@@ -30,9 +30,7 @@ use crate::common::model::{
     expect_matches, ms,
 };
 use crate::common::{Mutex, PlanAction as _, Rng, actions, generate_latency};
-use crate::registry::workload::exerciser::{
-    Domain, Exerciser, differences, is_indeterminate, options,
-};
+use crate::registry::workload::exerciser::{Domain, Exerciser, differences, is_outage, options};
 use history::{History, MayLoseNames};
 use tap::{Tap, yield_now};
 
@@ -252,7 +250,7 @@ impl Model {
             }
             for _ in 0..own.between(1, 10) {
                 if let Err(error) = exerciser.step(LIMIT, &mut own).await
-                    && !error.downcast_ref().is_some_and(is_indeterminate)
+                    && !error.downcast_ref().is_some_and(is_outage)
                 {
                     anomalies.lock().push(error.to_string());
                 }
@@ -319,7 +317,7 @@ impl Model {
         };
         match (result, &mut self.fields) {
             (Ok(_), Some(fields)) => fields.extend([((field, index), value)]),
-            (Err(error), _) if !is_indeterminate(&error) => return Err(error.into()),
+            (Err(error), _) if !is_outage(&error) => return Err(error.into()),
             _ => self.fields = None,
         }
         Ok(())

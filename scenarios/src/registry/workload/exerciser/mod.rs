@@ -33,7 +33,7 @@ pub(crate) use domain::{Domain, SCOPES};
 pub(crate) use reads::differences;
 use request::Stored;
 use subscriber::Subscriber;
-pub(crate) use writes::is_indeterminate;
+pub(crate) use writes::is_outage;
 
 invariants! {
     WRITE_AS_SPECIFIED = "a registry write has its specified result and effect";

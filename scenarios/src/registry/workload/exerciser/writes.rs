@@ -27,7 +27,7 @@ pub(super) struct Writes {
     pub(super) result: Option<Vec<Stored>>,
 }
 
-pub(crate) const fn is_indeterminate(error: &RegistryError) -> bool {
+pub(crate) const fn is_outage(error: &RegistryError) -> bool {
     matches!(
         error,
         RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. }
@@ -170,14 +170,18 @@ impl Exerciser {
         let is_alone = number == Some(self.writes.lock().started);
         let mut is_exact = is_immediate || is_alone && exited.is_empty();
         match error {
-            // The `consistent` backend also returns this if the entry is removed meanwhile. Only
-            // the text distinguishes that race from an outage.
-            Some(RegistryError::Unavailable { why })
-                if !is_exact && why.ends_with("concurrently") =>
-            {
-                return Ok(());
+            Some(error) if error.may_have_happened() => return Err(error.clone().into()),
+            Some(error @ RegistryError::Unavailable { .. }) => {
+                self.end();
+                // The node may have lost entries with its session, but it has no new one.
+                let is_unchanged = self.own_entries().iter().all(|it| before.contains(it));
+                self.ensure(
+                    !is_exact || is_unchanged,
+                    WRITE_AS_SPECIFIED,
+                    (&request, error),
+                );
+                return Err(error.clone().into());
             }
-            Some(error) if is_indeterminate(error) => return Err(error.clone().into()),
             Some(_) | None => self.end(),
         }
         // A process is rejected from the signal that terminates it, which precedes its exit.

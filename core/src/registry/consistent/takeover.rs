@@ -1,0 +1,210 @@
+//! Taking over from another backend.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::config::OnLoss;
+use super::encoding::{DecodedKey, Release, Row};
+use super::requests::held_by_other_session;
+use super::shared::Consistent;
+use super::state::{Role, State};
+use crate::label::Label;
+use crate::process::{ExitReason, ProcessId};
+use crate::registry::backend::{
+    Answer, Backend, BackendSnapshot, NameConflict, Outlet, PartitionStats, Position,
+    PrepareTakeover, Standby, TransferEntry, Visible,
+};
+use crate::registry::data::{Registration, RegistryChange, RegistryError, Value};
+use crate::runtime::NodeId;
+use crate::store::Store;
+
+impl PrepareTakeover for Consistent {
+    fn stand_by(&self, active_kind: &str) {
+        self.shared.host.mute();
+        if active_kind == self.kind() {
+            self.shared.lock().role = Role::Replacing;
+        }
+    }
+
+    fn claim(&self, snapshot: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>> {
+        if let Err(error) = self.shared.update(|state| self.prepare(state, &snapshot)) {
+            return Answer::Now(Err(error));
+        }
+        let backend = self.clone();
+        Answer::Later(Box::pin(async move {
+            backend.claim_all(&snapshot.entries).await
+        }))
+    }
+
+    fn take_charge(&self) -> Vec<(ProcessId, ExitReason)> {
+        self.shared.host.open()
+    }
+}
+
+impl Consistent {
+    /// Adopts the scopes of the active backend. Fails if that backend keeps an exported
+    /// registration in this store, because it would delete the claims as leftovers.
+    fn prepare(&self, state: &mut State, snapshot: &BackendSnapshot) -> Result<(), RegistryError> {
+        if state.role == Role::Replacing {
+            let exported = BTreeSet::from_iter(
+                snapshot
+                    .entries
+                    .iter()
+                    .map(|it| (&it.entry.key, it.entry.process)),
+            );
+            for (store_key, stored) in &state.writer.mirror.entries {
+                if stored.lease != state.writer.lease()
+                    && let Some(DecodedKey::Registration(key, _)) = state.layout.decode(store_key)
+                    && let Some(row) = state.stored::<Row>(store_key)
+                    && exported.contains(&(&key, row.process))
+                {
+                    return Err(held_by_other_session(&key));
+                }
+            }
+        }
+        for (scope, _) in Vec::from_iter(
+            state
+                .view
+                .table
+                .scopes()
+                .filter(|it| !snapshot.scopes.contains(it)),
+        ) {
+            state.remove_all(|it| it.key.scope == scope, Release::ScopeClosed);
+            self.shared.readers.close(&mut state.view.table, &scope);
+        }
+        for (scope, keys) in &snapshot.scopes {
+            self.shared
+                .readers
+                .open(&mut state.view.table, scope, *keys);
+        }
+        state.refresh_hidden();
+        Ok(())
+    }
+
+    /// Claims all entries, except names held elsewhere and those of processes that have exited.
+    async fn claim_all(
+        &self,
+        entries: &[TransferEntry],
+    ) -> Result<Vec<NameConflict>, RegistryError> {
+        let config = &self.shared.config;
+        let mut taken = Vec::new();
+        for chunk in entries.chunks(config.queue_max) {
+            let claims = chunk.iter().map(|TransferEntry { entry, .. }| {
+                self.register(Registration {
+                    key: entry.key.clone(),
+                    process: entry.process,
+                    metadata: entry.metadata.clone(),
+                    handle: entry.handle.clone(),
+                    priority: entry.priority,
+                    by: Some(entry.process),
+                })
+            });
+            // All are queued before the first is awaited.
+            for claim in Vec::from_iter(claims) {
+                match claim.await {
+                    Ok(_) | Err(RegistryError::NoProcess { .. }) => {}
+                    Err(RegistryError::AlreadyRegistered { key, holder }) => {
+                        let lost = || {
+                            ExitReason::Shutdown(Some(format!("{key} is held by {holder}").into()))
+                        };
+                        let exit = (config.on_loss == OnLoss::Exit).then(lost);
+                        taken.push(NameConflict { key, holder, exit });
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Reconciles the claims with the previous backend's final export.
+    pub(super) fn take_over(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
+        let previous = Visible::from(&snapshot);
+        self.shared.update(|state| {
+            self.prepare(state, &snapshot)?;
+            let (revisions, changes) = previous.reconcile(&state.visible());
+            state.view.renumber(&revisions);
+            let mut ended = BTreeSet::new();
+            for change in changes {
+                let RegistryChange::Registered(entry) = change else {
+                    let key = &change.entry().key;
+                    return Err(RegistryError::unavailable(format!(
+                        "the claim on {key} was lost"
+                    )));
+                };
+                ended.extend(state.host.is_local(entry.process).then_some(entry.revision));
+            }
+            state.remove_all(|it| ended.contains(&it.revision), Release::Exited);
+            state.role = Role::Serving;
+            state.refresh_hidden();
+            let is_missing = |field: &Label| {
+                !state
+                    .writer
+                    .mirror
+                    .entries
+                    .contains_key(&state.layout.field(field))
+            };
+            state.inherited = snapshot
+                .meta
+                .into_iter()
+                .filter(|it| is_missing(&it.0))
+                .collect();
+            // The difference to `previous` replaces them.
+            let notifications = std::mem::take(&mut state.view.out.notifications);
+            state.view.out.discard(notifications);
+            self.adopt_locked(state, &previous);
+            Ok(())
+        })
+    }
+
+    fn adopt_locked(&self, state: &mut State, previous: &Visible) {
+        let revisions = self.shared.host.adopt(previous, &state.visible());
+        state.view.renumber(&revisions);
+        state.view.counts = PartitionStats::default();
+    }
+}
+
+impl State {
+    fn visible(&self) -> Visible {
+        self.view.table.visible(self.view.revision)
+    }
+}
+
+impl Standby for Consistent {
+    fn outlet(&self) -> &Outlet {
+        &self.shared.host
+    }
+
+    fn is_shared_with(&self, store: &Store) -> bool {
+        self.shared
+            .store
+            .get()
+            .is_some_and(|own| own.is_same(store))
+    }
+
+    fn position(&self) -> Option<Position> {
+        let state = self.shared.lock();
+        let is_idle = !state.writer.is_in_flight() && state.requests.len() == 0;
+        is_idle.then(|| Position {
+            life: 0,
+            sequence: state.writer.written().0,
+        })
+    }
+
+    fn has_reached(&self, _: NodeId, position: Position) -> bool {
+        self.shared.lock().writer.mirror.watched.0 >= position.sequence
+    }
+
+    fn values(&self) -> BTreeMap<Label, Value> {
+        self.shared.lock().fields()
+    }
+
+    fn step_down(&self) -> Visible {
+        let state = self.shared.lock();
+        self.shared.host.close();
+        state.visible()
+    }
+
+    fn adopt(&self, previous: &Visible) {
+        self.adopt_locked(&mut self.shared.lock(), previous);
+    }
+}

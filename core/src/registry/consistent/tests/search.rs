@@ -1,0 +1,384 @@
+//! An exhaustive search of the writer's real `step` against the store's real state machine.
+//!
+//! Callers make a bounded number of requests, and the environment a bounded number of moves: it
+//! loses, delays or repeats a transaction, loses a response, fills the store, ends the session, or
+//! writes as another node. The watch may lag or lead by any amount.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+use super::super::encoding::{Release, SessionRecord, decoded, encoded};
+use super::super::writer::{Action, Input, Outcome, Output, Room, Write, Writer};
+use crate::__private::few_or_all;
+use crate::store::machine::{Command, Machine, Refusal, Response};
+use crate::store::{
+    Entry, Key, KeyRange, LeaseId, Limits, Operation, Read, Revision, TransactError, Transacted,
+    Transaction, Unknown, Value,
+};
+
+const RIVAL: LeaseId = LeaseId(99);
+const ROOM: Room = Room {
+    writes: 2,
+    bytes: 1_000,
+};
+/// The keys of the possible requests. The first two share a transaction, and the last is staged.
+const REQUESTS: [&[&str]; 3] = [&["a"], &["b"], &["a", "c", "b"]];
+
+#[derive(Debug, Clone, Copy)]
+enum Move {
+    Submit(usize),
+    Release,
+    Cancel,
+    /// Sends a transaction, which the store applies. The response is still on its way.
+    Send,
+    Respond,
+    Watch,
+    Deliver(usize),
+    // Faults.
+    LoseResponse,
+    /// Times out. The transaction arrives later, or never.
+    Delay,
+    /// Like `Send`, but a copy of a successful transaction may arrive later.
+    Repeat,
+    Full,
+    /// Another node takes `b`, or another client deletes it.
+    Rival,
+    Expire,
+    Reopen,
+}
+
+#[derive(Clone)]
+struct World {
+    writer: Writer,
+    store: Machine,
+    lease: LeaseId,
+    response: Option<Result<Transacted, TransactError>>,
+    late: Vec<Transaction>,
+    /// The keys and the outcome of each request. Its index is also the value that it writes.
+    requests: Vec<(usize, Option<Outcome>)>,
+    /// The keys that callers hold, according to the outputs alone.
+    confirmed: BTreeMap<Key, Value>,
+    /// The keys that were released or lost while a request updated them.
+    ended: BTreeSet<Key>,
+    calls: u8,
+    faults: u8,
+    /// Whether the store ignores the comparison of the session's record.
+    is_unfenced: bool,
+}
+
+fn value(request: usize) -> Value {
+    vec![request as u8].into()
+}
+
+fn session_key(lease: LeaseId) -> Key {
+    format!("session {}", lease.0).into()
+}
+
+impl World {
+    fn grant(&mut self, lease: LeaseId) {
+        let (lease, ttl) = (Some(lease), Duration::from_secs(1));
+        self.store.apply(Command::Grant { lease, ttl }.into());
+    }
+
+    fn reopen(&mut self) {
+        self.step(Input::Closed);
+        self.response = None;
+        self.lease.0 += 1;
+        self.grant(self.lease);
+        self.step(Input::Opened(self.lease, session_key(self.lease)));
+    }
+
+    fn entries(&self) -> Vec<Entry> {
+        self.store
+            .read(&Read::new(KeyRange::all()))
+            .unwrap()
+            .entries
+    }
+
+    fn transact(&mut self, mut transaction: Transaction) -> Result<Transacted, TransactError> {
+        if self.is_unfenced {
+            transaction
+                .compares
+                .retain(|it| it.range().start().len() == 1);
+        }
+        match self
+            .store
+            .apply(Command::Transact(transaction).into())
+            .answer
+        {
+            Ok(Response::Transacted(done)) => Ok(done),
+            Err(Refusal::LeaseNotFound(lease)) => Err(TransactError::LeaseNotFound { lease }),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn step(&mut self, input: Input) -> Option<Transaction> {
+        let mut sent = None;
+        for output in self.writer.step(input) {
+            match output {
+                Output::Send(transaction) => sent = Some(transaction),
+                Output::Lost(key) => self.end(key),
+                Output::Done(id, outcome) => {
+                    let (kind, result) = &mut self.requests[id as usize];
+                    for key in REQUESTS[*kind].iter().map(|it| Key::from(*it)) {
+                        if outcome == Outcome::Committed && !self.ended.contains(&key) {
+                            self.confirmed.insert(key, value(id as usize));
+                        }
+                    }
+                    assert_eq!(result.replace(outcome), None, "a request has two outcomes");
+                }
+                Output::Changed(..) | Output::Progress | Output::Ended(_) => {}
+            }
+        }
+        sent
+    }
+
+    fn end(&mut self, key: Key) {
+        self.confirmed.remove(&key);
+        self.ended.insert(key);
+    }
+
+    fn submit(&mut self, kind: usize) -> Option<()> {
+        let (id, mut writes) = (self.requests.len(), Vec::new());
+        self.writer.lease()?;
+        for key in REQUESTS[kind].iter().map(|it| Key::from(*it)) {
+            (!self.writer.is_busy(&key)).then_some(())?;
+            self.ended.remove(&key);
+            let held = self.confirmed.get(&key);
+            let expected = held.map_or(Revision::NONE, |_| self.writer.mirror.modified(&key));
+            writes.push(Write {
+                key,
+                expected,
+                action: Action::Hold(value(id)),
+            });
+        }
+        self.requests.push((kind, None));
+        self.step(Input::Submit(id as u64, writes));
+        Some(())
+    }
+
+    fn send(&mut self) -> Option<Transaction> {
+        self.response
+            .is_none()
+            .then(|| self.step(Input::Send(ROOM)))?
+    }
+
+    /// Makes a move. Returns `None` if it is impossible.
+    fn make(&mut self, action: Move) -> Option<()> {
+        let unknown = || Input::Response(Err(Unknown::LeaderChanged.into()));
+        match action {
+            Move::Submit(kind) => self.submit(kind)?,
+            Move::Release => {
+                let key = self.confirmed.keys().next()?.clone();
+                self.end(key.clone());
+                self.step(Input::Release(key, Release::Exited));
+            }
+            Move::Cancel => {
+                let id = self.requests.iter().position(|it| it.1.is_none())?;
+                self.step(Input::Cancel(id as u64));
+                self.requests[id].1.as_ref()?;
+            }
+            Move::Send | Move::Repeat => {
+                let transaction = self.send()?;
+                let response = self.transact(transaction.clone());
+                if matches!(action, Move::Repeat) {
+                    response.as_ref().ok().filter(|it| it.succeeded)?;
+                    self.late.push(transaction);
+                }
+                self.response = Some(response);
+            }
+            Move::Respond => {
+                let response = self.response.take()?;
+                self.step(Input::Response(response));
+            }
+            Move::Watch => {
+                let from = self.writer.mirror.watched.next();
+                self.step(Input::Watched(
+                    self.store.next_changes(&KeyRange::all(), from)?,
+                ));
+            }
+            Move::Deliver(index) => {
+                let transaction = self.late.remove(index);
+                drop(self.transact(transaction));
+            }
+            Move::LoseResponse => {
+                drop(self.response.take()?);
+                self.step(unknown());
+            }
+            Move::Delay => {
+                let transaction = self.send()?;
+                self.late.push(transaction);
+                self.step(unknown());
+            }
+            Move::Full => {
+                self.send()?;
+                self.step(Input::Response(Err(TransactError::Full {
+                    bytes: 1,
+                    bytes_max: 0,
+                })));
+            }
+            Move::Rival => {
+                let is_taken = self.entries().iter().any(|it| &*it.key == b"b");
+                let write = if is_taken {
+                    Operation::delete("b")
+                } else {
+                    Operation::put_leased("b", "rival", RIVAL)
+                };
+                self.transact(Transaction::of([write])).unwrap();
+            }
+            Move::Expire => drop(
+                self.store
+                    .apply(Command::Revoke(self.lease).into())
+                    .answer
+                    .ok()?,
+            ),
+            Move::Reopen => self.reopen(),
+        }
+        Some(())
+    }
+
+    /// Returns the moves within the bounds, with their cost in calls and faults.
+    fn moves(&self) -> Vec<(Move, u8, u8)> {
+        use Move::*;
+        let free = [Send, Respond, Watch]
+            .into_iter()
+            .chain((0..self.late.len()).map(Deliver));
+        let calls = [Submit(0), Submit(1), Submit(2), Release, Cancel].map(|it| (it, 1, 0));
+        let faults =
+            [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen].map(|it| (it, 0, 1));
+        let all = free.map(|it| (it, 0, 0)).chain(calls).chain(faults);
+        all.filter(|it| it.1 <= self.calls && it.2 <= self.faults)
+            .collect()
+    }
+
+    fn check(&self) -> Result<(), &'static str> {
+        let ensure = |holds: bool, problem| holds.then_some(()).ok_or(problem);
+        ensure(
+            *self.writer.held() == self.confirmed,
+            "the held keys differ from the results",
+        )?;
+        let entries = self.entries();
+        let own = || {
+            entries
+                .iter()
+                .filter(|it| it.key.len() == 1 && it.lease != Some(RIVAL))
+        };
+        for row in own() {
+            let record = entries
+                .iter()
+                .find(|it| it.key == session_key(row.lease.unwrap()));
+            let record: SessionRecord = decoded(&record.unwrap().value).unwrap();
+            let is_staged = record.staged_after.is_some_and(|it| row.mod_revision > it);
+            let outcome = &self.requests[usize::from(row.value[0])].1;
+            let has_failed = matches!(
+                outcome,
+                Some(Outcome::Conflict | Outcome::Refused(_) | Outcome::Dropped)
+            );
+            ensure(
+                is_staged || !has_failed,
+                "a definite error has had an effect",
+            )?;
+            let confirmed = self
+                .confirmed
+                .get(&row.key)
+                .filter(|_| row.lease == Some(self.lease));
+            ensure(
+                confirmed.is_none_or(|it| *it <= row.value),
+                "a confirmed write was undone",
+            )?;
+        }
+        let is_quiet = self.response.is_none()
+            && self.writer.mirror.watched >= self.store.revision()
+            && self.clone().send().is_none();
+        if is_quiet {
+            ensure(
+                self.requests.iter().all(|it| it.1.is_some()),
+                "a request has no outcome",
+            )?;
+            let stored = own().filter(|it| it.lease == self.writer.lease());
+            ensure(
+                stored.map(|it| (&it.key, &it.value)).eq(&self.confirmed),
+                "the store differs from the results",
+            )?;
+        }
+        Ok(())
+    }
+
+    fn fingerprint(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        let response = self.response.as_ref().map(|it| it.as_ref().ok());
+        encoded(&(&self.store, &self.late, response)).hash(&mut hasher);
+        for (kind, outcome) in &self.requests {
+            (kind, outcome.as_ref().map(std::mem::discriminant)).hash(&mut hasher);
+        }
+        (&self.writer, &self.ended, self.calls, self.faults).hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
+fn visit(world: &World, path: &mut Vec<Move>, seen: &mut BTreeSet<u64>) -> Result<(), String> {
+    world
+        .check()
+        .map_err(|problem| format!("{problem} after {path:?}"))?;
+    assert!(
+        path.len() < 80,
+        "the writer does not come to rest: {path:?}"
+    );
+    for (action, calls, faults) in world.moves() {
+        let mut next = World {
+            calls: world.calls - calls,
+            faults: world.faults - faults,
+            ..world.clone()
+        };
+        if next.make(action).is_some() && seen.insert(next.fingerprint()) {
+            path.push(action);
+            visit(&next, path, seen)?;
+            path.pop();
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of states, or the first violation.
+fn search(calls: u8, faults: u8, is_unfenced: bool) -> Result<usize, String> {
+    let mut world = World {
+        writer: Writer::default(),
+        store: Machine::new(Limits::default()),
+        lease: LeaseId(0),
+        response: None,
+        late: Vec::new(),
+        requests: Vec::new(),
+        confirmed: BTreeMap::new(),
+        ended: BTreeSet::new(),
+        calls,
+        faults,
+        is_unfenced,
+    };
+    world.grant(RIVAL);
+    world.reopen();
+    let mut seen = BTreeSet::new();
+    visit(&world, &mut Vec::new(), &mut seen)?;
+    Ok(seen.len())
+}
+
+#[test]
+#[expect(clippy::print_stdout, reason = "it reports the size of the search")]
+fn results_are_exact_under_late_lost_and_repeated_writes() {
+    let bounds = std::env::var("B")
+        .ok()
+        .map(|it| (it.as_bytes()[0] - 48, it.as_bytes()[1] - 48)); // TEMP
+    let (calls, faults) = bounds.unwrap_or(few_or_all((2, 1), (2, 2)));
+    println!("{} states", search(calls, faults, false).unwrap());
+}
+
+#[test]
+fn search_finds_a_late_write_without_the_fence() {
+    let violation = search(2, 1, true).unwrap_err();
+    assert!(
+        violation.contains("Delay")
+            || violation.contains("LoseResponse")
+            || violation.contains("Repeat"),
+        "{violation}"
+    );
+}

@@ -1,0 +1,654 @@
+//! The node's only writer, as a pure state machine over the keys of the store.
+//!
+//! One transaction is in flight at a time, and queued requests share it. It compares and rewrites
+//! the session's record. If its outcome is unknown, the next transaction is a *fence*, which
+//! rewrites only that record. Exactly one of the two takes effect, and the record shows which. A
+//! request therefore ends with an exact result unless the session ends first, and no write of a
+//! session can arrive after a later one.
+//!
+//! The keys that the node holds follow from responses, so a lagging watch delays no write.
+//!
+//! A request that exceeds one transaction is *staged*: the record makes other nodes hide its rows
+//! until the last one is written. If it fails, they are repaired like released keys.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::encoding::{Release, SessionRecord, decoded, encoded};
+use super::mirror::{Mirror, Stored};
+use crate::store::{
+    Change, Changes, Compare, Entry, Key, LeaseId, Operation, Revision, TransactError, Transacted,
+    Transaction, Value,
+};
+
+pub(super) type RequestId = u64;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Action {
+    /// Puts a value under the session's lease. The node then holds the key.
+    Hold(Value),
+    Put(Value),
+    Delete,
+    /// Only compares the revision.
+    Check,
+}
+
+/// A change of one key, provided that it was last modified in the `expected` revision.
+#[derive(Debug, Clone, Hash)]
+pub(super) struct Write {
+    pub(super) key: Key,
+    pub(super) expected: Revision,
+    pub(super) action: Action,
+}
+
+/// The size of a transaction, without the session's record.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Room {
+    pub(super) writes: usize,
+    pub(super) bytes: usize,
+}
+
+impl Room {
+    /// Takes the room for a write, if there is enough.
+    fn take(&mut self, write: &Write) -> bool {
+        let value_len = match &write.action {
+            Action::Hold(value) | Action::Put(value) => value.len(),
+            Action::Delete | Action::Check => 0,
+        };
+        // The key is compared, written and read.
+        let bytes = 3 * write.key.len() + value_len;
+        let fits = self.writes > 0 && self.bytes >= bytes;
+        if fits {
+            self.writes -= 1;
+            self.bytes -= bytes;
+        }
+        fits
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Input {
+    /// A session has started, with this lease and this key for its record.
+    Opened(LeaseId, Key),
+    /// The session has ended.
+    Closed,
+    /// Queues writes that take effect together. No key that they change may be
+    /// [busy](Writer::is_busy).
+    Submit(RequestId, Vec<Write>),
+    /// Drops a request, unless it is in flight.
+    Cancel(RequestId),
+    /// Stops holding a key, and deletes it unless another lease takes it first.
+    Release(Key, Release),
+    /// Requests the next transaction. A missing response to the last one counts as unknown.
+    Send(Room),
+    Response(Result<Transacted, TransactError>),
+    Watched(Changes),
+    /// All keys at one revision.
+    Loaded(Vec<Entry>, Revision),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Committed,
+    /// No effect: a key had another revision, which the mirror now reflects.
+    Conflict,
+    /// No effect: the store rejected the transaction.
+    Refused(TransactError),
+    /// No effect: it was cancelled, or the session ended.
+    Dropped,
+    /// It may have taken effect, but the node holds no new key.
+    Unknown,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Output {
+    Send(Transaction),
+    /// The mirror has changed. Contains the key's previous lease.
+    Changed(Key, Option<LeaseId>),
+    /// The node no longer holds a key that it has not released.
+    Lost(Key),
+    Done(RequestId, Outcome),
+    /// A transaction other than a fence has taken effect.
+    Progress,
+    /// The session has ended while the node held this many keys.
+    Ended(usize),
+}
+
+#[derive(Debug, Clone, Hash)]
+struct Request {
+    id: RequestId,
+    writes: Vec<Write>,
+    /// The number of writes that earlier transactions have staged.
+    staged: usize,
+}
+
+#[derive(Debug, Clone, Hash)]
+struct Session {
+    lease: LeaseId,
+    key: Key,
+    /// The revision of the record, from the last response.
+    written: Revision,
+    /// The sequence number of the last transaction.
+    sequence: u64,
+    /// See [`SessionRecord::staged_after`].
+    staged_after: Option<Revision>,
+}
+
+/// The transaction whose outcome is not known yet.
+#[derive(Debug, Clone, Hash)]
+struct Flight {
+    writes: Vec<Write>,
+    /// Empty if the transaction repairs keys.
+    requests: Vec<Request>,
+    /// `None` for the deletions in a full store, which accepts no put. They are idempotent.
+    record: Option<SessionRecord>,
+    awaits: Awaited,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Awaited {
+    Response,
+    Fence,
+    /// A read of the record, which suffices if the transaction can no longer arrive.
+    Read,
+}
+
+#[derive(Debug, Clone, Default, Hash)]
+pub(super) struct Writer {
+    pub(super) mirror: Mirror,
+    session: Option<Session>,
+    /// The confirmed values of the keys that this node holds.
+    held: BTreeMap<Key, Value>,
+    /// The keys to repair while they have this lease: to restore if held, and otherwise to delete.
+    dirty: BTreeMap<Key, (Option<LeaseId>, Release)>,
+    queue: VecDeque<Request>,
+    /// The keys that unfinished requests change.
+    reserved: BTreeSet<Key>,
+    flight: Option<Flight>,
+    /// Whether the last transaction was a repair. Repairs and requests alternate.
+    has_repaired: bool,
+    /// Whether the store was too full for the current repairs.
+    is_full: bool,
+}
+
+impl Writer {
+    pub(super) fn step(&mut self, input: Input) -> Vec<Output> {
+        let mut out = Vec::new();
+        match input {
+            Input::Opened(lease, key) => {
+                self.session.get_or_insert(Session {
+                    lease,
+                    key,
+                    written: Revision::NONE,
+                    sequence: 0,
+                    staged_after: None,
+                });
+            }
+            Input::Closed => self.close(&mut out),
+            Input::Submit(id, writes) => {
+                let changed = writes.iter().filter(|it| it.action != Action::Check);
+                self.reserved.extend(changed.map(|it| it.key.clone()));
+                self.queue.push_back(Request {
+                    id,
+                    writes,
+                    staged: 0,
+                });
+            }
+            Input::Cancel(id) => {
+                let index = self.queue.iter().position(|it| it.id == id);
+                if let Some(request) = index.and_then(|index| self.queue.remove(index)) {
+                    self.finish(request, Outcome::Dropped, &mut out);
+                }
+            }
+            Input::Release(key, release) => {
+                if self.held.remove(&key).is_some() {
+                    self.dirty.remove(&key);
+                }
+                self.mark_dirty(key, release);
+            }
+            Input::Send(room) => out.extend(self.send(room).map(Output::Send)),
+            Input::Response(Ok(done)) => self.on_response(&done, &mut out),
+            Input::Response(Err(error)) => self.on_error(error, &mut out),
+            Input::Watched(Changes { revision, changes }) => {
+                let states = changes.into_iter().map(|change| match change {
+                    Change::Put { entry, .. } => (entry.key.clone(), Some(Stored::from(&entry))),
+                    Change::Deleted { key, .. } => (key, None),
+                });
+                self.observe(states.collect(), revision, &mut out);
+                self.mirror.advance(revision);
+            }
+            Input::Loaded(entries, revision) => {
+                let known = self.mirror.entries.keys();
+                self.observe(states(known, &entries), revision, &mut out);
+                self.mirror.advance(revision);
+            }
+        }
+        self.detect_losses(&mut out);
+        out
+    }
+
+    pub(super) fn lease(&self) -> Option<LeaseId> {
+        self.session.as_ref().map(|it| it.lease)
+    }
+
+    /// Returns the revision of the session's last write.
+    pub(super) fn written(&self) -> Revision {
+        self.session
+            .as_ref()
+            .map_or(Revision::NONE, |it| it.written)
+    }
+
+    pub(super) const fn held(&self) -> &BTreeMap<Key, Value> {
+        &self.held
+    }
+
+    pub(super) fn is_dirty(&self, key: &Key) -> bool {
+        self.dirty.contains_key(key)
+    }
+
+    pub(super) fn is_busy(&self, key: &Key) -> bool {
+        self.reserved.contains(key) || self.is_dirty(key)
+    }
+
+    pub(super) fn dirty_len(&self) -> usize {
+        self.dirty.len()
+    }
+
+    pub(super) const fn is_in_flight(&self) -> bool {
+        self.flight.is_some()
+    }
+
+    /// Returns `true` if the store may have keys of this node that it does not hold.
+    pub(super) fn is_behind(&self) -> bool {
+        self.is_in_flight() || !self.dirty.is_empty()
+    }
+
+    /// Returns `true` if a response reveals a removal that the watch has not delivered yet.
+    pub(super) fn overtakes_watch(&self, done: &Transacted) -> bool {
+        let mut writes = self.flight.iter().flat_map(|it| &it.writes);
+        self.mirror.watched < done.revision
+            && writes.any(|Write { key, expected, .. }| {
+                let known = self.mirror.lease(key);
+                *expected == Revision::NONE
+                    && known.is_some()
+                    && !found(done)
+                        .any(|it| it.key == *key && it.mod_revision == self.mirror.modified(key))
+            })
+    }
+
+    fn mark_dirty(&mut self, key: Key, release: Release) {
+        if let Some(stored) = self.mirror.entries.get(&key) {
+            self.dirty.entry(key).or_insert((stored.lease, release));
+        }
+    }
+
+    fn observe(&mut self, states: States, revision: Revision, out: &mut Vec<Output>) {
+        for (key, state) in states {
+            let before = self.mirror.lease(&key);
+            let after = state.as_ref().map(|it| it.lease);
+            if self.mirror.observe(&key, state, revision) {
+                if self
+                    .dirty
+                    .get(&key)
+                    .is_some_and(|(lease, _)| Some(*lease) != after)
+                {
+                    self.dirty.remove(&key);
+                }
+                out.push(Output::Changed(key, before));
+            }
+        }
+    }
+
+    /// Detects that the lease has ended, or that another client has deleted a held key.
+    fn detect_losses(&mut self, out: &mut Vec<Output>) {
+        let Some(session) = &self.session else { return };
+        if self.mirror.modified(&session.key) < session.written {
+            return self.close(out);
+        }
+        let mut lost = Vec::new();
+        for output in out.iter() {
+            if let Output::Changed(key, _) = output
+                && self.mirror.lease(key) != Some(session.lease)
+                && self.held.remove(key).is_some()
+            {
+                lost.push(Output::Lost(key.clone()));
+            }
+        }
+        out.append(&mut lost);
+    }
+
+    fn close(&mut self, out: &mut Vec<Output>) {
+        let Some(session) = self.session.take() else {
+            return;
+        };
+        out.push(Output::Ended(self.held.len()));
+        out.extend(std::mem::take(&mut self.held).into_keys().map(Output::Lost));
+        for request in self.flight.take().into_iter().flat_map(|it| it.requests) {
+            self.finish(request, Outcome::Unknown, out);
+        }
+        for request in std::mem::take(&mut self.queue) {
+            self.finish(request, Outcome::Dropped, out);
+        }
+        // The lease may outlast the session. Its record stays, because it fences late writes.
+        for (key, stored) in &self.mirror.entries {
+            if stored.lease == Some(session.lease) && *key != session.key {
+                self.dirty
+                    .entry(key.clone())
+                    .or_insert((stored.lease, Release::NodeGone));
+            }
+        }
+    }
+
+    fn finish(&mut self, request: Request, outcome: Outcome, out: &mut Vec<Output>) {
+        for (
+            index,
+            Write {
+                key,
+                expected,
+                action,
+            },
+        ) in request.writes.into_iter().enumerate()
+        {
+            if action != Action::Check {
+                self.reserved.remove(&key);
+            }
+            let Action::Hold(value) = action else {
+                continue;
+            };
+            if outcome == Outcome::Committed {
+                // An update does not revive a key that was released in the meantime.
+                if expected == Revision::NONE || self.held.contains_key(&key) {
+                    self.held.insert(key, value);
+                }
+            } else if index < request.staged && self.is_leased(&key) {
+                self.mark_dirty(key, Release::Unregistered);
+            }
+        }
+        out.push(Output::Done(request.id, outcome));
+    }
+
+    fn is_leased(&self, key: &Key) -> bool {
+        self.lease().is_some() && self.mirror.lease(key) == self.lease()
+    }
+}
+
+/// Building transactions.
+impl Writer {
+    fn send(&mut self, room: Room) -> Option<Transaction> {
+        let session = self.session.as_mut()?;
+        let unchanged = Compare::mod_revision(&session.key, session.written);
+        let transaction = Transaction::when([unchanged]).otherwise([Operation::read(&session.key)]);
+        self.flight.take_if(|it| it.record.is_none());
+        if let Some(flight) = &mut self.flight {
+            if flight.awaits == Awaited::Read {
+                return Some(transaction);
+            }
+            flight.awaits = Awaited::Fence;
+            return Some(transaction.then([session.put(&session.fence())]));
+        }
+        let mut session = session.clone();
+        // Every other number belongs to a fence.
+        session.sequence += 2;
+        let is_staging = self.queue.front().is_some_and(|it| it.staged > 0);
+        let is_rolling_back = session.staged_after.is_some() && !is_staging;
+        self.is_full &= !self.dirty.is_empty();
+        self.has_repaired = !self.dirty.is_empty()
+            && (!self.has_repaired || is_rolling_back || self.queue.is_empty());
+        let flight = if self.has_repaired {
+            self.next_repairs(&session, is_staging, room)
+        } else {
+            self.next_requests(&session, room)?
+        };
+        let mut transaction = transaction.then(flight.record.iter().map(|it| session.put(it)));
+        for Write {
+            key,
+            expected,
+            action,
+        } in &flight.writes
+        {
+            transaction
+                .compares
+                .push(Compare::mod_revision(key, *expected));
+            transaction.failure.push(Operation::read(key));
+            transaction.success.extend(match action {
+                Action::Hold(value) => Some(Operation::put_leased(key, value, session.lease)),
+                Action::Put(value) => Some(Operation::put(key, value)),
+                Action::Delete => Some(Operation::delete(key)),
+                Action::Check => None,
+            });
+        }
+        self.session = Some(session);
+        self.flight = Some(flight);
+        Some(transaction)
+    }
+
+    fn next_repairs(&self, session: &Session, is_staging: bool, mut room: Room) -> Flight {
+        let only_deletes = self.is_full && self.dirty.keys().any(|it| !self.held.contains_key(it));
+        let (mut writes, mut releases) = (Vec::new(), Vec::new());
+        for (key, (_, release)) in &self.dirty {
+            let action = match self.held.get(key) {
+                Some(_) if only_deletes => continue,
+                Some(value) => Action::Hold(value.clone()),
+                None => Action::Delete,
+            };
+            let write = Write {
+                key: key.clone(),
+                expected: self.mirror.modified(key),
+                action,
+            };
+            if !room.take(&write) && !writes.is_empty() {
+                break;
+            }
+            releases.extend((write.action == Action::Delete).then_some(*release));
+            writes.push(write);
+        }
+        let stays_staged = is_staging || writes.len() < self.dirty.len();
+        let record = SessionRecord {
+            sequence: session.sequence,
+            staged_after: session.staged_after.filter(|_| stays_staged),
+            releases,
+        };
+        Flight {
+            writes,
+            requests: Vec::new(),
+            record: (!only_deletes).then_some(record),
+            awaits: Awaited::Response,
+        }
+    }
+
+    fn next_requests(&mut self, session: &Session, mut room: Room) -> Option<Flight> {
+        let first = self.queue.pop_front()?;
+        let rest = &first.writes[first.staged..];
+        let len = rest.iter().take_while(|it| room.take(it)).count().max(1);
+        let mut writes = rest[..len].to_vec();
+        let staged_after = match (len < rest.len(), first.staged) {
+            (false, _) => None,
+            (true, 0) => Some(session.written),
+            (true, _) => session.staged_after,
+        };
+        let is_shared = len == first.writes.len();
+        let mut requests = vec![first];
+        let mut fits = |next: &mut Request| is_shared && next.writes.iter().all(|it| room.take(it));
+        while let Some(next) = self.queue.pop_front_if(&mut fits) {
+            writes.extend_from_slice(&next.writes);
+            requests.push(next);
+        }
+        let record = SessionRecord {
+            sequence: session.sequence,
+            staged_after,
+            releases: Vec::new(),
+        };
+        Some(Flight {
+            writes,
+            requests,
+            record: Some(record),
+            awaits: Awaited::Response,
+        })
+    }
+}
+
+/// Handling their results.
+impl Writer {
+    fn on_error(&mut self, error: TransactError, out: &mut Vec<Output>) {
+        let is_gone = matches!(error, TransactError::LeaseNotFound { .. });
+        // The error of a fence reveals nothing about the transaction before it.
+        if let Some(mut flight) = self.flight.take_if(|it| it.awaits == Awaited::Response) {
+            if let TransactError::Unknown(unknown) = error {
+                flight.awaits = if unknown.is_settled() {
+                    Awaited::Read
+                } else {
+                    Awaited::Fence
+                };
+                self.flight = Some(flight);
+                return;
+            }
+            self.is_full |= matches!(error, TransactError::Full { .. });
+            for request in flight.requests {
+                self.finish(request, Outcome::Refused(error.clone()), out);
+            }
+        }
+        if is_gone {
+            self.close(out);
+        }
+    }
+
+    fn on_response(&mut self, done: &Transacted, out: &mut Vec<Output>) {
+        let Some(session) = &mut self.session else {
+            return;
+        };
+        let Some(flight) = self.flight.take() else {
+            return;
+        };
+        let is_direct = flight.awaits == Awaited::Response;
+        if done.succeeded && is_direct {
+            return self.commit(flight, done.revision, out);
+        }
+        let mut seen = States::new();
+        if !done.succeeded {
+            let record = found(done).find(|it| it.key == session.key);
+            let modified = record.map_or(Revision::NONE, |it| it.mod_revision);
+            if modified < session.written {
+                self.flight = Some(flight);
+                return self.close(out);
+            }
+            if flight.record.is_some() && record.and_then(|it| decoded(&it.value)) == flight.record
+            {
+                return self.commit(flight, modified, out);
+            }
+            session.written = modified;
+            let read = flight.writes.iter().filter(|_| is_direct).map(|it| &it.key);
+            seen = states(read, found(done));
+        } else if flight.awaits == Awaited::Fence {
+            session.written = done.revision;
+            seen.insert(session.key.clone(), Some(session.stored(&session.fence())));
+        }
+        let conflicts = |write: &Write| {
+            let state = seen.get(&write.key);
+            state.is_some_and(|it| {
+                it.as_ref().map_or(Revision::NONE, |it| it.modified) != write.expected
+            })
+        };
+        let (failed, retried): (Vec<_>, Vec<_>) = flight
+            .requests
+            .into_iter()
+            .partition(|it| it.writes.iter().any(conflicts));
+        self.observe(seen, done.revision, out);
+        for request in failed {
+            self.finish(request, Outcome::Conflict, out);
+        }
+        for request in retried.into_iter().rev() {
+            self.queue.push_front(request);
+        }
+    }
+
+    fn commit(&mut self, flight: Flight, modified: Revision, out: &mut Vec<Output>) {
+        let Some(session) = &mut self.session else {
+            return;
+        };
+        let mut states = States::new();
+        if let Some(record) = &flight.record {
+            session.written = modified;
+            session.staged_after = record.staged_after;
+            states.insert(session.key.clone(), Some(session.stored(record)));
+        }
+        let len = flight.writes.len();
+        for Write { key, action, .. } in flight.writes {
+            if flight.requests.is_empty() && self.held.contains_key(&key) {
+                self.dirty.remove(&key);
+            }
+            let state = match action {
+                Action::Hold(value) => Some((value, Some(session.lease))),
+                Action::Put(value) => Some((value, None)),
+                Action::Delete => None,
+                Action::Check => continue,
+            };
+            states.insert(
+                key,
+                state.map(|(value, lease)| Stored {
+                    value,
+                    modified,
+                    lease,
+                }),
+            );
+        }
+        self.observe(states, modified, out);
+        out.push(Output::Progress);
+        for mut request in flight.requests {
+            request.staged = request.writes.len().min(request.staged + len);
+            // The watch may be ahead of the response.
+            let is_lost = |it: &Write| {
+                matches!(it.action, Action::Hold(_))
+                    && it.expected == Revision::NONE
+                    && !self.is_leased(&it.key)
+            };
+            if request.staged < request.writes.len() {
+                self.queue.push_front(request);
+            } else if request.writes.iter().any(is_lost) {
+                self.finish(request, Outcome::Unknown, out);
+            } else {
+                self.finish(request, Outcome::Committed, out);
+            }
+        }
+    }
+}
+
+impl Session {
+    const fn fence(&self) -> SessionRecord {
+        SessionRecord {
+            sequence: self.sequence + 1,
+            staged_after: self.staged_after,
+            releases: Vec::new(),
+        }
+    }
+
+    fn put(&self, record: &SessionRecord) -> Operation {
+        Operation::put_leased(&self.key, encoded(record), self.lease)
+    }
+
+    fn stored(&self, record: &SessionRecord) -> Stored {
+        Stored {
+            value: encoded(record),
+            modified: self.written,
+            lease: Some(self.lease),
+        }
+    }
+}
+
+type States = BTreeMap<Key, Option<Stored>>;
+
+/// Returns the result of a read that covers the keys `read`.
+fn states<'a>(
+    read: impl Iterator<Item = &'a Key>,
+    found: impl IntoIterator<Item = &'a Entry>,
+) -> States {
+    let mut states: States = read.map(|key| (key.clone(), None)).collect();
+    states.extend(
+        found
+            .into_iter()
+            .map(|it| (it.key.clone(), Some(it.into()))),
+    );
+    states
+}
+
+fn found(done: &Transacted) -> impl Iterator<Item = &Entry> {
+    done.readings().flat_map(|reading| &reading.entries)
+}
