@@ -75,7 +75,7 @@
 //! | make a lookup and a change atomic on this node | [`lock`](Registry::lock) |
 //! | stop all processes of a scope and remove it | [`clear_scope`](Registry::clear_scope) |
 //! | take a node out of service | [`drain`](Registry::drain), then stop the registry and leave the membership |
-//! | replace the backend while it is in use | [`switch_to`](Registry::switch_to) |
+//! | replace the backend while it is in use | [`switch_cluster`](Registry::switch_cluster), or [`switch_to`](Registry::switch_to) for one node |
 //! | monitor the registry | [`health`](Registry::health), [`stats`](Registry::stats), [`operation_stats`](Registry::operation_stats), [`audit`](Registry::audit), [`MonitorConfig`] |
 //!
 //! # When registrations are removed
@@ -135,11 +135,11 @@ pub use data::{
     Updated, Value as MetadataValue,
 };
 pub use facade::{
-    CallResult, Cleared, Dispatched, KeyGuard, OperationStats, Outcome, RegisterAllError, Registry,
-    RegistryOperation, RegistrySubscription, StartRegistryError, SwitchError, SwitchOptions,
-    Switched, Via, ViaCallError, ViaError,
+    CallResult, Cleared, ClusterBackend, Dispatched, KeyGuard, OperationStats, Outcome,
+    RegisterAllError, Registry, RegistryOperation, RegistrySubscription, StartRegistryError,
+    SwitchError, SwitchOptions, Switched, Via, ViaCallError, ViaError,
 };
-pub(crate) use facade::{ClusterLiveness, Liveness, create};
+pub(crate) use facade::{ClusterLiveness, Liveness, Peers, create};
 pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
 

@@ -10,6 +10,7 @@ use crate::cluster::Cluster;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::{Node, ProcessSpec};
+use crate::registry::Registry;
 use crate::runtime::{Clock as _, Timestamp, timeout};
 use crate::sync::Mutex;
 use crate::types::ProcessId;
@@ -53,6 +54,12 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
     // Open connections outlive a certificate, so the node stays ready.
     for problem in certificate::problems(&sources.node, sources.settings.certificate) {
         result.reasons.push(problem.to_string().into());
+    }
+    let health = sources.registry.get().map(Registry::health);
+    if let Some(health) = health.filter(|it| it.status == HealthStatus::Degraded) {
+        result
+            .reasons
+            .push(format!("the registry is degraded: {}", health.detail).into());
     }
     result.reasons.extend(children(sources));
     result

@@ -11,11 +11,10 @@ use super::identity;
 use super::lifecycle::Parts;
 use super::{etcd, status, store_checks};
 use crate::coordination::{Coordinator, CoordinatorOptions};
+#[cfg(feature = "raft")]
 use crate::membership::MembershipConfig;
 use crate::process::Node;
-use crate::registry::backend::DefaultStore;
-use crate::registry::replicated::ReplicatedConfig;
-use crate::registry::{self, BackendConfig, Registry, RegistryConfig, StartRegistryError};
+use crate::registry::Registry;
 use crate::runtime::{Clock as _, Identity as _};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
@@ -62,6 +61,7 @@ impl Components {
         let supervisor = Supervisor::start(node, SYSTEM, spec).await;
         let supervisor = supervisor.map_err(|error| SystemError::start("system", error))?;
         parts.components = Some(supervisor.clone());
+        let is_external = store.is_some();
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
         node.set_extension(Arc::<Sources>::downgrade(&sources));
@@ -92,6 +92,7 @@ impl Components {
             }
             (None, None) => None,
         };
+        let mut plain_store = None;
         if let Some(mut store) = store {
             if store.engine_kind() == EngineKind::Etcd {
                 store = store.prefixed(&config.etcd_prefix);
@@ -102,6 +103,7 @@ impl Components {
             if let Some(monitor) = etcd::usage_monitor(config, &store) {
                 components.start_child("store", monitor).await?;
             }
+            plain_store = Some(store.clone());
             let store = store.detecting_outages(node.runtime().clone());
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::new(node, "coordination", store, options);
@@ -112,7 +114,9 @@ impl Components {
             components.coordinator = Some(coordinator);
         }
         let seeds = components.seeds(cluster, config.joins(node.runtime().node()));
-        components.start_registry(node, config, &seeds).await?;
+        components
+            .start_registry(node, config, &seeds, plain_store, is_external)
+            .await?;
         Ok(components)
     }
 
@@ -184,7 +188,11 @@ impl Components {
         })
     }
 
-    async fn start_child(&self, part: &'static str, child: ChildSpec) -> Result<(), SystemError> {
+    pub(super) async fn start_child(
+        &self,
+        part: &'static str,
+        child: ChildSpec,
+    ) -> Result<(), SystemError> {
         let started = self.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start(part, error))?;
         Ok(())
@@ -311,48 +319,6 @@ impl Components {
             StoreSettings::Etcd { .. } => Err(missing("etcd")),
         }
     }
-
-    async fn start_registry(
-        &mut self,
-        node: &Node,
-        config: &SystemConfig,
-        cluster: &BTreeSet<NodeId>,
-    ) -> Result<(), SystemError> {
-        if config.registry.is_none() && config.scopes.is_empty() {
-            return Ok(());
-        }
-        // Nodes that are not yet known may join later.
-        let shared = cluster.len() > 1 || config.joins(node.runtime().node());
-        let registry = registry_config(config, cluster, shared);
-        // Each node has its own store in memory.
-        let is_private = matches!(config.store, Some(StoreSettings::Memory {}));
-        let store = match &self.coordinator {
-            Some(it) if !(shared && is_private) => DefaultStore::System(it.store().clone()),
-            _ if shared => DefaultStore::Missing,
-            _ => DefaultStore::Private,
-        };
-        let failed = |error| {
-            if error == StartRegistryError::NoStore {
-                SystemError::Config {
-                    field: "registry",
-                    problem:
-                        "has the backend `consistent`, but there is no `store` that the nodes share"
-                            .into(),
-                }
-            } else {
-                SystemError::start("registry", error)
-            }
-        };
-        let backend = registry
-            .backend_spec()
-            .map_err(|error| failed(error.into()))?;
-        let started = registry::create(node.clone(), "names".into(), backend, registry, store);
-        let started = started.await.map_err(failed)?;
-        self.start_child("registry", started.child_spec()).await?;
-        self.sources.set_registry(&started);
-        self.registry = Some(started);
-        Ok(())
-    }
 }
 
 /// Returns the error for a store whose feature is not enabled.
@@ -363,24 +329,4 @@ fn missing(feature: &str) -> SystemError {
         field: "store",
         problem: problem.into(),
     }
-}
-
-/// Returns the effective registry configuration. In a cluster, the default `memory` backend
-/// is replaced by `replicated`.
-fn registry_config(
-    config: &SystemConfig,
-    cluster: &BTreeSet<NodeId>,
-    shared: bool,
-) -> RegistryConfig {
-    let mut registry = config.registry.clone().unwrap_or_default();
-    if shared && registry.backend == BackendConfig::memory() {
-        let members = MembershipConfig::lan(config.cluster.clone());
-        let members = members.seeds(cluster.iter().copied());
-        registry.backend = BackendConfig::replicated(members, ReplicatedConfig::default());
-    }
-    let scopes = config.scopes.iter();
-    registry
-        .scopes
-        .extend(scopes.map(|(scope, keys)| (scope.clone(), *keys)));
-    registry
 }

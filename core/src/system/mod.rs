@@ -44,6 +44,7 @@ mod lifecycle;
 mod offline;
 #[cfg(feature = "tokio")]
 mod production;
+mod registry;
 mod status;
 mod store_checks;
 #[cfg(all(test, feature = "tokio"))]

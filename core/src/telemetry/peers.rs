@@ -35,7 +35,7 @@ pub(crate) enum Presence {
 }
 
 impl Presence {
-    const fn is_up(self) -> bool {
+    pub(crate) const fn is_up(self) -> bool {
         matches!(self, Self::Up(_) | Self::Suspect(_))
     }
 }
@@ -115,6 +115,10 @@ pub(super) struct Peers {
 }
 
 impl Peers {
+    pub(super) fn clear(&self) {
+        self.known.lock().clear();
+    }
+
     /// Records an incident about an unreachable peer. If it should be logged, returns the
     /// number of incidents suppressed before it.
     pub(super) fn unreachable(&self, node: NodeId, now: Timestamp) -> Option<u64> {

@@ -78,6 +78,11 @@ impl Reporter {
         self.peers.view(runtime.now())
     }
 
+    /// Discards the reports of a membership that has stopped.
+    pub(crate) fn forget_membership(&self) {
+        self.peers.clear();
+    }
+
     /// Logs and records an event.
     pub(crate) fn log(&self, runtime: &AnyRuntime, event: &Event) {
         if let Event::Membership(event) = event {

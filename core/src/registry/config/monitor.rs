@@ -8,6 +8,10 @@ use super::backend::BackendConfig;
 use super::registry::RegistryConfigError;
 
 /// A policy that replaces an unhealthy backend with another one.
+///
+/// It switches one node, which no longer shares names with the others. In a
+/// [`System`](crate::System) with a shared store, the node returns to the cluster's backend as soon
+/// as it can, and gives up the names that other nodes hold by then.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

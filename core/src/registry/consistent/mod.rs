@@ -27,4 +27,5 @@ mod writer;
 
 pub use config::{ConsistentConfig, ConsistentConfigError, OnLoss};
 pub use driver::ConsistencyError;
+pub(super) use encoding::{decoded, encoded};
 pub use shared::Consistent;

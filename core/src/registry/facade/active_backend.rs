@@ -17,6 +17,7 @@ use crate::registry::data::RegistryError;
 pub(in crate::registry) struct ActiveBackend {
     first: Arc<dyn Backend>,
     replaced: AtomicBool,
+    is_forgotten: AtomicBool,
     /// The active backend after the first has been replaced.
     replacement: ArcSwapOption<Arc<dyn Backend>>,
     /// Whether the active backend has been drained, which [`Backend`] has no method to show.
@@ -28,6 +29,7 @@ impl ActiveBackend {
         Self {
             first,
             replaced: AtomicBool::new(false),
+            is_forgotten: AtomicBool::new(false),
             replacement: ArcSwapOption::empty(),
             is_drained: Arc::default(),
         }
@@ -109,9 +111,22 @@ impl ActiveBackend {
     pub(in crate::registry) fn replace(&self, next: Arc<dyn Backend>) {
         self.is_drained.store(false, Ordering::SeqCst);
         self.replacement.store(Some(Arc::new(next)));
-        if !self.replaced.swap(true, Ordering::AcqRel) {
+        self.replaced.store(true, Ordering::Release);
+    }
+
+    /// Frees the data of the first backend if it has been replaced. It must be retired by then.
+    pub(in crate::registry) fn forget_first(&self) {
+        if self.is_replaced() && !self.is_forgotten.swap(true, Ordering::AcqRel) {
             self.first.forget();
         }
+    }
+
+    pub(super) fn get(&self) -> Arc<dyn Backend> {
+        self.replacement
+            .load()
+            .as_deref()
+            .unwrap_or(&self.first)
+            .clone()
     }
 
     #[inline]

@@ -10,10 +10,12 @@
 //! | `subscription.rs`, `key_lock.rs`, `wait.rs` | subscriptions and name locks, and waiting on them |
 //! | `via.rs`, `dispatch.rs` | sending to a name, and to a group |
 //! | `clear.rs` | clearing a scope |
-//! | `switch.rs`, `monitor.rs` | backend switches; health checks and failover |
+//! | `switch.rs`, `monitor.rs` | backend switches of one node; health checks and failover |
+//! | `cluster/` | the backend of a cluster, and the switch of all its nodes |
 
 mod active_backend;
 mod clear;
+mod cluster;
 mod dispatch;
 mod key_lock;
 mod metrics;
@@ -30,6 +32,8 @@ mod wait;
 mod writes;
 
 pub use clear::Cleared;
+pub use cluster::ClusterBackend;
+pub(crate) use cluster::Peers;
 pub use dispatch::{CallResult, Dispatched, Outcome};
 pub use key_lock::KeyGuard;
 pub use metrics::{OperationStats, RegistryOperation};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::metrics::{OperationStats, RegistryOperation};
 use super::registry::Registry;
-use super::switch::SwitchOptions;
+use super::switch::{Requester, SwitchOptions};
 use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -63,7 +63,9 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
 
 /// Returns the backend's health. A panic in the backend is caught and returned as an error.
 fn check_health(registry: &Registry) -> Result<BackendHealth, Label> {
-    let checked = catch_unwind(AssertUnwindSafe(|| registry.health()));
+    let checked = catch_unwind(AssertUnwindSafe(|| {
+        registry.shared.backend.read(|it| it.health())
+    }));
     checked.map_err(|panic| format!("the check panicked: {}", panic_text(&*panic)).into())
 }
 
@@ -79,7 +81,7 @@ fn report_transition(registry: &Registry, transition: Transition) {
 
 /// Attempts the failover. A failed switch is retried after the next check.
 async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailOver) {
-    let mut options = SwitchOptions::within(fail_over.limit()).unless_drained();
+    let mut options = SwitchOptions::within(fail_over.limit()).by(Requester::Monitor);
     if fail_over.gives_up_remote_entries {
         options = options.giving_up_remote_entries();
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::clear::{self, Cleared};
+use super::cluster::{ClusterBackend, Peers};
 use super::dispatch::{self, CallResult, Dispatched};
 use super::key_lock::KeyGuard;
 use super::metrics::OperationStats;
@@ -17,7 +18,7 @@ use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
 use super::wait;
 use super::writes::{self, RegisterAllError};
-use crate::event::RegistryEvent;
+use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
 use crate::process::{Address, Node, ProcessId};
 use crate::registry::backend::{
@@ -231,9 +232,47 @@ impl<R: Runtime> Registry<R> {
         supervisors::child_spec(self.erased()).cast()
     }
 
+    /// Makes the registry follow a cluster, from the next start of its supervisor.
+    pub(crate) fn set_peers(&self, peers: Peers) {
+        self.shared.peers.get_or_init(|| Arc::new(peers));
+    }
+
+    /// Switches all nodes of the cluster to a backend while they are in use, and returns once they
+    /// have switched. Names keep their holders and revisions, and subscriptions receive no notice
+    /// of it.
+    ///
+    /// The system's store records the choice, which overrides the configured backend of every node
+    /// that starts later. A node uses its configured settings if they are for that backend, and
+    /// otherwise the defaults.
+    ///
+    /// Reads continue throughout. Changes wait while the names are copied, and the switch is undone
+    /// if that takes half of this handle's [timeout](Self::with_limit). It is also undone if a node
+    /// starts or stops before all are ready. A node that loses the store after it is ready is
+    /// unhealthy, and accepts no change, until it can read the outcome.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NoCluster`, `NodesAbsent`, `Busy` or `Undone` if no node has switched, and
+    /// `Unconfirmed` if the outcome is not known within `limit`.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the nodes complete or undo the switch on their own.
+    pub async fn switch_cluster(
+        &self,
+        backend: ClusterBackend,
+        limit: Duration,
+    ) -> Result<(), SwitchError> {
+        let peers = self.shared.peers.get().ok_or(SwitchError::NoCluster)?;
+        Box::pin(peers.switch(&self.erased(), backend, limit)).await
+    }
+
     /// Replaces the backend and migrates all registrations while the registry is in use.
     /// Reads continue throughout; changes wait during the migration. No registration,
     /// process exit or subscription notice is lost or duplicated.
+    ///
+    /// This switches one node, which then shares no names with nodes that use another backend. In
+    /// a cluster, use [`switch_cluster`](Self::switch_cluster).
     ///
     /// 1. The switch waits for earlier switches to finish.
     /// 2. If the new backend must reserve names externally, its driver starts alongside the
@@ -593,10 +632,20 @@ impl<R: Runtime> Registry<R> {
         self.shared.backend.read(|backend| backend.kind())
     }
 
-    /// Measures and returns the current health of the backend.
+    /// Measures and returns the current health of the backend. It is degraded while another node
+    /// of the system uses a different backend.
     #[must_use]
     pub fn health(&self) -> BackendHealth {
-        self.shared.backend.read(|backend| backend.health())
+        let mut health = self.shared.backend.read(|backend| backend.health());
+        let selection = self.shared.selection.lock();
+        if selection.is_in_doubt {
+            health.status = HealthStatus::Unhealthy;
+            health.detail = "changes wait for the store to return the outcome of a switch".into();
+        } else if let Some(split) = &selection.split {
+            health.status = health.status.max(HealthStatus::Degraded);
+            health.detail = format!("{split}; {}", health.detail).into();
+        }
+        health
     }
 
     /// Returns the current size statistics of the backend.

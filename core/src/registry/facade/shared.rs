@@ -1,19 +1,23 @@
 //! State shared by the handles of a registry: the backend, and the gate that blocks changes
 //! during a backend switch.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::ArcSwapOption;
 
 use super::active_backend::ActiveBackend;
-use super::key_lock::KeyLocks;
+use super::cluster::Peers;
+use super::key_lock::{KeyLocks, LockRequest};
 use super::metrics::Metrics;
+use super::switch::Requester;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, Inherited, SharedHost};
 use crate::registry::data::{Key, Query, RegistryEntry, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
-use crate::sync::{Notify, RwLock};
+use crate::sync::{Mutex, Notify, RwLock};
 
 /// The state of the gate that admits changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,9 +27,25 @@ pub(super) enum Gate {
     Closed,
 }
 
+/// The relation of the active backend to that of the cluster.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) by: Requester,
+    /// The reason why other nodes do not share this node's names.
+    pub(super) split: Option<Label>,
+    /// Whether changes wait for the overdue outcome of a switch.
+    pub(super) is_in_doubt: bool,
+}
+
 /// State shared by the handles and subscriptions of one registry.
 pub(in crate::registry) struct Shared {
     pub(super) backend: ActiveBackend,
+    /// The backend that also holds this node's names during a switch of the cluster.
+    pub(super) standby: ArcSwapOption<Arc<dyn Backend>>,
+    pub(super) peers: OnceLock<Arc<Peers>>,
+    pub(super) selection: Mutex<Selection>,
+    /// Notified when the backend of this node or the records of the cluster change.
+    pub(super) backend_changed: Notify,
     /// Read-locked while a change is submitted to the backend, and write-locked to exclude
     /// all changes.
     gate: RwLock<Gate>,
@@ -38,7 +58,7 @@ pub(in crate::registry) struct Shared {
     pub(super) hub: Arc<Hub>,
     pub(in crate::registry) locks: Arc<KeyLocks>,
     /// Serializes backend switches.
-    pub(super) switches: Arc<KeyLocks>,
+    switches: Arc<KeyLocks>,
     pub(super) metrics: Metrics,
     pub(super) watch_capacity: usize,
     pub(super) inherited: Inherited,
@@ -54,6 +74,10 @@ impl Shared {
     ) -> Self {
         Self {
             backend: ActiveBackend::new(backend),
+            standby: ArcSwapOption::empty(),
+            peers: OnceLock::new(),
+            selection: Mutex::default(),
+            backend_changed: Notify::default(),
             gate: RwLock::new(Gate::Open),
             in_flight: AtomicUsize::new(0),
             notify: Notify::default(),
@@ -128,6 +152,26 @@ impl Shared {
         self.backend.with(f)
     }
 
+    /// Joins the queue of switches.
+    pub(super) fn request_switch(&self) -> Result<LockRequest, RegistryError> {
+        self.switches.claim(Key::new("switch", "switch"))
+    }
+
+    /// Records the origin of the active backend.
+    pub(super) fn select(&self, by: Requester) {
+        let mut selection = self.selection.lock();
+        (selection.by, selection.is_in_doubt) = (by, false);
+        drop(selection);
+        self.backend_changed.notify_all();
+    }
+
+    pub(super) fn retire_standby(&self) {
+        if let Some(backend) = self.standby.swap(None) {
+            backend.retire();
+            self.backend.forget_first();
+        }
+    }
+
     /// Closes the gate until the returned guard is dropped. Switches are serialized, so
     /// there is at most one guard.
     pub(super) fn close_gate(&self) -> ClosedGate<'_> {
@@ -155,6 +199,7 @@ impl Shared {
         let _gate = self.gate.write();
         let (backend, output) = self.backend.with(f)?;
         self.backend.replace(backend);
+        self.backend.forget_first();
         Ok(then(output))
     }
 
@@ -190,6 +235,9 @@ impl ExitHook for Shared {
             // A closed gate does not block this, because a process exit must not wait.
             let _gate = self.gate.read();
             self.backend.with(|backend| backend.process_exited(process));
+            if let Some(standby) = &*self.standby.load() {
+                standby.process_exited(process);
+            }
         }
         self.hub.process_exited(process);
     }

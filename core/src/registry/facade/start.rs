@@ -48,6 +48,14 @@ pub enum StartRegistryError {
     /// retryable.
     #[error("{}", MissingStore)]
     NoStore,
+    /// The node could not determine or use the backend of its cluster. Whether a retry can succeed
+    /// depends on the cause.
+    #[error("the registry could not join its cluster: {why}")]
+    #[non_exhaustive]
+    Cluster {
+        /// The cause.
+        why: Label,
+    },
 }
 
 impl_into_exit_reason!(StartRegistryError);

@@ -1,10 +1,11 @@
-//! The supervision tree of a registry: the backend's driver and the health monitor.
+//! The supervision tree of a registry: the backend's driver, the health monitor and the agent that
+//! follows the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::monitor;
 use super::registry::Registry;
+use super::{cluster, monitor};
 use crate::event::{HealthStatus, SupervisionEvent};
 use crate::process::{Context, ExitReason, Node};
 use crate::supervision::{
@@ -153,7 +154,12 @@ pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
             monitor::run(context, registry.clone(), monitor.clone())
         })
     });
-    monitor.into_iter().fold(spec, SupervisorSpec::child)
+    let peers = registry.shared.peers.get().cloned();
+    let agent = peers.map(|peers| cluster::child_spec(registry.clone(), peers));
+    monitor
+        .into_iter()
+        .chain(agent)
+        .fold(spec, SupervisorSpec::child)
 }
 
 /// Returns the spec of a driver's supervisor.

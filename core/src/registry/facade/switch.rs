@@ -15,7 +15,7 @@ use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSp
 use crate::registry::data::{
     Cause, Key, Query, RegistryChange, RegistryEntry, RegistryError, Rule,
 };
-use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
+use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, panic_text, timeout};
 
 /// Options for a backend switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,19 @@ pub struct SwitchOptions {
     limit: Duration,
     gives_up_remote: bool,
     gives_up_taken: bool,
-    keeps_drain: bool,
+    by: Requester,
+}
+
+/// The origin of a switch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Requester {
+    /// The cluster's choice, or the configuration.
+    #[default]
+    Cluster,
+    /// The health monitor. The node returns to the cluster's backend when it can.
+    Monitor,
+    /// The application. Only its switch may undo a drain, and the node then keeps that backend.
+    Caller,
 }
 
 impl SwitchOptions {
@@ -34,13 +46,12 @@ impl SwitchOptions {
             limit,
             gives_up_remote: false,
             gives_up_taken: false,
-            keeps_drain: false,
+            by: Requester::Caller,
         }
     }
 
-    /// Makes the switch fail if it would undo a drain.
-    pub(super) const fn unless_drained(mut self) -> Self {
-        self.keeps_drain = true;
+    pub(super) const fn by(mut self, by: Requester) -> Self {
+        self.by = by;
         self
     }
 
@@ -158,6 +169,38 @@ pub enum SwitchError {
         /// The cause.
         why: Label,
     },
+    /// The registry does not belong to a [`System`](crate::System) that shares a store with
+    /// other nodes. Not retryable.
+    #[error(
+        "only the registry of a system that shares a store with other nodes can switch a cluster"
+    )]
+    NoCluster,
+    /// Some nodes cannot take part in a switch of the cluster. Retryable once they can.
+    #[error(
+        "these nodes are down, have no registry or run a release before 0.1.6, which cannot follow \
+         a switch: {}; start, upgrade or remove them",
+        Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
+    )]
+    #[non_exhaustive]
+    NodesAbsent {
+        /// The nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// A switch of the cluster has failed, and every node keeps its backend. A retry may succeed.
+    #[error("the switch has failed, and every node keeps its backend: {why}")]
+    #[non_exhaustive]
+    Undone {
+        /// The cause.
+        why: Label,
+    },
+    /// A switch of the cluster **may take effect**: the nodes complete or undo it on their own.
+    /// Repeat the call to confirm it.
+    #[error("not all nodes confirmed the switch within {limit:?}; it may still take effect")]
+    #[non_exhaustive]
+    Unconfirmed {
+        /// The timeout that elapsed.
+        limit: Duration,
+    },
 }
 
 impl_into_exit_reason!(SwitchError);
@@ -211,8 +254,7 @@ impl Switch {
         let limit = self.options.limit;
         let busy = SwitchError::Busy { limit };
         // A full queue is reported like a timeout.
-        let claim = shared.switches.claim(Key::new("switch", "switch"));
-        let guard = claim.map_err(|_| busy.clone())?;
+        let guard = shared.request_switch().map_err(|_| busy.clone())?;
         timeout(node.runtime(), limit, guard.granted())
             .await
             .map_err(|_| busy)?;
@@ -324,7 +366,7 @@ impl Switch {
             changes: shared.in_flight(),
             limit: self.options.limit,
         })?;
-        if self.options.keeps_drain && shared.backend.is_drained() {
+        if self.options.by != Requester::Caller && shared.backend.is_drained() {
             let drained = RegistryError::unavailable("this node has been drained");
             return Err(SwitchError::Export(drained));
         }
@@ -362,6 +404,7 @@ impl Switch {
         let migrate = |old: &dyn Backend| {
             let migration = catch_panic(|| self.migrate(old, &**new, taken))?;
             old.retire();
+            self.registry.shared.selection.lock().by = self.options.by;
             Ok((new.clone(), migration))
         };
         self.registry.shared.replace_backend(migrate, |migration| {
@@ -376,6 +419,7 @@ impl Switch {
             if let Some(claimant) = new.claimant() {
                 exits.extend(claimant.take_charge());
             }
+            self.registry.shared.backend_changed.notify_all();
             (switched, exits)
         })
     }
@@ -488,7 +532,7 @@ fn export(
 }
 
 /// Returns all registrations visible in a backend.
-fn all_entries(backend: &dyn Backend) -> Vec<RegistryEntry> {
+pub(super) fn all_entries(backend: &dyn Backend) -> Vec<RegistryEntry> {
     let scopes = backend.scopes().into_iter();
     let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
     entries.flatten().collect()

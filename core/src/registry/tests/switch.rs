@@ -326,6 +326,7 @@ fn read_during_a_replacement_is_retried_on_the_new_backend() {
         calls.set(calls.get() + 1);
         if calls.get() == 1 {
             active.replace(next.clone());
+            active.forget_first();
         }
         backend.whereis("s", "a")
     });

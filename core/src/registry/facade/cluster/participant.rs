@@ -1,0 +1,373 @@
+//! One node's steps in a switch of the cluster.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::agent::{Agent, FOLLOW_LIMIT};
+use super::peers::{POLL_INTERVAL, TTL};
+use super::records::{ClusterBackend, Progress, Records, Stage, Switch};
+use crate::event::RegistryEvent;
+use crate::label::Label;
+use crate::process::ProcessId;
+use crate::registry::backend::{Backend, BackendParts, Standby};
+use crate::registry::consistent::encoded;
+use crate::registry::facade::key_lock::LockRequest;
+use crate::registry::facade::shared::{ClosedGate, Shared};
+use crate::registry::facade::supervisors::start_next_driver;
+use crate::registry::facade::switch::{Requester, all_entries};
+use crate::runtime::{Clock as _, NodeId, timeout};
+use crate::sync::first;
+
+/// The time that the new backend gets to receive the exits that the old one has reported.
+const EXITS_LIMIT: Duration = Duration::from_millis(500);
+
+/// The reason to undo the switch.
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+struct Participant<'a> {
+    agent: &'a Agent,
+    shared: &'a Shared,
+    switch: &'a Switch,
+    /// Excludes the switches of this node alone.
+    turn: Option<LockRequest>,
+    gate: Option<ClosedGate<'a>>,
+    old: Arc<dyn Backend>,
+    /// The same as `old` on a node that already has the new backend.
+    new: Arc<dyn Backend>,
+    /// The holders in the old backend when all nodes had paused.
+    holders: BTreeSet<ProcessId>,
+    /// The node that the current step waits for.
+    awaited: NodeId,
+}
+
+pub(super) async fn take_part(agent: &Agent, switch: &Switch) {
+    let shared = &*agent.registry.shared;
+    agent.update(|known| {
+        known.progress = Some(Progress {
+            number: switch.number,
+            ..Progress::default()
+        });
+    });
+    let mut this = Participant {
+        agent,
+        shared,
+        switch,
+        turn: None,
+        gate: None,
+        old: shared.backend.get(),
+        new: shared.backend.get(),
+        holders: BTreeSet::new(),
+        awaited: agent.node,
+    };
+    let decided = agent.until(|records| records.outcome(switch.number));
+    let voted = async {
+        let Err(why) = this.prepare().await;
+        this.publish(|it| it.failure = Some(why.to_string().into()));
+        if this.stage() == Stage::Ready {
+            shared.selection.lock().is_in_doubt = true;
+        } else {
+            // The switch cannot commit without this node, so changes need not wait for the store.
+            this.gate = None;
+            shared.retire_standby();
+        }
+        std::future::pending().await
+    };
+    match first(decided, Box::pin(voted)).await {
+        Ok(()) => this.commit().await,
+        Err(why) => this.report_undone(why),
+    }
+    let turn = this.turn.take();
+    drop(this);
+    if turn.is_some() {
+        agent.registry.tree.stop_other_driver(FOLLOW_LIMIT).await;
+    }
+    agent.update(|known| known.progress = None);
+}
+
+fn standby(backend: &Arc<dyn Backend>) -> &dyn Standby {
+    backend
+        .standby()
+        .expect("`start` accepts only cluster backends")
+}
+
+fn holders(backend: &dyn Backend) -> BTreeSet<ProcessId> {
+    all_entries(backend).iter().map(|it| it.process).collect()
+}
+
+impl Participant<'_> {
+    fn publish(&self, change: impl FnOnce(&mut Progress)) {
+        self.agent
+            .update(|known| change(known.progress.get_or_insert_default()));
+    }
+
+    fn stage(&self) -> Stage {
+        self.agent.record().progress.unwrap_or_default().stage
+    }
+
+    fn changes_backend(&self) -> bool {
+        !Arc::ptr_eq(&self.old, &self.new)
+    }
+
+    /// Publishes a stage. Then waits until every other node has reached it, and `has_arrived`
+    /// holds for that node's progress and the kind of its old backend.
+    async fn reach(&mut self, stage: Stage, has_arrived: impl Fn(NodeId, &Progress, &str) -> bool) {
+        let (agent, switch) = (self.agent, self.switch);
+        self.publish(|it| it.stage = stage);
+        agent
+            .until(|records| {
+                let is_late = |node: &&NodeId| {
+                    let progress = records
+                        .progress(switch, **node)
+                        .filter(|it| it.stage >= stage);
+                    **node != agent.node
+                        && !progress.is_some_and(|it| {
+                            has_arrived(**node, it, &records.nodes[*node].record.backend)
+                        })
+                };
+                let late = switch.nodes.keys().find(is_late);
+                self.awaited = *late.unwrap_or(&agent.node);
+                late.is_none().then_some(())
+            })
+            .await;
+    }
+
+    /// Runs all steps before the outcome. Returns only if the switch should be undone.
+    async fn prepare(&mut self) -> Result<Infallible, Failure> {
+        let (clock, switch) = (self.shared.clock(), self.switch);
+        let Switch {
+            to,
+            start_limit,
+            pause_limit,
+            ..
+        } = switch;
+        let started = timeout(clock, *start_limit, self.start()).await;
+        started.map_err(|_| {
+            format!(
+                "the backend {to} of {} was not reached within {start_limit:?}",
+                self.awaited
+            )
+        })??;
+        let moved = timeout(clock, *pause_limit, self.move_names()).await;
+        moved.map_err(|_| format!(
+            "changes were paused for {pause_limit:?}, which is half of their timeout, while waiting for {}",
+            self.awaited
+        ))?
+    }
+
+    async fn start(&mut self) -> Result<(), Failure> {
+        let Agent {
+            registry, peers, ..
+        } = self.agent;
+        let turn = self.shared.request_switch()?;
+        turn.granted().await;
+        self.turn = Some(turn);
+        (self.old, self.new) = (self.shared.backend.get(), self.shared.backend.get());
+        let kind = self.agent.record().backend;
+        if ClusterBackend::of_kind(&kind).is_none() || self.old.standby().is_none() {
+            return Err(format!(
+                "the backend is {kind}: restart the node, or call `switch_to` there"
+            )
+            .into());
+        }
+        if &*kind != self.switch.to.kind() {
+            let config = peers.config(self.switch.to).map_err(|it| it.to_string())?;
+            let spec = registry.config.backend_spec_for(&config);
+            let BackendParts { backend, driver } = spec.make(
+                &registry.node,
+                self.shared.host.clone(),
+                &self.shared.inherited,
+            )?;
+            standby(&backend).outlet().mute();
+            self.shared.standby.store(Some(Arc::new(backend.clone())));
+            self.new = backend;
+            if let Some(driver) = driver {
+                start_next_driver(registry, driver, self.switch.start_limit).await?;
+            }
+        }
+        let new = self.new.clone();
+        let position = standby(&new).position().unwrap_or_default();
+        self.publish(|it| it.new = position);
+        self.reach(Stage::Started, |node, it, _| {
+            standby(&new).has_reached(node, it.new)
+        })
+        .await;
+        self.reach(Stage::Connected, |_, _, _| true).await;
+        Ok(())
+    }
+
+    async fn move_names(&mut self) -> Result<Infallible, Failure> {
+        let (agent, backends) = (self.agent, [self.old.clone(), self.new.clone()]);
+        let [old, new] = backends.each_ref().map(standby);
+        self.gate = Some(self.shared.close_gate());
+        self.shared.wait_until_idle().await;
+        if self.shared.backend.is_drained() {
+            return Err("the registry has been drained: restart or remove the node".into());
+        }
+        let position = agent.until(|_| old.position()).await;
+        // Replicas may still exchange values, so the hash is published until all agree on it.
+        let values = || {
+            let hash = xxh3_64(&encoded(&old.values()));
+            agent.known.lock().progress.get_or_insert_default().values = hash;
+            hash
+        };
+        values();
+        self.publish(|it| it.old = position);
+        self.reach(Stage::Paused, |node, it, kind| {
+            kind != backends[0].kind() || it.values == values() && old.has_reached(node, it.old)
+        })
+        .await;
+        self.holders = holders(&*self.old);
+        if let Some(holder) = self
+            .holders
+            .iter()
+            .find(|it| !self.switch.nodes.contains_key(&it.node))
+        {
+            return Err(format!("{} has names, but does not take part", holder.node).into());
+        }
+        let records = agent.known.lock().records.clone();
+        let is_split = records
+            .nodes
+            .values()
+            .any(|it| &*it.record.backend == self.switch.to.kind());
+        if self.changes_backend() {
+            self.claim().await?;
+            self.copy_values(&records, is_split).await?;
+        }
+        let position = agent.until(|_| new.position()).await;
+        self.publish(|it| it.new = position);
+        self.reach(Stage::Claimed, |node, it, _| new.has_reached(node, it.new))
+            .await;
+        agent
+            .until(|_| (is_split || new.values() == old.values()).then_some(()))
+            .await;
+        new.outlet()
+            .bind()
+            .map_err(|key| format!("the new backend has lost {key}"))?;
+        self.reach(Stage::Ready, |_, _, _| true).await;
+        std::future::pending().await
+    }
+
+    /// Registers this node's names in the new backend.
+    async fn claim(&self) -> Result<(), Failure> {
+        let taken =
+            |key, holder| format!("{key} is also held by {holder}: stop one of the holders").into();
+        // No process can exit between the export and the import.
+        let claims = self.shared.exclusive(|old| {
+            let mut snapshot = old.export()?;
+            snapshot.meta.clear();
+            if let Some(claimant) = self.new.claimant() {
+                return Ok(Some(claimant.claim(snapshot)));
+            }
+            for key in snapshot.entries.iter().map(|it| &it.entry.key) {
+                if let Ok(Some(holder)) = self.new.whereis(&key.scope, &key.name) {
+                    return Err(taken(key.clone(), holder));
+                }
+            }
+            self.new.import(snapshot)?;
+            Ok::<_, Failure>(None)
+        })?;
+        let Some(claims) = claims else { return Ok(()) };
+        claims
+            .await?
+            .pop()
+            .map_or(Ok(()), |it| Err(taken(it.key, it.holder)))
+    }
+
+    /// On one node, replaces the registry-wide values in the new backend, which may be left from an
+    /// earlier use. If some nodes use that backend already, their values stay.
+    async fn copy_values(&self, records: &Records, is_split: bool) -> Result<(), Failure> {
+        let first = records
+            .nodes
+            .iter()
+            .find(|(_, it)| &*it.record.backend == self.old.kind());
+        if first.is_none_or(|(node, _)| *node != self.agent.node) {
+            return Ok(());
+        }
+        let mut stale = standby(&self.new).values();
+        let mut writes = Vec::new();
+        for (field, value) in standby(&self.old).values() {
+            if stale
+                .remove(&field)
+                .is_none_or(|it| it != value && !is_split)
+            {
+                writes.push(self.new.put_meta(field, value));
+            }
+        }
+        writes.extend(
+            stale
+                .keys()
+                .filter(|_| !is_split)
+                .map(|it| self.new.delete_meta(it)),
+        );
+        for write in writes {
+            write.await?;
+        }
+        Ok(())
+    }
+
+    async fn commit(&mut self) {
+        let (agent, clock) = (self.agent, self.shared.clock());
+        if self.changes_backend() {
+            // Otherwise subscribers would see an exited process again.
+            let exits = async {
+                while !(&self.holders - &holders(&*self.old)).is_disjoint(&holders(&*self.new)) {
+                    clock.sleep(POLL_INTERVAL).await;
+                }
+            };
+            timeout(clock, EXITS_LIMIT, exits).await.unwrap_or(());
+            self.activate();
+        }
+        self.shared.select(Requester::Cluster);
+        self.gate = None;
+        // The nodes that have not switched yet still see this node's names in the old backend.
+        let switched = agent.until(|records| records.all_use(self.switch.to).then_some(()));
+        timeout(clock, 2 * TTL, switched).await.unwrap_or(());
+    }
+
+    fn activate(&self) {
+        let Self {
+            shared, old, new, ..
+        } = self;
+        let (exits, _previous) = shared.exclusive(|_| {
+            let previous = standby(old).step_down();
+            standby(new).adopt(&previous);
+            shared.backend.replace(new.clone());
+            shared.standby.store(Some(Arc::new(old.clone())));
+            let own = previous
+                .entries
+                .iter()
+                .filter(|it| shared.host.is_local(it.process));
+            shared.host.announce(RegistryEvent::BackendSwitched {
+                registry: shared.name().clone(),
+                from: old.kind().into(),
+                to: new.kind().into(),
+                entries: own.count() as u64,
+            });
+            (standby(new).outlet().open(), previous)
+        });
+        self.agent.registry.tree.promote_next_driver();
+        for (process, reason) in exits {
+            shared.host.exit(process, &reason);
+        }
+    }
+
+    fn report_undone(&self, why: Label) {
+        self.shared.host.announce(RegistryEvent::SwitchRefused {
+            registry: self.shared.name().clone(),
+            from: self.old.kind().into(),
+            to: self.switch.to.kind().into(),
+            why,
+        });
+    }
+}
+
+impl Drop for Participant<'_> {
+    fn drop(&mut self) {
+        self.shared.selection.lock().is_in_doubt = false;
+        self.shared.retire_standby();
+    }
+}

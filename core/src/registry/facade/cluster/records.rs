@@ -1,0 +1,219 @@
+//! The records with which nodes agree on a backend, and the decisions that follow from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::label::Label;
+use crate::registry::backend::Position;
+use crate::runtime::NodeId;
+use crate::store::{LeaseId, Revision};
+
+/// A backend that the nodes of a cluster share. See
+/// [`Registry::switch_cluster`](crate::registry::Registry::switch_cluster).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ClusterBackend {
+    /// The backend `replicated`.
+    Replicated,
+    /// The backend `consistent`, on the system's store.
+    Consistent,
+}
+
+impl ClusterBackend {
+    pub(super) const fn kind(self) -> &'static str {
+        match self {
+            Self::Replicated => "replicated",
+            Self::Consistent => "consistent",
+        }
+    }
+
+    pub(super) fn of_kind(kind: &str) -> Option<Self> {
+        [Self::Replicated, Self::Consistent]
+            .into_iter()
+            .find(|it| it.kind() == kind)
+    }
+}
+
+impl fmt::Display for ClusterBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.kind())
+    }
+}
+
+/// The record of the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Choice {
+    /// The result of the last committed switch. It overrides the configuration.
+    pub(super) backend: Option<ClusterBackend>,
+    pub(super) switch: Option<Switch>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Switch {
+    pub(super) number: u64,
+    pub(super) to: ClusterBackend,
+    /// The participants, with the leases of their records.
+    pub(super) nodes: BTreeMap<NodeId, LeaseId>,
+    /// The timeout for starting the new backend.
+    pub(super) start_limit: Duration,
+    /// The timeout for the rest, during which changes wait.
+    pub(super) pause_limit: Duration,
+    /// `None` while it is undecided, and the reason if it was undone.
+    pub(super) outcome: Option<Result<(), Label>>,
+}
+
+/// The record of a running node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct NodeRecord {
+    /// The kind of its active backend.
+    pub(super) backend: Label,
+    pub(super) progress: Option<Progress>,
+}
+
+/// A node's part in a switch.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub(super) number: u64,
+    pub(super) stage: Stage,
+    /// The node's last write in the old backend, once it has paused.
+    pub(super) old: Position,
+    /// The node's last write in the new backend.
+    pub(super) new: Position,
+    /// A hash of the old backend's registry-wide values, once it has paused.
+    pub(super) values: u64,
+    /// The reason why the node wants the switch undone.
+    pub(super) failure: Option<Label>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Stage {
+    #[default]
+    Joined,
+    /// The new backend is running.
+    Started,
+    /// It reaches the new backends of all other nodes.
+    Connected,
+    /// Changes wait, and none is in flight.
+    Paused,
+    /// The new backend holds the node's names.
+    Claimed,
+    /// It has the names of all nodes. The node now accepts no change until it knows the outcome.
+    Ready,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Present {
+    pub(super) record: NodeRecord,
+    pub(super) lease: LeaseId,
+    pub(super) modified: Revision,
+}
+
+/// All records at one revision.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Records {
+    pub(super) revision: Revision,
+    pub(super) choice: Choice,
+    pub(super) nodes: BTreeMap<NodeId, Present>,
+}
+
+impl Records {
+    pub(super) fn undecided(&self) -> Option<&Switch> {
+        self.choice
+            .switch
+            .as_ref()
+            .filter(|it| it.outcome.is_none())
+    }
+
+    /// Returns the outcome of a switch. A node that has missed it treats it as undone, and then
+    /// follows the cluster on its own.
+    pub(super) fn outcome(&self, number: u64) -> Option<Result<(), Label>> {
+        match &self.choice.switch {
+            Some(switch) if switch.number == number => switch.outcome.clone(),
+            Some(_) | None => Some(Err("another switch has followed it".into())),
+        }
+    }
+
+    /// Returns `true` if no node takes part in a switch.
+    pub(super) fn is_idle(&self) -> bool {
+        self.undecided().is_none() && self.nodes.values().all(|it| it.record.progress.is_none())
+    }
+
+    pub(super) fn all_use(&self, backend: ClusterBackend) -> bool {
+        self.nodes
+            .values()
+            .all(|it| &*it.record.backend == backend.kind())
+    }
+
+    pub(super) fn absent(&self, members: BTreeSet<NodeId>) -> Vec<NodeId> {
+        members
+            .into_iter()
+            .filter(|it| !self.nodes.contains_key(it))
+            .collect()
+    }
+
+    pub(super) fn leases(&self) -> BTreeMap<NodeId, LeaseId> {
+        self.nodes
+            .iter()
+            .map(|(node, it)| (*node, it.lease))
+            .collect()
+    }
+
+    pub(super) fn progress(&self, switch: &Switch, node: NodeId) -> Option<&Progress> {
+        let progress = self.nodes.get(&node)?.record.progress.as_ref();
+        progress.filter(|it| it.number == switch.number)
+    }
+
+    /// Returns the record that ends the current switch, if its outcome follows from the nodes'.
+    pub(super) fn decide(&self) -> Option<Choice> {
+        let switch = self.undecided()?;
+        let leases = self.leases();
+        let mut is_ready = true;
+        for node in switch.nodes.keys().chain(leases.keys()) {
+            if switch.nodes.get(node) != leases.get(node) {
+                let why =
+                    format!("{node} has started, stopped or lost its connection to the store");
+                return self.end(Err(why.into()));
+            }
+            let progress = self.progress(switch, *node);
+            if let Some(why) = progress.and_then(|it| it.failure.as_ref()) {
+                return self.end(Err(format!("on {node}, {why}").into()));
+            }
+            is_ready &= progress.is_some_and(|it| it.stage == Stage::Ready);
+        }
+        self.end(Ok(())).filter(|_| is_ready)
+    }
+
+    /// Returns the record that ends the current switch, if there is one.
+    pub(super) fn end(&self, outcome: Result<(), Label>) -> Option<Choice> {
+        let switch = self.undecided()?.clone();
+        Some(Choice {
+            backend: if outcome.is_ok() {
+                Some(switch.to)
+            } else {
+                self.choice.backend
+            },
+            switch: Some(Switch {
+                outcome: Some(outcome),
+                ..switch
+            }),
+        })
+    }
+
+    /// Returns a node that should share the names of node `me`, but uses another backend.
+    pub(super) fn mismatch(&self, me: NodeId) -> Option<(NodeId, &Label)> {
+        let own = &self.nodes.get(&me)?.record;
+        let differs = |other: &NodeRecord| {
+            other.backend != own.backend
+                && [own, other].iter().all(|it| it.progress.is_none())
+                && [own, other]
+                    .iter()
+                    .any(|it| ClusterBackend::of_kind(&it.backend).is_some())
+        };
+        let found = self.nodes.iter().find(|(_, it)| differs(&it.record));
+        found.map(|(node, it)| (*node, &it.record.backend))
+    }
+}

@@ -1,0 +1,116 @@
+//! The registry of a system, and its place in the cluster.
+
+use std::collections::BTreeSet;
+
+use super::components::Components;
+use super::config::SystemConfig;
+use super::error::SystemError;
+use crate::membership::MembershipConfig;
+use crate::process::Node;
+use crate::registry::backend::DefaultStore;
+use crate::registry::replicated::ReplicatedConfig;
+use crate::registry::{self, BackendConfig, Peers, StartRegistryError};
+use crate::runtime::{Identity as _, NodeId};
+use crate::store::{EngineKind, Store};
+
+impl Components {
+    /// Starts the registry, if one is configured. The errors of `store` do not count as an outage
+    /// of the application. `is_supplied` means that it comes from the application.
+    pub(super) async fn start_registry(
+        &mut self,
+        node: &Node,
+        config: &SystemConfig,
+        seeds: &BTreeSet<NodeId>,
+        store: Option<Store>,
+        is_supplied: bool,
+    ) -> Result<(), SystemError> {
+        if config.registry.is_none() && config.scopes.is_empty() {
+            return Ok(());
+        }
+        let mut settings = config.registry.clone().unwrap_or_default();
+        settings.scopes.extend(config.scopes.clone());
+        // Nodes that are not yet known may join later.
+        let has_peers = seeds.len() > 1 || config.joins(node.runtime().node());
+        let members = MembershipConfig::lan(config.cluster.clone()).seeds(seeds.iter().copied());
+        let replicated = BackendConfig::replicated(members, ReplicatedConfig::default());
+        if has_peers && settings.backend == BackendConfig::memory() {
+            settings.backend = replicated.clone();
+        }
+        settings.validate().map_err(|error| failed(error.into()))?;
+        let shared = store.filter(|store| match store.engine_kind() {
+            EngineKind::Local => is_supplied,
+            EngineKind::Raft => is_supplied || has_peers,
+            EngineKind::Etcd | EngineKind::Other => true,
+        });
+        let default_store = match &self.coordinator {
+            _ if has_peers && shared.is_none() => DefaultStore::Missing,
+            Some(coordinator) => DefaultStore::System(coordinator.store().clone()),
+            None => DefaultStore::Private,
+        };
+        let shares_names =
+            has_peers || matches!(settings.backend, BackendConfig::Consistent { .. });
+        let peers = shared.filter(|_| shares_names).map(|store| Peers {
+            store,
+            cluster: config.cluster.clone(),
+            configured: settings.backend.clone(),
+            replicated: has_peers.then_some(replicated),
+            members: Box::new(self.members(node, seeds.clone())),
+        });
+        let backend = match &peers {
+            Some(peers) => peers
+                .join(node.runtime(), config.start_limit)
+                .await
+                .map_err(failed)?,
+            None => settings.backend.clone(),
+        };
+        let backend = settings.backend_spec_for(&backend);
+        let created = registry::create(
+            node.clone(),
+            "names".into(),
+            backend,
+            settings,
+            default_store,
+        );
+        let registry = created.await.map_err(failed)?;
+        if let Some(peers) = peers {
+            registry.set_peers(peers);
+        }
+        self.start_child("registry", registry.child_spec()).await?;
+        self.sources.set_registry(&registry);
+        self.registry = Some(registry);
+        Ok(())
+    }
+
+    /// Returns a function for the cluster's nodes: the members of a Raft store, or else the
+    /// configured nodes, and those that the membership has found.
+    fn members(
+        &self,
+        node: &Node,
+        configured: BTreeSet<NodeId>,
+    ) -> impl Fn() -> BTreeSet<NodeId> + use<> {
+        let node = node.clone();
+        #[cfg(feature = "raft")]
+        let raft = self.raft.clone();
+        move || {
+            let peers = node.reporter().peers(node.runtime()).into_iter();
+            let up = peers.filter(|it| it.presence.is_up()).map(|it| it.node);
+            let found = up.chain([node.runtime().node()]);
+            #[cfg(feature = "raft")]
+            if let Some(status) = raft.as_ref().and_then(crate::store::RaftStore::status) {
+                return found.chain(status.voters).chain(status.learners).collect();
+            }
+            found.chain(configured.iter().copied()).collect()
+        }
+    }
+}
+
+fn failed(error: StartRegistryError) -> SystemError {
+    if error != StartRegistryError::NoStore {
+        return SystemError::start("registry", error);
+    }
+    SystemError::Config {
+        field: "registry",
+        problem: "has the backend `consistent`, but there is no `store` that the nodes share"
+            .into(),
+    }
+}
