@@ -10,6 +10,8 @@
 //! is used, and at a node that forwards to the leader over the network, like the client of
 //! a server.
 //!
+//! With the argument `names`, it compares the `consistent` registry with the store instead.
+//!
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and
 //! quickly, to show that it still works, and etcd is left out if it is not installed.
 
@@ -19,6 +21,7 @@ mod failover;
 mod grpc;
 mod handover;
 mod load;
+mod names;
 mod ours;
 
 use std::path::PathBuf;
@@ -70,7 +73,12 @@ fn main() -> ExitCode {
         .enable_all()
         .build()
         .expect("the executor starts");
-    match executor.block_on(compare(etcd, scale)) {
+    let result = if arguments.iter().any(|argument| argument == "names") {
+        executor.block_on(names::compare(scale))
+    } else {
+        executor.block_on(compare(etcd, scale))
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(what) => report_failure(&what),
     }
