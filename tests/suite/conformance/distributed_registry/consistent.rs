@@ -1,110 +1,250 @@
-//! The registry backed by a replicated store: errors in a minority.
+//! The results of changes on the `consistent` backend, and those that all cluster backends share.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::process::{Node, ProcessId, ProcessSpec};
-use steadfast::registry::consistent::{Consistent, ConsistentConfig};
-use steadfast::registry::{Keys, Registration, Registry, RegistryError};
-use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::{RaftOptions, RaftStore};
-use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use futures_util::future::{join, join_all};
+use steadfast::event::HealthStatus;
+use steadfast::registry::{
+    Cause, Metadata, Query, RegisterAllError, Registration, RegistryChange, RegistryError, Removal,
+};
+use steadfast::runtime::NodeId;
+use steadfast_sim::Test;
+use steadfast_sim::fault::{Episode, Fault, Target};
 
+use super::systems::{
+    GROUPS, SCOPE, changes, cluster, consistent, idle, register, registries, replicated,
+};
 use crate::conformance::harness::{SECOND, assert_matches};
 
-/// Timeout for a change.
-const LIMIT: Duration = Duration::from_secs(3);
-const NODES: u32 = 3;
-
-/// The registry of each node.
-type Registries = Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>;
-
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let runtime = node.runtime();
-    let options = RaftOptions::new((1..=NODES).map(NodeId));
-    let (child, raft) = RaftStore::child_spec(runtime, "store", options);
-    let mut config = ConsistentConfig::default();
-    config.answer_limit = SECOND;
-    let mut made = None;
-    let registry = Registry::with_backend(&node, "names", |host| {
-        let backend = Consistent::new(host, runtime, config).unwrap();
-        made.insert(backend).clone()
-    });
-    let registry = registry.with_limit(LIMIT);
-    registry.open_scope("services", Keys::Unique).await?;
-    let session = made.ok_or("it was made")?;
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(child)
-        .child(session.child_spec("session", raft.store()));
-    Supervisor::start(&node, "top", spec).await?;
-    let all = runtime.shared_state::<Registries>();
-    let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
-    all.insert(runtime.node(), registry);
-    Ok(())
-}
-
-/// Registers a fresh process of a node.
-async fn register(world: &World, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
-    let node = NodeId(node);
-    let all = world.shared_state::<Registries>();
-    let registry = {
-        let all = all.lock().unwrap_or_else(PoisonError::into_inner);
-        all[&node].clone()
-    };
-    let idle = |_context| std::future::pending::<()>();
-    let process = registry
-        .node()
-        .start(ProcessSpec::new("holder"), idle)
-        .unwrap();
-    let registration = Registration::new("services", name, process);
-    registry.register(registration).await.map(|_| process)
+/// Delays the messages between two groups of nodes, in one direction.
+fn held(from: &[u32], to: &[u32], time: Range<Duration>) -> Test {
+    let [from, to] = [from, to].map(|ids| ids.iter().copied().map(NodeId).collect());
+    let hold = Episode::during(Fault::Hold, Target::OneWay { from, to }, time);
+    cluster(3)
+        .system(consistent)
+        .faults(move |_| vec![hold.clone()])
 }
 
 #[test]
 fn minority_times_out_while_the_majority_stays_available() {
-    let cut = Episode {
-        fault: Fault::Cut { in_flight: true },
-        target: Target::Between {
-            left: vec![NodeId(1), NodeId(2)],
-            right: vec![NodeId(3)],
-        },
-        start: Start::At(SECOND * 3),
-        duration: Some(SECOND * 5),
-    };
-    steadfast_sim::test("b35")
-        .nodes(NODES)
-        .seeds(0..2)
-        .plan(|plan| plan.limits.safety = SECOND * 20)
-        .faults(move |_| vec![cut.clone()])
-        .boot(boot)
+    let test = cluster(3)
+        .system(consistent)
+        .partition("n3", SECOND * 3..SECOND * 8);
+    test.run(|world| async move {
+        let [first, _, third] = registries(&world).await;
+        let before = register(&third, "before").await?;
+        world.sleep_until(SECOND * 4).await;
+        assert_matches!(
+            register(&third.clone().with_limit(SECOND * 3), "k").await,
+            Err(RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. })
+        );
+        let winner = register(&first, "k").await?;
+        world.sleep_until(SECOND * 12).await;
+        for (registry, name, expected) in [(third, "k", winner), (first, "before", before)] {
+            let result = register(&registry, name).await;
+            assert!(matches!(result, Err(RegistryError::AlreadyRegistered { holder, .. }) if holder == expected));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn name_is_released_behind_a_stalled_disk() {
+    let stall = Episode::during(
+        Fault::Hold,
+        Target::disk(NodeId(3)),
+        SECOND * 3..SECOND * 60,
+    );
+    cluster(3)
+        .system(consistent)
+        .faults(move |_| vec![stall.clone()])
         .run(|world| async move {
-            let before = register(&world, 3, "before").await?;
+            let [first, _, third] = registries(&world).await;
+            let holder = register(&third, "billing").await?;
             world.sleep_until(SECOND * 4).await;
-            let start = world.time();
-            let rejected = register(&world, 3, "k").await;
-            assert_matches!(rejected, Err(RegistryError::Unavailable { .. }));
-            assert!(world.time() <= start + LIMIT);
-            // A leader in the minority has to be replaced first.
-            let mut holder = register(&world, 1, "k").await;
-            while holder.is_err() && world.time() < SECOND * 7 {
-                holder = register(&world, 1, "k").await;
-            }
-            let holder = holder?;
-            let key = steadfast::registry::RegistryKey::new("services", "k");
-            let taken = RegistryError::AlreadyRegistered { key, holder };
-            assert_eq!(register(&world, 2, "k").await, Err(taken.clone()));
-            world.sleep_until(SECOND * 12).await;
-            assert_eq!(register(&world, 3, "k").await, Err(taken));
-            // The minority keeps its registrations.
-            let key = steadfast::registry::RegistryKey::new("services", "before");
-            let taken = RegistryError::AlreadyRegistered {
-                key,
-                holder: before,
-            };
-            assert_eq!(register(&world, 1, "before").await, Err(taken));
+            // It fails if the stalled node is the leader.
+            drop(register(&third, "other").await);
+            third.node().kill(holder);
+            world.sleep(SECOND * 22).await;
+            register(&first, "billing").await?;
+            assert_ne!(third.health().status, HealthStatus::Healthy);
             Ok(())
         });
+}
+
+#[test]
+fn late_response_gives_an_exact_result() {
+    held(&[1, 2], &[3], SECOND * 3..SECOND * 11 / 2).run(|world| async move {
+        let [.., third] = registries(&world).await;
+        world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
+        let join = Registration::new(GROUPS, "pool", idle(&third));
+        let joined = third.register_all(vec![join]).await;
+        world.sleep(SECOND * 4).await;
+        assert_eq!(
+            third.members(GROUPS, "pool")?.len(),
+            usize::from(joined.is_ok())
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn lookup_after_a_timeout_shows_the_final_outcome() {
+    for removes in [false, true] {
+        held(&[1, 2], &[3], SECOND * 3..SECOND * 5).run(move |world| async move {
+            let [first, _, third] = registries(&world).await;
+            register(&third, "old").await?;
+            world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
+            let hasty = third.clone().with_limit(SECOND);
+            let error = if removes {
+                hasty
+                    .unregister(Removal::new(SCOPE, "old"))
+                    .await
+                    .unwrap_err()
+            } else {
+                register(&hasty, "new").await.unwrap_err()
+            };
+            assert!(error.may_have_happened(), "{error}");
+            let seen = third.names(SCOPE)?;
+            world.sleep(SECOND * 5).await;
+            assert_eq!(
+                [first.names(SCOPE)?, third.names(SCOPE)?],
+                [seen.clone(), seen]
+            );
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn late_value_does_not_undo_a_confirmed_one_of_another_node() {
+    for deletes in [false, true] {
+        held(&[3], &[1, 2], SECOND * 3..SECOND * 7).run(move |world| async move {
+            let [first, _, third] = registries(&world).await;
+            world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
+            third
+                .with_limit(SECOND)
+                .put_meta("release", 1)
+                .await
+                .unwrap_err();
+            first.put_meta("release", 2).await?;
+            if deletes {
+                first.delete_meta("release").await?;
+            }
+            world.sleep_until(SECOND * 10).await;
+            assert_eq!(first.meta("release"), (!deletes).then(|| 2.into()));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn exit_during_a_batch_does_not_fail_its_other_rows() {
+    cluster(3).system(consistent).run(|world| async move {
+        let [_, second, _] = registries(&world).await;
+        let rows = ["a", "b"].map(|name| Registration::new(SCOPE, name, idle(&second)));
+        let exit = async {
+            world.sleep(SECOND / 1_000).await;
+            second.node().kill(rows[1].process);
+        };
+        join(second.register_all(rows.to_vec()), exit).await.0?;
+        world.sleep(SECOND).await;
+        assert_eq!(second.names(SCOPE)?, ["a"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn burst_of_registrations_completes_within_the_timeout() {
+    cluster(3).system(consistent).run(|world| async move {
+        let [first, second, _] = registries(&world).await;
+        register(&first, "taken").await?;
+        let process = idle(&second);
+        let row = |number| match number % 4 {
+            0 => Registration::new(SCOPE, "taken", process),
+            _ => Registration::new(GROUPS, format!("pool {number}"), process),
+        };
+        let results = join_all((0..2_000).map(|it| second.register(row(it)))).await;
+        let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
+        assert_eq!(errors.len(), 500);
+        assert!(
+            errors
+                .iter()
+                .all(|it| matches!(it, RegistryError::AlreadyRegistered { .. }))
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn large_batch_is_atomic_on_all_nodes_with_every_backend() {
+    for backend in [consistent, replicated] {
+        cluster(3).system(backend).run(|world| async move {
+            let [first, second, _] = registries(&world).await;
+            let (rival, process) = (
+                register(&first, "299").await?,
+                register(&second, "0").await?,
+            );
+            world.sleep(SECOND).await;
+            let mut watch = first.watch(SCOPE, Query::all())?;
+            let row = |it: u32| {
+                Registration::new(SCOPE, it.to_string(), process)
+                    .metadata(Metadata::new().with("new", true))
+            };
+            let rejected = second.register_all((0..300).map(row).collect()).await;
+            assert_matches!(rejected, Err(RegisterAllError::Row { row: 299, .. }));
+            world.sleep(SECOND).await;
+            assert_eq!(changes(&mut watch), []);
+            first.node().kill(rival);
+            world.sleep(SECOND).await;
+            second.register_all((0..300).map(row).collect()).await?;
+            world.sleep(SECOND).await;
+            assert_eq!(first.count(SCOPE, &Query::all().is("new", true))?, 300);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn remote_watch_has_the_same_causes_with_every_backend() {
+    for backend in [consistent, replicated] {
+        cluster(3)
+            .system(backend)
+            .crash("n3", SECOND * 6..SECOND * 90)
+            .run(|world| async move {
+                let [first, second, third] = registries(&world).await;
+                let mut watch = first.watch(SCOPE, Query::all())?;
+                watch.add(GROUPS, Query::all())?;
+                let exits = register(&second, "a").await?;
+                register(&second, "b").await?;
+                second
+                    .register(Registration::new(GROUPS, "c", idle(&second)))
+                    .await?;
+                register(&second, "d").await?;
+                register(&third, "e").await?;
+                second.node().kill(exits);
+                second.node().exited(exits).await;
+                second.unregister(Removal::new(SCOPE, "b")).await?;
+                second.close_scope(GROUPS).await?;
+                second.drain().await?;
+                world
+                    .until(SECOND * 40, || {
+                        world.time() > SECOND * 6 && first.stats().entries() == 0
+                    })
+                    .await;
+                let mut causes = Vec::new();
+                for change in changes(&mut watch) {
+                    if let RegistryChange::Unregistered { cause, .. } = change {
+                        causes.push(cause);
+                    }
+                }
+                use Cause::{Exited, NodeGone, ScopeClosed, Unregistered};
+                assert_eq!(
+                    causes,
+                    [Exited, Unregistered, ScopeClosed, NodeGone, NodeGone]
+                );
+                Ok(())
+            });
+    }
 }

@@ -1,6 +1,7 @@
 //! The distributed registry on simulated clusters, with real membership and optional
 //! network faults. Two cases that need no faults run on tokio.
 
+mod cluster_switch;
 mod conflicts;
 mod consistent;
 mod fixture;
@@ -9,3 +10,5 @@ mod members;
 mod on_tokio;
 mod remote_holders;
 mod replication;
+mod selection;
+mod systems;

@@ -1,0 +1,150 @@
+//! The switch of a whole cluster. The scenario `registry_systems` interrupts it.
+
+use steadfast::registry::ClusterBackend::{Consistent, Replicated};
+use steadfast::registry::{
+    Query, Registration, Registry, RegistryError, SwitchError, SwitchOptions,
+};
+use steadfast::runtime::NodeId;
+use steadfast::status::MemberState;
+
+use super::systems::{
+    GROUPS, SCOPE, changes, cluster, consistent, consistent_config, register, registries,
+    replicated, with_store,
+};
+use crate::conformance::harness::{SECOND, assert_matches};
+
+#[test]
+fn switch_keeps_names_revisions_and_values_without_a_notice() {
+    cluster(3).system(with_store).run(|world| async move {
+        let all = registries(&world).await;
+        for (registry, name) in all.iter().zip(["a", "b", "c"]) {
+            let holder = register(registry, name).await?;
+            registry
+                .register_all(vec![Registration::new(GROUPS, "pool", holder); 2])
+                .await?;
+        }
+        all[1].put_meta("old", true).await?;
+        world.sleep(SECOND).await;
+        let views = || {
+            all.each_ref()
+                .map(|it| [SCOPE, GROUPS].map(|scope| it.list(scope)))
+        };
+        let before = views();
+        let mut watches = all
+            .each_ref()
+            .map(|it| it.watch(SCOPE, Query::all()).unwrap());
+        for (round, backend) in (0..).zip([Consistent, Replicated, Consistent, Consistent]) {
+            all[2].put_meta("round", round).await?;
+            if round == 2 {
+                all[1].delete_meta("old").await?;
+            }
+            all[1].switch_cluster(backend, SECOND * 10).await?;
+            for registry in &all {
+                assert_eq!(registry.backend_kind(), backend.to_string());
+                assert_eq!(registry.meta("round"), Some(round.into()));
+                assert_eq!(registry.meta("old").is_some(), round < 2);
+                assert_matches!(
+                    register(registry, "a").await,
+                    Err(RegistryError::AlreadyRegistered { .. })
+                );
+                assert!(registry.audit().is_empty());
+            }
+        }
+        world.sleep(SECOND * 12).await;
+        assert_eq!(views(), before);
+        assert_eq!(watches.each_mut().map(changes), [[], [], []]);
+        assert!(world.incidents().is_empty(), "{:?}", world.incidents());
+        let status = world.system(NodeId(1)).await.status().await;
+        assert!(
+            status
+                .members
+                .iter()
+                .all(|it| it.state != MemberState::Left)
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn restarted_node_follows_the_cluster() {
+    cluster(3)
+        .system(consistent)
+        .restart("n2", SECOND * 6..SECOND * 7)
+        .run(|world| async move {
+            let [first, ..] = registries(&world).await;
+            let holder = register(&first, "billing").await?;
+            first.switch_cluster(Replicated, SECOND * 10).await?;
+            world.sleep_until(SECOND * 10).await;
+            let [_, second, _] = registries(&world).await;
+            assert_eq!(second.backend_kind(), "replicated");
+            assert_eq!(second.whereis(SCOPE, "billing")?, Some(holder));
+            Ok(())
+        });
+}
+
+#[test]
+fn switch_is_refused_if_a_node_cannot_take_part() {
+    // Like a node of an earlier release, n3 is a member without a record.
+    let test = cluster(3).system_per_node(|id, it| {
+        if id.0 == 3 {
+            it.store()
+        } else {
+            consistent(it)
+        }
+    });
+    test.run(|world| async move {
+        world.sleep(SECOND * 2).await;
+        let system = world.system(NodeId(1)).await;
+        let refused = system
+            .registry()?
+            .switch_cluster(Replicated, SECOND * 10)
+            .await;
+        assert!(
+            matches!(refused, Err(SwitchError::NodesAbsent { nodes, .. }) if nodes == [NodeId(3)])
+        );
+        Ok(())
+    });
+    cluster(3).system(replicated).run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        assert_eq!(
+            first.switch_cluster(Consistent, SECOND).await,
+            Err(SwitchError::NoCluster)
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn switch_repairs_a_split_unless_a_name_has_two_holders() {
+    for backend in [Consistent, Replicated] {
+        cluster(3).system(with_store).run(move |world| async move {
+            let all = registries(&world).await;
+            all[2]
+                .switch_to(
+                    consistent_config().backend_spec()?,
+                    SwitchOptions::within(SECOND * 5),
+                )
+                .await?;
+            let holders = [
+                register(&all[0], "billing").await?,
+                register(&all[2], "billing").await?,
+            ];
+            let undone = all[0]
+                .switch_cluster(backend, SECOND * 20)
+                .await
+                .unwrap_err();
+            assert!(
+                undone.to_string().contains("s:billing is also held by"),
+                "{undone}"
+            );
+            assert_eq!(
+                all.each_ref().map(Registry::backend_kind),
+                ["replicated", "replicated", "consistent"]
+            );
+            all[0].node().kill(holders[0]);
+            all[0].switch_cluster(backend, SECOND * 20).await?;
+            assert_eq!(all[0].whereis(SCOPE, "billing")?, Some(holders[1]));
+            Ok(())
+        });
+    }
+}

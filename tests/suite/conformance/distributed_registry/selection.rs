@@ -1,0 +1,160 @@
+//! The store and the settings of a backend, at a start and in the switch of one node.
+
+use steadfast::System;
+use steadfast::event::HealthStatus;
+use steadfast::membership::MembershipConfig;
+use steadfast::registry::consistent::{Consistent, ConsistentConfig};
+use steadfast::registry::replicated::ReplicatedConfig;
+use steadfast::registry::{
+    BackendConfig, FailOver, MonitorConfig, Registration, RegistryConfig, RegistryError, Removal,
+    SwitchError, SwitchOptions,
+};
+use steadfast::runtime::NodeId;
+
+use super::systems::{
+    GROUPS, SCOPE, cluster, consistent, consistent_config, register, registries, registry,
+    replicated, with_store,
+};
+use crate::conformance::harness::{SECOND, assert_matches};
+
+const WITHIN: SwitchOptions = SwitchOptions::within(SECOND.saturating_mul(5));
+
+fn replicated_config() -> RegistryConfig {
+    let members = MembershipConfig::lan("c").seeds([1, 2, 3].map(NodeId));
+    RegistryConfig::new().backend(BackendConfig::replicated(
+        members,
+        ReplicatedConfig::default(),
+    ))
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_without_peers_share_the_names_in_their_store() {
+    let server = System::builder().id(9).store().start().await.unwrap();
+    let start = |id| {
+        let store = server.store().unwrap().clone();
+        consistent(System::builder().id(id).store_from(move |_| store.clone())).start()
+    };
+    let (first, second) = (start(1).await.unwrap(), start(2).await.unwrap());
+    register(first.registry().unwrap(), "billing")
+        .await
+        .unwrap();
+    let refused = register(second.registry().unwrap(), "billing").await;
+    assert_matches!(refused, Err(RegistryError::AlreadyRegistered { .. }));
+    let duplicate = format!("{:?}", start(1).await.map(drop));
+    assert!(duplicate.contains("its own `id`"), "{duplicate}");
+    for system in [first, second, server] {
+        assert!(system.stop().await);
+    }
+}
+
+#[test]
+fn nodes_that_switch_one_by_one_share_the_store_and_keep_it_after_a_restart() {
+    cluster(3)
+        .system(with_store)
+        .restart("n2", SECOND * 5..SECOND * 6)
+        .run(|world| async move {
+            let all = registries(&world).await;
+            for registry in &all {
+                registry
+                    .switch_to(consistent_config().backend_spec()?, WITHIN)
+                    .await?;
+            }
+            register(&all[0], "billing").await?;
+            for time in [4, 10] {
+                world.sleep_until(SECOND * time).await;
+                let refused = register(&registry(&world, 2).await, "billing").await;
+                assert_matches!(refused, Err(RegistryError::AlreadyRegistered { .. }));
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn cluster_without_a_store_refuses_the_consistent_backend() {
+    cluster(3).system(replicated).run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        let refused = first
+            .switch_to(consistent_config().backend_spec()?, WITHIN)
+            .await;
+        assert!(refused.unwrap_err().to_string().contains("needs a `store`"));
+        Ok(())
+    });
+}
+
+#[test]
+fn switch_to_every_backend_keeps_the_settings_and_revisions() {
+    let strict = || RegistryConfig::new().owner_only().entries_max(3);
+    cluster(1)
+        .system(move |it| with_store(it).registry(strict()))
+        .run(|world| async move {
+            let system = world.system(NodeId(1)).await;
+            let registry = system.registry()?;
+            let holder = register(registry, "a").await?;
+            registry
+                .register_all(vec![Registration::new(GROUPS, "pool", holder); 2])
+                .await?;
+            let entries = || [SCOPE, GROUPS].map(|it| registry.list(it));
+            let before = entries();
+            for backend in [
+                Consistent::spec(ConsistentConfig::default(), system.store()?.clone())?,
+                replicated_config().backend_spec()?,
+                RegistryConfig::new().backend_spec()?,
+            ] {
+                registry.switch_to(backend, WITHIN).await?;
+                assert_eq!(entries(), before);
+                assert_matches!(
+                    registry.unregister(Removal::new(SCOPE, "a")).await,
+                    Err(RegistryError::NotOwner { .. })
+                );
+                assert_matches!(
+                    register(registry, "b").await,
+                    Err(RegistryError::LimitReached { .. })
+                );
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn node_leaves_the_clusters_backend_only_on_request_and_reports_it() {
+    cluster(3).system(consistent).run(|world| async move {
+        let [first, second, _] = registries(&world).await;
+        register(&first, "billing").await?;
+        world.sleep(SECOND).await;
+        let switch =
+            |options| second.switch_to(replicated_config().backend_spec().unwrap(), options);
+        assert_eq!(
+            switch(WITHIN).await,
+            Err(SwitchError::RemoteEntries { entries: 1 })
+        );
+        switch(WITHIN.giving_up_remote_entries()).await?;
+        world.sleep(SECOND).await;
+        let split = "uses the backend replicated, but n1 uses consistent";
+        assert!(second.health().detail.contains(split));
+        assert_eq!(first.health().status, HealthStatus::Degraded);
+        assert!(world.incidents().iter().any(|it| it.what.contains(split)));
+        Ok(())
+    });
+}
+
+#[test]
+fn node_returns_to_the_clusters_backend_after_a_failover() {
+    let fail_over = FailOver::to(BackendConfig::memory()).giving_up_remote_entries();
+    let config = RegistryConfig::new().monitor(MonitorConfig::new().fail_over(fail_over));
+    let test = cluster(3).system(move |it| consistent(it).registry(config.clone()));
+    test.partition("n3", SECOND * 3..SECOND * 25)
+        .run(|world| async move {
+            let [first, _, third] = registries(&world).await;
+            let winner = register(&first, "billing").await?;
+            world.sleep_until(SECOND * 24).await;
+            let (loser, kept) = (
+                register(&third, "billing").await?,
+                register(&third, "own").await?,
+            );
+            world.sleep(SECOND * 10).await;
+            assert_eq!(third.whereis(SCOPE, "billing")?, Some(winner));
+            assert_eq!(first.whereis(SCOPE, "own")?, Some(kept));
+            assert!(!third.node().is_alive(loser));
+            Ok(())
+        });
+}
