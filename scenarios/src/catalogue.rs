@@ -41,6 +41,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     ]);
     scenarios.extend([
         registry::scenarios::consistent::scenario(),
+        registry::scenarios::systems::scenario(),
         store::scenarios::registers::embedded(),
         store::scenarios::registers::etcd(),
         store::scenarios::members::scenario(),

@@ -33,6 +33,7 @@ const HIGHER_LAYERS: &[&[Names]] = &[
     system::operations::INVARIANT_NAMES,
     runtime::scenarios::INVARIANT_NAMES,
     registry::models::churn::INVARIANT_NAMES,
+    registry::scenarios::systems::INVARIANT_NAMES,
     registry::workload::INVARIANT_NAMES,
     coordination::workload::INVARIANT_NAMES,
 ];

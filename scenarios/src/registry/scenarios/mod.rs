@@ -3,3 +3,4 @@
 pub(crate) mod consistent;
 pub(crate) mod local;
 pub(crate) mod replicated;
+pub(crate) mod systems;
