@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::components::Components;
 use super::config::SystemConfig;
 use super::error::SystemError;
+use crate::failure::Severity;
 use crate::membership::MembershipConfig;
 use crate::process::Node;
 use crate::registry::backend::DefaultStore;
@@ -12,6 +13,16 @@ use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{self, BackendConfig, Peers, StartRegistryError};
 use crate::runtime::{Identity as _, NodeId};
 use crate::store::{EngineKind, Store};
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the registry uses the backend {chosen}, to which its cluster has switched, instead of the \
+     configured {configured}: update the configuration, or call `switch_cluster`"
+)]
+struct Overridden {
+    configured: &'static str,
+    chosen: &'static str,
+}
 
 impl Components {
     /// Starts the registry, if one is configured. The errors of `store` do not count as an outage
@@ -63,6 +74,11 @@ impl Components {
                 .map_err(failed)?,
             None => settings.backend.clone(),
         };
+        let (configured, chosen) = (settings.backend.kind(), backend.kind());
+        if configured != chosen {
+            node.failure(Overridden { configured, chosen })
+                .report(Severity::Warning);
+        }
         let backend = settings.backend_spec_for(&backend);
         let created = registry::create(
             node.clone(),

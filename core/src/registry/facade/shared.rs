@@ -11,6 +11,7 @@ use super::cluster::Peers;
 use super::key_lock::{KeyLocks, LockRequest};
 use super::metrics::Metrics;
 use super::switch::Requester;
+use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, Inherited, SharedHost};
@@ -26,6 +27,10 @@ pub(super) enum Gate {
     /// A switch is in progress, and new changes are blocked.
     Closed,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("the registry is split: {0}")]
+struct Split(Label);
 
 /// The relation of the active backend to that of the cluster.
 #[derive(Default)]
@@ -163,6 +168,14 @@ impl Shared {
         (selection.by, selection.is_in_doubt) = (by, false);
         drop(selection);
         self.backend_changed.notify_all();
+    }
+
+    /// Puts a split into the registry's health, and reports its beginning.
+    pub(super) fn report_split(&self, split: Option<Label>) {
+        let before = std::mem::replace(&mut self.selection.lock().split, split.clone());
+        if let (None, Some(split)) = (before, split) {
+            self.node.failure(Split(split)).report(Severity::Warning);
+        }
     }
 
     pub(super) fn retire_standby(&self) {

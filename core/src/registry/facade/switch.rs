@@ -11,7 +11,10 @@ use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
-use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSpec, NameConflict};
+use crate::registry::backend::{
+    Backend, BackendParts, BackendSnapshot, BackendSpec, DefaultStore, NameConflict,
+};
+use crate::registry::config::BackendConfig;
 use crate::registry::data::{
     Cause, Key, Query, RegistryChange, RegistryEntry, RegistryError, Rule,
 };
@@ -271,6 +274,17 @@ impl Switch {
         } else {
             self.to_unprepared(parts).await
         };
+        // Without a store, nodes cannot compare their backends, but they share a configuration.
+        let configured = &self.registry.config.backend;
+        if let (DefaultStore::Missing, BackendConfig::Replicated { .. }) =
+            (&shared.inherited.store, configured)
+        {
+            let kind = self.registry.backend_kind();
+            let split = || {
+                format!("this node uses the backend {kind}, but its cluster uses replicated").into()
+            };
+            shared.report_split((!shared.backend.read(|it| it.sees_other_nodes())).then(split));
+        }
         switched.inspect_err(|why| self.report_failure(to, why))
     }
 

@@ -77,6 +77,12 @@ fn restarted_node_follows_the_cluster() {
             world.sleep_until(SECOND * 10).await;
             let [_, second, _] = registries(&world).await;
             assert_eq!(second.backend_kind(), "replicated");
+            assert!(
+                world
+                    .incidents()
+                    .iter()
+                    .any(|it| it.what.contains("update the configuration"))
+            );
             assert_eq!(second.whereis(SCOPE, "billing")?, Some(holder));
             Ok(())
         });

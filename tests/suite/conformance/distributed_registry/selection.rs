@@ -70,13 +70,22 @@ fn nodes_that_switch_one_by_one_share_the_store_and_keep_it_after_a_restart() {
 }
 
 #[test]
-fn cluster_without_a_store_refuses_the_consistent_backend() {
+fn cluster_without_a_store_refuses_consistent_and_reports_a_local_backend() {
     cluster(3).system(replicated).run(|world| async move {
         let [first, ..] = registries(&world).await;
         let refused = first
             .switch_to(consistent_config().backend_spec()?, WITHIN)
             .await;
         assert!(refused.unwrap_err().to_string().contains("needs a `store`"));
+        first
+            .switch_to(RegistryConfig::new().backend_spec()?, WITHIN)
+            .await?;
+        assert!(
+            first
+                .health()
+                .detail
+                .contains("its cluster uses replicated")
+        );
         Ok(())
     });
 }

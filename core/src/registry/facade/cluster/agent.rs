@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::participant;
 use super::peers::{POLL_INTERVAL, Peers, REQUEST_LIMIT, RETRY_DELAY, TTL, duplicate_id};
 use super::records::{Choice, ClusterBackend, NodeRecord, Progress, Records, Switch};
-use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::registry::consistent::encoded;
@@ -23,10 +22,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The timeout of a switch with which this node alone follows the cluster, and the delay after one.
 pub(super) const FOLLOW_LIMIT: Duration = Duration::from_secs(5);
-
-#[derive(Debug, thiserror::Error)]
-#[error("the registry is split: {0}")]
-struct Split(Label);
 
 #[derive(Default)]
 pub(super) struct Known {
@@ -165,7 +160,9 @@ impl Agent {
         let (own, record) = (records.nodes.get(&self.node), self.record());
         *has_published |= own.is_some_and(|it| it.lease == lease);
         if *has_published && own.is_some_and(|it| it.lease != lease) {
-            self.report(Some(duplicate_id(self.node)));
+            self.registry
+                .shared
+                .report_split(Some(duplicate_id(self.node)));
         } else if !self.is_published(&records) {
             let key = self.peers.node_key(self.node);
             let unchanged =
@@ -175,12 +172,14 @@ impl Agent {
         } else if let Some(choice) = records.decide().or_else(|| self.adopt(&records)) {
             return self.peers.choose(&records, &choice).await.map(drop);
         } else {
-            self.report(records.mismatch(self.node).map(|(node, backend)| {
-                let own = &record.backend;
-                let remedy = "so a name can have two holders; call `switch_cluster`";
-                format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
-                    .into()
-            }));
+            self.registry
+                .shared
+                .report_split(records.mismatch(self.node).map(|(node, backend)| {
+                    let own = &record.backend;
+                    let remedy = "so a name can have two holders; call `switch_cluster`";
+                    format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
+                        .into()
+                }));
         }
         let remote = async {
             if record.progress.is_some() {
@@ -217,20 +216,6 @@ impl Agent {
             .choice
             .backend
             .or(ClusterBackend::of_kind(self.peers.configured.kind()))
-    }
-
-    /// Puts a split into the registry's health, and reports its beginning.
-    fn report(&self, split: Option<Label>) {
-        let before = std::mem::replace(
-            &mut self.registry.shared.selection.lock().split,
-            split.clone(),
-        );
-        if let (None, Some(split)) = (before, split) {
-            self.registry
-                .node
-                .failure(Split(split))
-                .report(Severity::Warning);
-        }
     }
 
     async fn follow(&self) -> Infallible {
