@@ -247,26 +247,16 @@ impl Model<'_> {
             vec![]
         )?;
         let inner = &self.store.inner;
-        let all = || inner.read(Read::new(KeyRange::all()));
-        if let Some(one) = all()
-            .await?
-            .entries
-            .iter()
-            .find(|entry| entry.lease.is_some())
-        {
+        let names = || async {
+            let mut entries = inner.read(Read::new(KeyRange::all())).await?.entries;
+            entries.retain(|it| it.key.to_string().contains(NAMES));
+            Checked::Ok(entries)
+        };
+        if let Some(one) = names().await?.first() {
             inner.delete(KeyRange::key(&one.key)).await?;
         }
         self.heal().await?;
-        expect_eq!(
-            "leased keys, of which one is the session's record",
-            all()
-                .await?
-                .entries
-                .iter()
-                .filter(|entry| entry.lease.is_some())
-                .count(),
-            1,
-        )
+        expect_eq!("names in the store", names().await?, vec![])
     }
 
     /// Checks that the write queue is bounded, and that a write cancelled while queued is

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::{self, Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::cluster::{Child, ChildType};
 use steadfast::process::{ExitReason, ProcessId};
-use steadfast::registry::consistent::ConsistentConfig;
-use steadfast::registry::{BackendConfig, Registration, RegistryConfig};
+use steadfast::registry::Registration;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
@@ -17,25 +16,8 @@ use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
+use super::systems::{SCOPE, cluster, consistent, replicated};
 use crate::conformance::harness::SECOND;
-
-const SCOPE: &str = "s";
-
-fn cluster(nodes: u32) -> Test {
-    let test = steadfast_sim::this_test()
-        .seeds(0..2)
-        .shrink(Duration::ZERO);
-    test.nodes(nodes).duration(SECOND * 200).end_early()
-}
-
-fn replicated(system: SystemBuilder) -> SystemBuilder {
-    system.names(SCOPE).worker("idle", |_| pending::<()>())
-}
-
-fn consistent(system: SystemBuilder) -> SystemBuilder {
-    let backend = BackendConfig::consistent(ConsistentConfig::default());
-    replicated(system.store()).registry(RegistryConfig::new().backend(backend))
-}
 
 fn holder(system: &System, name: &str) -> Option<ProcessId> {
     system.registry().unwrap().whereis(SCOPE, name).unwrap()

@@ -254,6 +254,7 @@ async fn operate(world: World) -> Result<(), TestError> {
             let switched = registry.switch_cluster(to, SWITCH_LIMIT).await;
             *slot.lock() = Some(switched);
         })?;
+        // Discarded: a caller whose node has crashed or is paused leaves no result.
         world.within(SWITCH_LIMIT * 2, node.exited(caller)).await;
         let result = result.lock().take();
         world.note(format!("the switch to {to} has returned {result:?}"));
