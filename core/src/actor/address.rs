@@ -150,7 +150,7 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
         check_encoding::<A, _>(self.runtime(), &message);
         let sent = Some(caller.clone());
         let envelope = |reply| Envelope::Call(message, reply, caller);
-        Box::pin(self.call_as(sent, limit, envelope, wire::decode))
+        Box::pin(self.call_as(sent, limit, envelope, wire::decode_reply))
     }
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()> {

@@ -277,7 +277,7 @@ impl<M: Message> ClusterAddress<M> {
             Delivered::Local(process) => Ok(process),
             Delivered::Queued => unreachable!("only a send or a cast is queued"),
             Delivered::Remote(pending) => {
-                let decode = |body: &[u8], _| super::decode(body);
+                let decode = |reply: &wire::Payload, _| super::decode(&reply.body);
                 pending.result::<M, _>(&deadline, decode).await
             }
         }

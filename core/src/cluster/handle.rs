@@ -276,7 +276,7 @@ impl Cluster {
         let mut deadline = Deadline::new(hub.runtime(), limit);
         loop {
             let result = match hub.request_task(node, &mut task, &deadline).await {
-                Ok(pending) => pending.result::<T, _>(&deadline, wire::decode).await,
+                Ok(pending) => pending.result::<T, _>(&deadline, wire::decode_reply).await,
                 Err(cause) => Err(RemoteError::NotDelivered(cause)),
             };
             let is_unreachable = matches!(

@@ -17,6 +17,8 @@ use crate::runtime::panic_text;
 /// The maximum encoded length of a message or a result.
 pub(crate) const LEN_MAX: usize = 1 << 20;
 
+pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this thread";
+
 /// The way in which messages and their replies are sent to other nodes.
 ///
 /// A node accepts both, so a type can switch in a rolling upgrade. That release must not also change
@@ -50,8 +52,8 @@ pub enum Encoding {
     ///
     /// Variants with `skip` or `skip_deserializing` must be the last of their enum, and a field must
     /// be skipped in both directions or in neither. The sender refuses a value that would otherwise
-    /// arrive as another one. It cannot check the value of a plain
-    /// [`Reply`](crate::process::Reply), only the replies of actors and tasks.
+    /// arrive as another one. The value of a plain [`Reply`](crate::process::Reply) is checked by
+    /// the caller instead, and only for a variant that follows a skipped one.
     #[default]
     Positional,
     /// MessagePack with the names of fields and variants, as for an actor's state. They can be
@@ -156,7 +158,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
     let mut deserializer = postcard::Deserializer::from_flavor(StackGuard::new(bytes));
     let value = catch_errors(|| T::deserialize(&mut deserializer));
     match (value, deserializer.finalize()) {
-        (_, Err(_)) => Err("it is nested too deeply for the stack of this thread".into()),
+        (_, Err(_)) => Err(TOO_DEEP.into()),
         (Ok(_), Ok(rest @ [_, ..])) => Err(format!("{} bytes follow the value", rest.len()).into()),
         (value, Ok(_)) => value,
     }

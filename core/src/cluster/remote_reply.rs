@@ -15,12 +15,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::{ReceiverError, Rejection};
 use super::message::Encoding;
-use super::wire;
+use super::wire::{self, Payload};
 use crate::process::Reply;
 use crate::runtime::BoxFuture;
 
 /// Resolves to the encoded reply, or to the reason why there is none.
-pub(crate) type EncodedReply = BoxFuture<'static, Result<Vec<u8>, ReceiverError>>;
+pub(crate) type EncodedReply = BoxFuture<'static, Result<Payload, ReceiverError>>;
 
 thread_local! {
     static ENCODED: Cell<Option<usize>> = const { Cell::new(None) };
@@ -76,9 +76,9 @@ impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
 }
 
 /// Deserializes a reply channel whose value is encoded with `encode`.
-pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static>(
+pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static, P: Into<Payload> + 'static>(
     deserializer: D,
-    encode: fn(&T, Encoding) -> Result<Vec<u8>, Rejection>,
+    encode: fn(&T, Encoding) -> Result<P, Rejection>,
 ) -> Result<Reply<T>, D::Error> {
     <[(); 0]>::deserialize(deserializer)?;
     DECODED.with_borrow_mut(|decoded| {
@@ -93,7 +93,9 @@ pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static>(
         let (reply, receiver) = Reply::channel();
         replies.push(Box::pin(async move {
             let value = receiver.await.ok_or(ReceiverError::NoReply)?;
-            encode(&value, encoding).map_err(wire::invalid_result)
+            encode(&value, encoding)
+                .map(P::into)
+                .map_err(wire::invalid_result)
         }));
         Ok(reply)
     })

@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{Body, Draft, Encoded, Form, Readers, is_as_by_position};
+use super::encoding::{self, Body, Draft, Encoded, Form, Readers, is_as_by_position};
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
 use super::remote_reply::{self, EncodedReply};
@@ -14,8 +14,23 @@ use crate::label::Label;
 
 const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
 
-/// [`decode`] or [`decode_any`].
-pub(crate) type Decode<T> = fn(&[u8], Encoding) -> Result<T, Label>;
+/// The encoded result of a request.
+#[derive(Debug, Default)]
+pub(crate) struct Payload {
+    pub(super) body: Vec<u8>,
+    /// The postcard of the [`encoding::variants`] that the caller must check, or empty.
+    pub(super) variants: Vec<u8>,
+}
+
+impl From<Vec<u8>> for Payload {
+    fn from(body: Vec<u8>) -> Self {
+        let variants = Vec::new();
+        Self { body, variants }
+    }
+}
+
+/// [`decode_reply`] or [`decode_any`].
+pub(crate) type Decode<T> = fn(&Payload, Encoding) -> Result<T, Label>;
 
 /// Encodes a message that contains exactly `replies` reply channels.
 pub(super) fn encode_message<M: Message>(
@@ -52,12 +67,24 @@ pub(crate) fn encode_reply<M: Message, T: Serialize + DeserializeOwned>(
 pub(crate) fn encode_any_reply<T: Serialize>(
     reply: &T,
     encoding: Encoding,
-) -> Result<Vec<u8>, Rejection> {
+) -> Result<Payload, Rejection> {
     let encoded = match encoding {
-        Encoding::Positional => message::encode(reply, 0),
-        Encoding::Named => draft(reply, 0).and_then(|it| join(it.encode_unchecked(reply, LEN_MAX))),
+        Encoding::Positional => encode_with_variants(reply),
+        Encoding::Named => draft(reply, 0)
+            .and_then(|it| join(it.encode_unchecked(reply, LEN_MAX)))
+            .map(Payload::from),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+}
+
+fn encode_with_variants(reply: &impl Serialize) -> Result<Payload, Rejection> {
+    let mut payload = Payload::from(message::encode(reply, 0)?);
+    // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
+    let variants = encoding::variants(reply).unwrap_or_default();
+    if !variants.is_empty() {
+        payload.variants = message::encode(&variants, 0)?;
+    }
+    Ok(payload)
 }
 
 pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
@@ -126,8 +153,24 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     Ok(value)
 }
 
+/// Like [`decode`], for the result of an actor or task.
+pub(crate) fn decode_reply<T: Serialize + DeserializeOwned>(
+    reply: &Payload,
+    encoding: Encoding,
+) -> Result<T, Label> {
+    decode(&reply.body, encoding)
+}
+
 /// Decodes a value that [`encode_any_reply`] has returned.
-pub(crate) fn decode_any<T: DeserializeOwned>(body: &[u8], encoding: Encoding) -> Result<T, Label> {
+pub(crate) fn decode_any<T: DeserializeOwned>(
+    reply: &Payload,
+    encoding: Encoding,
+) -> Result<T, Label> {
+    let Payload { body, variants } = reply;
+    if !variants.is_empty() {
+        let variants: Vec<_> = catch_errors(|| postcard::from_bytes(variants))?;
+        encoding::check_variants::<T>(body, &variants)?;
+    }
     match encoding {
         Encoding::Positional => message::decode(body),
         Encoding::Named => split(body)?.decode(),

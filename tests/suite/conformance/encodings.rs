@@ -201,6 +201,78 @@ fn variant_after_a_skipped_one_fails_with_the_remedy() {
         });
 }
 
+/// Requests a list that ends with a deposit of this amount, if there is one.
+#[derive(Serialize, Deserialize)]
+struct Statement<T>(Option<u8>, T);
+
+impl<T: Serialize + Send + 'static> Message for Statement<Reply<T>> {
+    const NAME: &str = "statement";
+}
+
+/// A later release of `Order`. In serde's list of names, its alias takes the skipped position.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Aliased {
+    #[serde(alias = "Create")]
+    Open,
+    Deposit(u8),
+    Withdraw(u8),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Renamed {
+    Open,
+    Refresh,
+    Credit(u8),
+}
+
+type Orders<T> = Vec<Result<u8, T>>;
+
+async fn bank(context: Context) -> Result<(), SystemError> {
+    let (address, mut mailbox) = context.mailbox(2, FullPolicy::Wait);
+    context
+        .serve("names", format!("bank-{}", this_node()), &address)
+        .await?;
+    while let Some(request) = mailbox.receive().await {
+        let Statement::<Reply<Orders<Order>>>(amount, reply) = request;
+        let last = amount.map_or(Order::Open, Order::Deposit);
+        reply.answer(vec![Err(Order::Open), Ok(1), Err(last)]);
+    }
+    Ok(())
+}
+
+async fn last_order<T>(world: &World, amount: Option<u8>) -> Result<T, RemoteError>
+where
+    T: Serialize + serde::de::DeserializeOwned + Send + 'static,
+{
+    let system = world.system(NodeId(1)).await;
+    let cluster = system.cluster().unwrap();
+    let bank = cluster.address("names", "bank-2");
+    let request = |reply: Reply<Orders<T>>| Statement(amount, reply);
+    let mut orders = bank.call(LIMIT, request).await?;
+    Ok(orders.pop().unwrap().unwrap_err())
+}
+
+#[test]
+fn plain_reply_with_a_variant_after_a_skipped_one_fails_with_the_remedy() {
+    let test = short("skipped-reply", 20).seeds(0..1).end_early();
+    let test = test.system(|builder| builder.messaging().names("names").worker("bank", bank));
+    test.run(async |world| {
+        systems(&world).await;
+        for error in [
+            last_order::<Order>(&world, Some(9)).await.unwrap_err(),
+            last_order::<Aliased>(&world, Some(9)).await.unwrap_err(),
+        ] {
+            let remedy = "to the end of their enum";
+            assert!(error.to_string().contains(remedy), "{error}");
+            assert_matches!(error, RemoteError::Failed(ReceiverError::InvalidResult(_)));
+        }
+        assert_eq!(last_order::<Order>(&world, None).await?, Order::Open);
+        let renamed = last_order::<Renamed>(&world, Some(9)).await?;
+        assert_eq!(renamed, Renamed::Credit(9));
+        Ok(())
+    });
+}
+
 #[derive(Serialize, Deserialize)]
 enum Request {
     Quota(Reply<Size>),

@@ -16,6 +16,7 @@
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
 //! | `positions.rs`, `sites.rs` | the check of a value in the default encoding, which is plain postcard |
+//! | `variants.rs` | the caller's check of a plain reply in that encoding |
 
 mod body;
 mod check;
@@ -28,6 +29,7 @@ mod shape;
 mod sites;
 #[cfg(test)]
 mod tests;
+mod variants;
 
 pub(crate) use body::{Body, Encoded, Form, Layout};
 #[cfg(all(unix, feature = "control"))]
@@ -36,3 +38,5 @@ pub(crate) use check::is_as_by_position;
 pub(crate) use draft::{Draft, Readers};
 pub(crate) use positions::{SHIFTED, is_shifted};
 pub(crate) use shape::Shape;
+pub(crate) use sites::variants;
+pub(crate) use variants::check_variants;

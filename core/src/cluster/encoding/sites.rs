@@ -1,7 +1,7 @@
 //! The structs and variants of a value that this thread has not yet verified.
 //!
 //! This walk runs for every positional message. It ignores all data, so the compiler removes it for
-//! parts such as a list of numbers.
+//! parts such as a list of numbers. With `REPLY`, it instead lists the [`variants`] of a plain reply.
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
@@ -11,8 +11,10 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::contents::mix;
+use super::variants::Variant;
 use crate::cluster::message::catch_errors;
 use crate::collections::SortedSet;
+use crate::label::Label;
 
 const RECENT_LEN: usize = 256;
 
@@ -34,6 +36,16 @@ pub(super) struct Sites {
     pub(super) fields: Vec<&'static str>,
     /// A field that `skip_serializing_if` has omitted. The effect of that depends on the data.
     pub(super) omitted: Option<&'static str>,
+    variants: Vec<Variant<'static>>,
+    /// The ordinal of the next [`Variant`].
+    ordinal: u32,
+}
+
+/// Returns the distinct variants of a value. The types of the program bound their number.
+pub(crate) fn variants(value: &impl Serialize) -> Result<Vec<Variant<'static>>, Label> {
+    let mut sites = Sites::default();
+    catch_errors(|| sites.walk::<true, _>(value))?;
+    Ok(sites.variants)
 }
 
 impl Sites {
@@ -49,7 +61,7 @@ impl Sites {
     /// Adds the sites of the value, and returns whether it must be verified.
     #[inline]
     pub(super) fn collect(&mut self, value: &impl Serialize) -> bool {
-        catch_errors(|| self.walk(value)).is_ok()
+        catch_errors(|| self.walk::<false, _>(value)).is_ok()
             && (self.omitted.is_some() || !self.new.is_empty())
     }
 
@@ -58,8 +70,8 @@ impl Sites {
     }
 
     #[inline]
-    fn walk<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
-        value.serialize(Walker {
+    fn walk<const REPLY: bool, T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
+        value.serialize(Walker::<REPLY> {
             sites: self,
             of: address(type_name::<T>()),
         })
@@ -91,20 +103,23 @@ const fn slot(site: u64) -> usize {
 
 type Walked = Result<(), Error>;
 
-struct Walker<'a> {
+struct Walker<'a, const REPLY: bool> {
     sites: &'a mut Sites,
     /// The Rust type of the part, because serde's names omit modules and type parameters.
     of: u64,
 }
 
-struct Parts<'a> {
+struct Parts<'a, const REPLY: bool> {
     sites: &'a mut Sites,
     is_new: bool,
 }
 
-impl<'a> Walker<'a> {
+impl<'a, const REPLY: bool> Walker<'a, REPLY> {
     #[inline]
-    fn site(self, name: &'static str, index: u32, len: usize) -> Result<Parts<'a>, Error> {
+    fn site(self, name: &'static str, index: u32, len: usize) -> Result<Parts<'a, REPLY>, Error> {
+        if REPLY {
+            return self.collection();
+        }
         let Self { sites, of } = self;
         let layout = mix((u64::from(index) << 32) | len as u64);
         let site = of.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ address(name) ^ layout ^ sites.root;
@@ -114,7 +129,36 @@ impl<'a> Walker<'a> {
     }
 
     #[inline]
-    const fn collection(self) -> Result<Parts<'a>, Error> {
+    fn variant(
+        self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+        len: usize,
+    ) -> Result<Parts<'a, REPLY>, Error> {
+        if REPLY && index > 0 {
+            let site = mix(mix(self.of) ^ address(variant)) ^ u64::from(index);
+            let Sites {
+                new,
+                variants,
+                ordinal,
+                ..
+            } = self.sites;
+            if let Err(at) = new.binary_search(&site) {
+                new.insert(at, site);
+                variants.push(Variant {
+                    ordinal: *ordinal,
+                    index,
+                    name: variant,
+                });
+            }
+            *ordinal += 1;
+        }
+        self.site(name, index, len)
+    }
+
+    #[inline]
+    const fn collection(self) -> Result<Parts<'a, REPLY>, Error> {
         Ok(Parts {
             sites: self.sites,
             is_new: false,
@@ -134,22 +178,22 @@ macro_rules! scalars {
 macro_rules! containers {
     ($($method:ident($($name:tt: $type:ty),*) => $start:ident $arguments:tt;)*) => {$(
         #[inline]
-        fn $method(self, $($name: $type),*) -> Result<Parts<'a>, Error> {
+        fn $method(self, $($name: $type),*) -> Result<Parts<'a, REPLY>, Error> {
             self.$start $arguments
         }
     )*};
 }
 
-impl<'a> Serializer for Walker<'a> {
+impl<'a, const REPLY: bool> Serializer for Walker<'a, REPLY> {
     type Ok = ();
     type Error = Error;
-    type SerializeSeq = Parts<'a>;
-    type SerializeTuple = Parts<'a>;
-    type SerializeTupleStruct = Parts<'a>;
-    type SerializeTupleVariant = Parts<'a>;
-    type SerializeMap = Parts<'a>;
-    type SerializeStruct = Parts<'a>;
-    type SerializeStructVariant = Parts<'a>;
+    type SerializeSeq = Parts<'a, REPLY>;
+    type SerializeTuple = Parts<'a, REPLY>;
+    type SerializeTupleStruct = Parts<'a, REPLY>;
+    type SerializeTupleVariant = Parts<'a, REPLY>;
+    type SerializeMap = Parts<'a, REPLY>;
+    type SerializeStruct = Parts<'a, REPLY>;
+    type SerializeStructVariant = Parts<'a, REPLY>;
 
     scalars! {
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
@@ -165,10 +209,10 @@ impl<'a> Serializer for Walker<'a> {
         serialize_tuple(_: usize) => collection();
         serialize_struct(name: &'static str, len: usize) => site(name, 0, len);
         serialize_tuple_struct(name: &'static str, len: usize) => site(name, 0, len);
-        serialize_tuple_variant(name: &'static str, index: u32, _: &str, len: usize)
-            => site(name, index, len);
-        serialize_struct_variant(name: &'static str, index: u32, _: &str, len: usize)
-            => site(name, index, len);
+        serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, len: usize)
+            => variant(name, index, variant, len);
+        serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, len: usize)
+            => variant(name, index, variant, len);
     }
 
     #[inline]
@@ -181,16 +225,21 @@ impl<'a> Serializer for Walker<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Walked {
-        self.sites.walk(value)
+        self.sites.walk::<REPLY, _>(value)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Walked {
-        self.sites.walk(value)
+        self.sites.walk::<REPLY, _>(value)
     }
 
     #[inline]
-    fn serialize_unit_variant(self, name: &'static str, index: u32, _: &str) -> Walked {
-        self.site(name, index, 0).map(drop)
+    fn serialize_unit_variant(
+        self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+    ) -> Walked {
+        self.variant(name, index, variant, 0).map(drop)
     }
 
     #[inline]
@@ -198,16 +247,18 @@ impl<'a> Serializer for Walker<'a> {
         self,
         name: &'static str,
         index: u32,
-        _: &str,
+        variant: &'static str,
         value: &T,
     ) -> Walked {
-        self.site(name, index, 1)?.sites.walk(value)
+        self.variant(name, index, variant, 1)?
+            .sites
+            .walk::<REPLY, _>(value)
     }
 }
 
 macro_rules! parts {
     ($($trait:ident { $($method:ident($($name:ident)?)),* })*) => {$(
-        impl ser::$trait for Parts<'_> {
+        impl<const REPLY: bool> ser::$trait for Parts<'_, REPLY> {
             type Ok = ();
             type Error = Error;
 
@@ -220,7 +271,7 @@ macro_rules! parts {
                     $(if self.is_new {
                         self.sites.fields.push($name);
                     })?
-                    self.sites.walk(value)
+                    self.sites.walk::<REPLY, _>(value)
                 }
 
                 $(fn skip_field(&mut self, $name: &'static str) -> Walked {

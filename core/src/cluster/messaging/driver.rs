@@ -7,7 +7,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::caller::Caller;
-use super::frame::{CALLER, Frame, Lane, Malformed};
+use super::frame::{CALLER, Frame, Lane, Malformed, VARIANTS};
 use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
@@ -15,6 +15,7 @@ use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
+use crate::cluster::wire::Payload;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
@@ -279,9 +280,15 @@ impl Driver {
                         peer.settle(lane, id, Some(cause), effects);
                     });
                 }
+                Frame::Response(VARIANTS) => {
+                    self.with_peer(node, |peer, _| peer.variants = body.to_vec());
+                }
                 Frame::Response(id) => {
-                    let outcome = Ok(body.to_vec());
-                    self.with_peer(node, |peer, effects| peer.complete(id, outcome, effects));
+                    let body = body.to_vec();
+                    self.with_peer(node, |peer, effects| {
+                        let variants = std::mem::take(&mut peer.variants);
+                        peer.complete(id, Ok(Payload { body, variants }), effects);
+                    });
                 }
                 Frame::Failed(id, cause) => {
                     let outcome = Err(RemoteError::Failed(cause));

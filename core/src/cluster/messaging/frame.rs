@@ -98,6 +98,10 @@ pub(crate) enum Frame<'a> {
 /// message. No request has it, so a release that does not know it ignores the frame.
 pub(super) const CALLER: u64 = 0;
 
+/// The number in a [`Frame::Response`] whose body lists the variants in the next response. Earlier
+/// releases ignore it, as they do [`CALLER`].
+pub(super) const VARIANTS: u64 = 0;
+
 /// The stream violates the protocol.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;

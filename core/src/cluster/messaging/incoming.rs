@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 use super::caller::Caller;
-use super::frame::{Envelope, Frame, Lane, Malformed, Mode};
+use super::frame::{Envelope, Frame, Lane, Malformed, Mode, VARIANTS};
 use super::hub::Hub;
 use super::link::ACK_DELAY;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
 use crate::cluster::remote_reply::EncodedReply;
-use crate::cluster::wire::invalid_result;
+use crate::cluster::wire::{Payload, invalid_result};
 use crate::collections::SortedMap;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
@@ -21,7 +21,7 @@ use crate::runtime::{BoxFuture, Observer as _, Timestamp};
 use crate::types::Member;
 
 /// The encoded result of a call or task, or the exit reason of a monitored process.
-pub(super) type Response = Result<Vec<u8>, ReceiverError>;
+pub(super) type Response = Result<Payload, ReceiverError>;
 
 /// The number of bytes queued for the peer at which results stay unencoded.
 const RESPONSES_LEN_MAX: usize = 2 << 20;
@@ -130,7 +130,8 @@ impl Incoming {
             Ok((receiver, Some(offered))) => (receiver, offered),
             Ok((receiver, None)) => {
                 self.accepted.insert(lane, id);
-                self.write_response(id, message::encode(&receiver, 0).map_err(invalid_result));
+                let encoded = message::encode(&receiver, 0).map(Payload::from);
+                self.write_response(id, encoded.map_err(invalid_result));
                 return Offer::Settled;
             }
             Err(cause) => {
@@ -216,7 +217,12 @@ impl Incoming {
 
     fn write_response(&mut self, id: u64, response: Response) {
         let cause = match response {
-            Ok(body) => return Frame::Response(id).write(&body, &mut self.output),
+            Ok(Payload { body, variants }) => {
+                if !variants.is_empty() {
+                    Frame::Response(VARIANTS).write(&variants, &mut self.output);
+                }
+                return Frame::Response(id).write(&body, &mut self.output);
+            }
             Err(ReceiverError::Exited(reason)) => ReceiverError::Exited(truncate_reason(reason)),
             Err(cause) => cause,
         };

@@ -300,7 +300,9 @@ impl Queue {
         {
             self.locating = None;
             // After a failure, messages are sent one at a time.
-            self.instance = outcome.ok().and_then(|body| message::decode(&body).ok());
+            self.instance = outcome
+                .ok()
+                .and_then(|reply| message::decode(&reply.body).ok());
         }
         match holder {
             Holder::Process(process) => Some(process),

@@ -7,6 +7,7 @@ use super::frame::{Frame, Lane, Mode};
 use super::link::Link;
 use super::outbox::QueueId;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::cluster::wire::Payload;
 use crate::collections::SortedMap;
 use crate::process::reply::ReplySender;
 use crate::runtime::NodeId;
@@ -19,7 +20,7 @@ pub(crate) const QUEUED_MAX: usize = 256 << 10;
 pub(crate) const PENDING_MAX: usize = 65_536;
 
 /// The encoded result of a request.
-pub(crate) type Outcome = Result<Vec<u8>, RemoteError>;
+pub(crate) type Outcome = Result<Payload, RemoteError>;
 
 /// The messages of a lane that the peer has neither accepted nor rejected.
 #[derive(Default)]
@@ -117,6 +118,8 @@ pub(crate) struct Peer {
     pub(crate) pending: SortedMap<u64, ReplySender<Outcome>>,
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
     pub(crate) waiters: SortedMap<(Lane, u64), Waker>,
+    /// The variants in the next response.
+    pub(crate) variants: Vec<u8>,
 }
 
 impl Peer {
@@ -128,6 +131,7 @@ impl Peer {
             lanes: SortedMap::new(),
             pending: SortedMap::new(),
             waiters: SortedMap::new(),
+            variants: Vec::new(),
         }
     }
 
@@ -206,7 +210,7 @@ impl Peer {
                 None
             };
             if message.mode == Mode::Send && error.is_none() {
-                self.complete(message.id, Ok(Vec::new()), effects);
+                self.complete(message.id, Ok(Payload::default()), effects);
             }
             effects.settle(self.node, &message, error);
         }

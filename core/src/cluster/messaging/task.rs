@@ -52,7 +52,8 @@ impl TaskType {
             Ok(Box::new(move |context| {
                 Box::pin(async move {
                     let output = body(context, input).await.map_err(Into::into)?;
-                    Ok(wire::encode_reply::<T, _>(&output, encoding).map_err(invalid_result))
+                    let encoded = wire::encode_reply::<T, _>(&output, encoding);
+                    Ok(encoded.map(Into::into).map_err(invalid_result))
                 })
             }))
         };
