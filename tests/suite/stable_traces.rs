@@ -148,6 +148,8 @@ fn broad_selections_give_one_text_on_every_seed() {
     for form in [all(), registry, all().domain(Domain::Coordination)] {
         let competition = || test("competition").system(service).stable(form.clone());
         let expected = competition().event_log(0);
+        // The stored snapshots of earlier releases lack this child.
+        assert!(!expected.contains("child \"backend\""), "{expected}");
         for seed in seeds(1..8) {
             assert_eq!(competition().event_log(seed), expected, "{form:?}, {seed}");
         }

@@ -76,8 +76,11 @@ impl Agent {
         };
         let work = first(Box::pin(self.publish()), Box::pin(follow));
         let Either::Left(reason) = either(context.exit_requested(), work).await;
+        // The stop of `replicated` does not wait for the store, unless a switch waits for this node.
+        let NodeRecord { backend, progress } = self.record();
+        let may_wait = progress.is_some() || &*backend != ClusterBackend::Replicated.kind();
         let lease = self.known.lock().lease;
-        if let Some(lease) = lease {
+        if let Some(lease) = lease.filter(|_| may_wait) {
             // If revocation fails, the lease expires on its own.
             drop(self.peers.store.within(CLOSE_TIMEOUT).revoke(lease).await);
         }

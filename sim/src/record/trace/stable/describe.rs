@@ -180,6 +180,29 @@ impl<'a> Describer<'a> {
         Self { paths }
     }
 
+    /// Returns `true` for the events of the process that follows a cluster's registry backend, which
+    /// the snapshots of earlier releases lack.
+    pub(super) fn is_backend_agent(&self, record: &Record) -> bool {
+        if !matches!(
+            record.event,
+            TraceEvent::Core(Event::Supervision(_) | Event::Process(_))
+        ) {
+            return false;
+        }
+        let (.., fields) = flatten(&record.event);
+        let is = |field: &str, path: &str| {
+            let process = fields
+                .get(field)
+                .and_then(|it| serde_json::from_value(it.clone()).ok());
+            process
+                .and_then(|it: ProcessId| self.paths.get(&it))
+                .is_some_and(|it| &***it == path)
+        };
+        is("process", "system/names/backend")
+            || is("supervisor", "system/names")
+                && fields.get("child").is_some_and(|it| it == "backend")
+    }
+
     pub(super) fn describe(&self, position: usize, record: &Record) -> (Section, Line) {
         let (family, variant, mut fields) = flatten(&record.event);
         let thread = Thread::from_fields(&family, &fields);

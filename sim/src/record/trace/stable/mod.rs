@@ -152,6 +152,7 @@ impl StableTrace {
             selected.retain(|position| !omitted.contains(position));
         }
         let describer = Describer::new(records);
+        selected.retain(|position| !describer.is_backend_agent(&records[*position]));
         let race_start = shutdown_race(records).unwrap_or(records.len());
         let mut sections = SortedMap::<Section, Groups>::new();
         for position in selected {
