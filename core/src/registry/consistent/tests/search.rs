@@ -365,20 +365,12 @@ fn search(calls: u8, faults: u8, is_unfenced: bool) -> Result<usize, String> {
 #[test]
 #[expect(clippy::print_stdout, reason = "it reports the size of the search")]
 fn results_are_exact_under_late_lost_and_repeated_writes() {
-    let bounds = std::env::var("B")
-        .ok()
-        .map(|it| (it.as_bytes()[0] - 48, it.as_bytes()[1] - 48)); // TEMP
-    let (calls, faults) = bounds.unwrap_or(few_or_all((2, 1), (2, 2)));
+    let (calls, faults) = few_or_all((2, 1), (2, 2));
     println!("{} states", search(calls, faults, false).unwrap());
 }
 
 #[test]
-fn search_finds_a_late_write_without_the_fence() {
-    let violation = search(2, 1, true).unwrap_err();
-    assert!(
-        violation.contains("Delay")
-            || violation.contains("LoseResponse")
-            || violation.contains("Repeat"),
-        "{violation}"
-    );
+fn one_fault_breaks_a_writer_without_the_fence() {
+    assert!(search(2, 0, true).is_ok());
+    assert!(search(2, 1, true).is_err());
 }

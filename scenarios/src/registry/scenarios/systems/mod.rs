@@ -71,7 +71,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder("registry_systems", description)
         .plan(plan)
         .nodes_min(NODES)
-        .simulated_only("it inspects all nodes")
+        .simulated_only("its final check compares the views of all nodes at a single instant")
         .boot(boot)
         .drive(operate)
         .settle(settle)
