@@ -11,7 +11,8 @@ use super::registry::RegistryConfigError;
 ///
 /// It switches one node, which no longer shares names with the others. In a
 /// [`System`](crate::System) with a shared store, the node returns to the cluster's backend as soon
-/// as it can, and gives up the names that other nodes hold by then.
+/// as it can. It then gives up the names that other nodes hold, and replaces its registry-wide
+/// values with the cluster's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

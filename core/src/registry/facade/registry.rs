@@ -446,7 +446,7 @@ impl<R: Runtime> Registry<R> {
     /// Unregisters all local processes and rejects new registrations. Returns the number of
     /// removed registrations. Use it before a node leaves: other nodes can register the
     /// names once the removals reach them, and the local processes may keep running without
-    /// them. Until a backend switch, registrations fail with `Unavailable`, as does another
+    /// them. Until [`switch_to`](Self::switch_to), registrations fail with `Unavailable`, as does another
     /// drain, and the monitor does not fail over.
     ///
     /// # Errors

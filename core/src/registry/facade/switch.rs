@@ -535,6 +535,10 @@ fn export(
     options: SwitchOptions,
 ) -> Result<(BackendSnapshot, usize), SwitchError> {
     let mut snapshot = old.export().map_err(SwitchError::Export)?;
+    if options.by == Requester::Cluster {
+        // This node's copies could undo newer writes of the cluster.
+        snapshot.meta.clear();
+    }
     let remote = snapshot.remote_entries;
     if !new.sees_other_nodes() || new.claimant().is_some() || new.kind() != old.kind() {
         if remote > 0 && !options.gives_up_remote {

@@ -121,7 +121,7 @@ fn switch_is_refused_if_a_node_cannot_take_part() {
 }
 
 #[test]
-fn switch_repairs_a_split_unless_a_name_has_two_holders() {
+fn switch_repairs_a_split_unless_a_name_or_a_value_conflicts() {
     for backend in [Consistent, Replicated] {
         cluster(3).system(with_store).run(move |world| async move {
             let all = registries(&world).await;
@@ -148,6 +148,14 @@ fn switch_repairs_a_split_unless_a_name_has_two_holders() {
                 ["replicated", "replicated", "consistent"]
             );
             all[0].node().kill(holders[0]);
+            all[2].put_meta("release", 1).await?;
+            all[0].put_meta("release", 2).await?;
+            let undone = all[0]
+                .switch_cluster(backend, SECOND * 20)
+                .await
+                .unwrap_err();
+            assert!(undone.to_string().contains("values differ"), "{undone}");
+            all[2].put_meta("release", 2).await?;
             all[0].switch_cluster(backend, SECOND * 20).await?;
             assert_eq!(all[0].whereis(SCOPE, "billing")?, Some(holders[1]));
             Ok(())

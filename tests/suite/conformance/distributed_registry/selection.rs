@@ -155,7 +155,9 @@ fn node_returns_to_the_clusters_backend_after_a_failover() {
         .run(|world| async move {
             let [first, _, third] = registries(&world).await;
             let winner = register(&first, "billing").await?;
+            first.put_meta("old", true).await?;
             world.sleep_until(SECOND * 24).await;
+            first.delete_meta("old").await?;
             let (loser, kept) = (
                 register(&third, "billing").await?,
                 register(&third, "own").await?,
@@ -164,6 +166,7 @@ fn node_returns_to_the_clusters_backend_after_a_failover() {
             assert_eq!(third.whereis(SCOPE, "billing")?, Some(winner));
             assert_eq!(first.whereis(SCOPE, "own")?, Some(kept));
             assert!(!third.node().is_alive(loser));
+            assert_eq!(first.meta("old"), None);
             Ok(())
         });
 }

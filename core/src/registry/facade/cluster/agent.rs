@@ -179,7 +179,7 @@ impl Agent {
                 .shared
                 .report_split(records.mismatch(self.node).map(|(node, backend)| {
                     let own = &record.backend;
-                    let remedy = "so a name can have two holders; call `switch_cluster`";
+                    let remedy = "so a name can have two holders; restart the node that differs, or call `switch_cluster`";
                     format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
                         .into()
                 }));

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::agent::{Agent, FOLLOW_LIMIT};
 use super::peers::{POLL_INTERVAL, TTL};
-use super::records::{ClusterBackend, Progress, Records, Stage, Switch};
+use super::records::{ClusterBackend, Progress, Stage, Switch};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
@@ -229,20 +229,32 @@ impl Participant<'_> {
             return Err(format!("{} has names, but does not take part", holder.node).into());
         }
         let records = agent.known.lock().records.clone();
-        let is_split = records
-            .nodes
-            .values()
-            .any(|it| &*it.record.backend == self.switch.to.kind());
+        // Values from two backends have no order, so any merge could undo a confirmed write.
+        let differs = |node: &&NodeId| {
+            **node != agent.node
+                && records
+                    .progress(self.switch, **node)
+                    .is_some_and(|it| it.values != values())
+        };
+        if let Some(node) = self.switch.nodes.keys().find(differs) {
+            return Err(format!("the registry-wide values differ from those of {node}: make them equal with `put_meta` and `delete_meta`").into());
+        }
         if self.changes_backend() {
             self.claim().await?;
-            self.copy_values(&records, is_split).await?;
+            let is_unused = records
+                .nodes
+                .values()
+                .all(|it| &*it.record.backend == self.old.kind());
+            if is_unused && self.switch.nodes.keys().next() == Some(&agent.node) {
+                self.copy_values().await?;
+            }
         }
         let position = agent.until(|_| new.position()).await;
         self.publish(|it| it.new = position);
         self.reach(Stage::Claimed, |node, it, _| new.has_reached(node, it.new))
             .await;
         agent
-            .until(|_| (is_split || new.values() == old.values()).then_some(()))
+            .until(|_| (new.values() == old.values()).then_some(()))
             .await;
         new.outlet()
             .bind()
@@ -277,32 +289,16 @@ impl Participant<'_> {
             .map_or(Ok(()), |it| Err(taken(it.key, it.holder)))
     }
 
-    /// On one node, replaces the registry-wide values in the new backend, which may be left from an
-    /// earlier use. If some nodes use that backend already, their values stay.
-    async fn copy_values(&self, records: &Records, is_split: bool) -> Result<(), Failure> {
-        let first = records
-            .nodes
-            .iter()
-            .find(|(_, it)| &*it.record.backend == self.old.kind());
-        if first.is_none_or(|(node, _)| *node != self.agent.node) {
-            return Ok(());
-        }
+    /// Replaces the registry-wide values in the new backend, which may be left from an earlier use.
+    async fn copy_values(&self) -> Result<(), Failure> {
         let mut stale = standby(&self.new).values();
         let mut writes = Vec::new();
         for (field, value) in standby(&self.old).values() {
-            if stale
-                .remove(&field)
-                .is_none_or(|it| it != value && !is_split)
-            {
+            if stale.remove(&field).is_none_or(|it| it != value) {
                 writes.push(self.new.put_meta(field, value));
             }
         }
-        writes.extend(
-            stale
-                .keys()
-                .filter(|_| !is_split)
-                .map(|it| self.new.delete_meta(it)),
-        );
+        writes.extend(stale.keys().map(|it| self.new.delete_meta(it)));
         for write in writes {
             write.await?;
         }
