@@ -248,12 +248,13 @@ impl View {
         cause: &Cause,
         found: &mut Vec<Inconsistency>,
     ) {
-        let is_exact = |held: &Registration| {
-            held.process == process && held.revision.is_none_or(|known| known == revision)
-        };
         // A process can hold a name several times, and the revision identifies the registration.
         let held = self.held(key);
-        let exact = held.iter().position(is_exact);
+        let find = |revision| {
+            held.iter()
+                .position(|it| (it.process, it.revision) == (process, revision))
+        };
+        let exact = find(Some(revision)).or_else(|| find(None));
         let index = exact.or_else(|| held.iter().position(|held| held.process == process));
         let (Some(index), Some(held)) = (index, self.names.get_mut(key)) else {
             let detail = format!("{key} of {process} was removed ({cause}), but was not held");
@@ -292,7 +293,7 @@ impl View {
         }
     }
 
-    /// Switches the backend, which keeps the registrations but renumbers them.
+    /// Switches the backend, which keeps the registrations but may renumber them.
     fn switch(&mut self, to: &Label) {
         self.backend = Some(to.clone());
         self.revisions.clear();
