@@ -13,7 +13,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, impl_into_exit_reason};
 use crate::registry::backend::Host as _;
 use crate::runtime::{Clock, timeout};
-use crate::store::{KeepAlive, LeaseEnd, Store, Transaction, Watch, WatchError};
+use crate::store::{KeepAlive, LeaseEnd, Read, Store, Transaction, Watch, WatchError};
 use crate::sync::{Either, either, first};
 
 /// Startup timeout of the driver.
@@ -168,19 +168,8 @@ impl Driver<'_> {
 
     async fn follow(&self, mut watch: Watch) -> Result<Option<usize>, WatchError> {
         loop {
-            let stalled = async {
-                self.shared
-                    .until(|it| {
-                        it.link == Link::Lagging || it.writer.mirror.watched < it.writer.written()
-                    })
-                    .await;
-                self.context.runtime().sleep(self.shared.config.ttl).await;
-            };
-            let Either::Left(changes) = either(watch.next(), stalled).await else {
-                // The leader serves reads even if this node's replica has stalled.
-                let mut state = self.shared.lock();
-                let lags = state.writer.mirror.watched < state.writer.written();
-                state.link = if lags { Link::Lagging } else { Link::Up };
+            let Either::Left(changes) = either(watch.next(), self.stalled()).await else {
+                self.shared.lock().link = Link::Lagging;
                 return Ok(None);
             };
             let changes = changes?;
@@ -192,6 +181,32 @@ impl Driver<'_> {
                 return Ok(stepped.ended);
             }
         }
+    }
+
+    /// Returns if the sessions' records have a change that the watch does not deliver. The leader
+    /// serves reads even if this node's replica has stalled.
+    async fn stalled(&self) {
+        let (runtime, config) = (self.context.runtime(), &self.shared.config);
+        loop {
+            runtime.sleep(config.ttl).await;
+            let range = self.shared.lock().layout.sessions();
+            // An outage ends the session, which is reported.
+            let Ok(reading) = self.store.read(Read::new(range.clone())).await else {
+                continue;
+            };
+            let mut state = self.shared.lock();
+            let mirror = &state.writer.mirror;
+            if reading.count != mirror.keys_in(&range).count()
+                || reading
+                    .entries
+                    .iter()
+                    .any(|it| it.mod_revision > mirror.watched)
+            {
+                break;
+            }
+            state.link = Link::Up;
+        }
+        runtime.sleep(config.answer_limit).await;
     }
 
     /// Sends transactions. Gives the session up if names that no process holds may have been in the

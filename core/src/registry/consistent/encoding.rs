@@ -78,6 +78,10 @@ impl KeyLayout {
         bytes.into()
     }
 
+    pub(super) fn sessions(&self) -> KeyRange {
+        KeyRange::prefix(self.start_key(SESSION))
+    }
+
     pub(super) fn session(&self, lease: LeaseId) -> store::Key {
         let mut bytes = self.start_key(SESSION);
         bytes.extend_from_slice(&lease.0.to_be_bytes());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::store::{Entry, Key, LeaseId, Revision, Value};
+use crate::store::{Entry, Key, KeyRange, LeaseId, Revision, Value};
 
 /// The value of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -43,6 +43,13 @@ impl Mirror {
 
     pub(super) fn lease(&self, key: &Key) -> Option<LeaseId> {
         self.entries.get(key)?.lease
+    }
+
+    pub(super) fn keys_in(&self, range: &KeyRange) -> impl Iterator<Item = &Key> + use<'_> {
+        let entries = range
+            .bounds()
+            .map(|bounds| self.entries.range::<Key, _>(bounds));
+        entries.into_iter().flatten().map(|(key, _)| key)
     }
 
     /// Records the state of a key at a revision. Returns `true` if it differs from the known one.

@@ -216,10 +216,7 @@ impl State {
             Job::Unregister(Removal { key, .. }, _) | Job::Update(Update { key, .. }, _) => {
                 vec![self.layout.name(key)]
             }
-            Job::Field(field, Some(_), _) => vec![self.layout.field(field)],
-            Job::Field(field, None, _) => {
-                vec![self.layout.field(field), self.layout.last_deletion()]
-            }
+            Job::Field(field, ..) => vec![self.layout.field(field)],
         }
     }
 
@@ -422,7 +419,7 @@ impl State {
         let action = value.map_or(Action::Delete, |it| Action::Put(encoded(it)));
         let write = self.write(self.layout.field(field), action);
         let guard = match value {
-            None => Action::Put("".into()),
+            None => Action::Touch,
             Some(_) if write.expected == Revision::NONE => Action::Check,
             Some(_) => return vec![write],
         };
@@ -608,7 +605,9 @@ fn check_size(Write { key, action, .. }: &Write, limits: &Limits) -> Result<(), 
             ("value", value.len(), limits.value_len_max)
         }
         _ if key.len() > limits.key_len_max => ("key", key.len(), limits.key_len_max),
-        Action::Hold(_) | Action::Put(_) | Action::Delete | Action::Check => return Ok(()),
+        Action::Hold(_) | Action::Put(_) | Action::Delete | Action::Check | Action::Touch => {
+            return Ok(());
+        }
     };
     Err(RegistryError::Unsupported {
         operation: "this change".into(),

@@ -13,7 +13,7 @@ use crate::process::ExitReason;
 use crate::registry::backend::SharedHost;
 use crate::registry::data::{Cause, Keys, RegistryEntry, RegistryError, Value};
 use crate::registry::tables::Table;
-use crate::store::{self, Change, Changes, LeaseId, Revision, Transaction};
+use crate::store::{self, Change, Changes, KeyRange, LeaseId, Revision, Transaction};
 
 /// The place of the backend in its registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) enum Role {
 pub(super) enum Link {
     Stopped,
     Up,
-    /// The watch lags behind this node's writes.
+    /// The watch has missed changes.
     Lagging,
     Down(Label),
 }
@@ -273,16 +273,11 @@ impl State {
         }
     }
 
-    /// Returns the registry-wide values that are in the store, undecoded.
+    /// Returns the keys of the registry-wide values in the store.
     pub(super) fn field_keys(&self) -> impl Iterator<Item = &store::Key> {
-        let prefix = self.layout.field("");
-        let keys = self
-            .writer
+        self.writer
             .mirror
-            .entries
-            .range(prefix.clone()..)
-            .map(|(key, _)| key);
-        keys.take_while(move |key| key.starts_with(&prefix))
+            .keys_in(&KeyRange::prefix(self.layout.field("")))
     }
 
     /// Returns all registry-wide values.

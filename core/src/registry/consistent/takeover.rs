@@ -125,13 +125,15 @@ impl Consistent {
             state.view.renumber(&revisions);
             let mut ended = BTreeSet::new();
             for change in changes {
-                let RegistryChange::Registered(entry) = change else {
-                    let key = &change.entry().key;
+                let entry = change.entry();
+                if matches!(change, RegistryChange::Registered(_)) {
+                    ended.extend(state.host.is_local(entry.process).then_some(entry.revision));
+                } else if state.host.admits(entry.process) {
                     return Err(RegistryError::unavailable(format!(
-                        "the claim on {key} was lost"
+                        "the claim on {} was lost",
+                        entry.key
                     )));
-                };
-                ended.extend(state.host.is_local(entry.process).then_some(entry.revision));
+                }
             }
             state.remove_all(|it| ended.contains(&it.revision), Release::Exited);
             state.role = Role::Serving;

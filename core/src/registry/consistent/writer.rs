@@ -30,6 +30,15 @@ pub(super) enum Action {
     Delete,
     /// Only compares the revision.
     Check,
+    /// Gives the key a new revision, whichever it has.
+    Touch,
+}
+
+impl Action {
+    /// Returns `false` if concurrent requests may have this action on one key.
+    const fn is_exclusive(&self) -> bool {
+        !matches!(self, Self::Check | Self::Touch)
+    }
 }
 
 /// A change of one key, provided that it was last modified in the `expected` revision.
@@ -52,7 +61,7 @@ impl Room {
     fn take(&mut self, write: &Write) -> bool {
         let value_len = match &write.action {
             Action::Hold(value) | Action::Put(value) => value.len(),
-            Action::Delete | Action::Check => 0,
+            Action::Delete | Action::Check | Action::Touch => 0,
         };
         // The key is compared, written and read.
         let bytes = 3 * write.key.len() + value_len;
@@ -185,7 +194,7 @@ impl Writer {
             }
             Input::Closed => self.close(&mut out),
             Input::Submit(id, writes) => {
-                let changed = writes.iter().filter(|it| it.action != Action::Check);
+                let changed = writes.iter().filter(|it| it.action.is_exclusive());
                 self.reserved.extend(changed.map(|it| it.key.clone()));
                 self.queue.push_back(Request {
                     id,
@@ -348,7 +357,7 @@ impl Writer {
             },
         ) in request.writes.into_iter().enumerate()
         {
-            if action != Action::Check {
+            if action.is_exclusive() {
                 self.reserved.remove(&key);
             }
             let Action::Hold(value) = action else {
@@ -399,20 +408,24 @@ impl Writer {
             self.next_requests(&session, room)?
         };
         let mut transaction = transaction.then(flight.record.iter().map(|it| session.put(it)));
+        let mut touched = BTreeSet::new();
         for Write {
             key,
             expected,
             action,
         } in &flight.writes
         {
-            transaction
-                .compares
-                .push(Compare::mod_revision(key, *expected));
+            if *action != Action::Touch {
+                transaction
+                    .compares
+                    .push(Compare::mod_revision(key, *expected));
+            }
             transaction.failure.push(Operation::read(key));
             transaction.success.extend(match action {
                 Action::Hold(value) => Some(Operation::put_leased(key, value, session.lease)),
                 Action::Put(value) => Some(Operation::put(key, value)),
                 Action::Delete => Some(Operation::delete(key)),
+                Action::Touch => touched.insert(key).then(|| Operation::put(key, "")),
                 Action::Check => None,
             });
         }
@@ -542,7 +555,9 @@ impl Writer {
             seen.insert(session.key.clone(), Some(session.stored(&session.fence())));
         }
         let conflicts = |write: &Write| {
-            let state = seen.get(&write.key);
+            let state = seen
+                .get(&write.key)
+                .filter(|_| write.action != Action::Touch);
             state.is_some_and(|it| {
                 it.as_ref().map_or(Revision::NONE, |it| it.modified) != write.expected
             })
@@ -579,6 +594,7 @@ impl Writer {
                 Action::Hold(value) => Some((value, Some(session.lease))),
                 Action::Put(value) => Some((value, None)),
                 Action::Delete => None,
+                Action::Touch => Some(("".into(), None)),
                 Action::Check => continue,
             };
             states.insert(

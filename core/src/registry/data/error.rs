@@ -155,8 +155,8 @@ impl RegistryError {
     /// Returns `true` if the outcome of the change is unknown, and `false` if it had no effect.
     ///
     /// With the built-in backends, a lookup on the same node then shows the final outcome of a new
-    /// registration or a removal. Another change may still take effect, but not after a later one
-    /// has succeeded.
+    /// registration or a removal. Another change, including a batch that also registers a held
+    /// name again, may still take effect, but not after a later one has succeeded.
     #[must_use]
     pub const fn may_have_happened(&self) -> bool {
         matches!(self, Self::DeadlineExceeded { .. })

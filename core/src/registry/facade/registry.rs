@@ -14,7 +14,7 @@ use super::start::{self, StartRegistryError};
 use super::subscription::RegistrySubscription;
 use super::successor;
 use super::supervisors::{self, SupervisionTree};
-use super::switch::{self, SwitchError, SwitchOptions, Switched};
+use super::switch::{self, Requester, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
 use super::wait;
 use super::writes::{self, RegisterAllError};
@@ -633,7 +633,8 @@ impl<R: Runtime> Registry<R> {
     }
 
     /// Measures and returns the current health of the backend. It is degraded while another node
-    /// of the system uses a different backend.
+    /// of the system uses a different backend. It is unhealthy if most do, unless this node has
+    /// called [`switch_to`](Self::switch_to).
     #[must_use]
     pub fn health(&self) -> BackendHealth {
         let mut health = self.shared.backend.read(|backend| backend.health());
@@ -642,7 +643,12 @@ impl<R: Runtime> Registry<R> {
             health.status = HealthStatus::Unhealthy;
             health.detail = "changes wait for the store to return the outcome of a switch".into();
         } else if let Some(split) = &selection.split {
-            health.status = health.status.max(HealthStatus::Degraded);
+            let is_stray = selection.is_outnumbered && selection.by == Requester::Cluster;
+            health.status = health.status.max(if is_stray {
+                HealthStatus::Unhealthy
+            } else {
+                HealthStatus::Degraded
+            });
             health.detail = format!("{split}; {}", health.detail).into();
         }
         health

@@ -38,6 +38,8 @@ pub(super) struct Selection {
     pub(super) by: Requester,
     /// The reason why other nodes do not share this node's names.
     pub(super) split: Option<Label>,
+    /// Whether most nodes are on the other side of that split.
+    pub(super) is_outnumbered: bool,
     /// Whether changes wait for the overdue outcome of a switch.
     pub(super) is_in_doubt: bool,
 }

@@ -461,12 +461,15 @@ impl Switch {
         let entries = snapshot.entries.len();
         let scopes = snapshot.scopes.iter();
         let scopes: Vec<_> = scopes.map(|(scope, _)| scope.clone()).collect();
+        let holders = Vec::from_iter(snapshot.entries.iter().map(|it| it.entry.process));
         new.import(snapshot).map_err(SwitchError::Import)?;
         let counts = scopes.iter();
         let counts = counts.map(|scope| new.count(scope, &Query::all()).unwrap_or(0));
         let found = counts.sum();
-        if found < entries {
-            let expected = entries;
+        // A process that is exiting on another thread cannot claim its names.
+        let host = &self.registry.shared.host;
+        let expected = holders.into_iter().filter(|it| host.admits(*it)).count();
+        if found < expected {
             return Err(SwitchError::Incomplete { expected, found });
         }
         let remote = visible.into_iter();

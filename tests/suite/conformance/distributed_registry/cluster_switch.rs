@@ -1,5 +1,6 @@
 //! The switch of a whole cluster. The scenario `registry_systems` interrupts it.
 
+use futures_util::future::try_join_all;
 use steadfast::registry::ClusterBackend::{Consistent, Replicated};
 use steadfast::registry::{
     Query, Registration, Registry, RegistryError, SwitchError, SwitchOptions,
@@ -161,4 +162,23 @@ fn switch_repairs_a_split_unless_a_name_or_a_value_conflicts() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn switch_replaces_the_values_of_an_earlier_use_at_the_limit() {
+    cluster(3).system(consistent).run(|world| async move {
+        let [first, second, _] = registries(&world).await;
+        try_join_all((0..1_024).map(|it| first.put_meta(format!("old {it}"), true))).await?;
+        first.switch_cluster(Replicated, SECOND * 10).await?;
+        for number in 0..1_024 {
+            first.delete_meta(&format!("old {number}")).await?;
+            first.put_meta(format!("new {number}"), true).await?;
+        }
+        first.switch_cluster(Consistent, SECOND * 10).await?;
+        assert_eq!(
+            ["old 7", "new 7"].map(|it| second.meta(it)),
+            [None, Some(true.into())]
+        );
+        Ok(())
+    });
 }

@@ -49,8 +49,8 @@ fn minority_times_out_while_the_majority_stays_available() {
     });
 }
 
-#[test]
-fn name_is_released_behind_a_stalled_disk() {
+/// Stalls the disk of n3 after three seconds.
+fn stalled() -> Test {
     let stall = Episode::during(
         Fault::Hold,
         Target::disk(NodeId(3)),
@@ -59,18 +59,37 @@ fn name_is_released_behind_a_stalled_disk() {
     cluster(3)
         .system(consistent)
         .faults(move |_| vec![stall.clone()])
-        .run(|world| async move {
-            let [first, _, third] = registries(&world).await;
-            let holder = register(&third, "billing").await?;
-            world.sleep_until(SECOND * 4).await;
-            // It fails if the stalled node is the leader.
-            drop(register(&third, "other").await);
-            third.node().kill(holder);
-            world.sleep(SECOND * 22).await;
-            register(&first, "billing").await?;
-            assert_ne!(third.health().status, HealthStatus::Healthy);
-            Ok(())
-        });
+}
+
+#[test]
+fn name_is_released_behind_a_stalled_disk() {
+    stalled().run(|world| async move {
+        let [first, _, third] = registries(&world).await;
+        let holder = register(&third, "billing").await?;
+        world.sleep_until(SECOND * 4).await;
+        // It fails if the stalled node is the leader.
+        drop(register(&third, "other").await);
+        third.node().kill(holder);
+        world.sleep(SECOND * 22).await;
+        register(&first, "billing").await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn reader_behind_a_stalled_disk_catches_up_and_is_degraded() {
+    stalled().run(|world| async move {
+        let [first, _, third] = registries(&world).await;
+        world.sleep_until(SECOND * 8).await;
+        let holder = Ok(Some(register(&first, "billing").await?));
+        assert!(
+            world
+                .until(SECOND * 14, || third.whereis(SCOPE, "billing") == holder)
+                .await
+        );
+        assert_ne!(third.health().status, HealthStatus::Healthy);
+        Ok(())
+    });
 }
 
 #[test]

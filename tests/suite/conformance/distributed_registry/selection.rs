@@ -12,8 +12,8 @@ use steadfast::registry::{
 use steadfast::runtime::NodeId;
 
 use super::systems::{
-    GROUPS, SCOPE, cluster, consistent, consistent_config, register, registries, registry,
-    replicated, with_store,
+    GROUPS, SCOPE, cluster, consistent, consistent_config, register, registries, replicated,
+    with_store,
 };
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -34,13 +34,14 @@ async fn nodes_without_peers_share_the_names_in_their_store() {
         let store = server.store().unwrap().clone();
         consistent(System::builder().id(id).store_from(move |_| store.clone())).start()
     };
-    let (first, second) = (start(1).await.unwrap(), start(2).await.unwrap());
+    let (one, other, second) = futures_util::future::join3(start(1), start(1), start(2)).await;
+    let duplicate = format!("{:?}", one.as_ref().and(other.as_ref()).map(drop));
+    let (first, second) = (one.or(other).unwrap(), second.unwrap());
     register(first.registry().unwrap(), "billing")
         .await
         .unwrap();
     let refused = register(second.registry().unwrap(), "billing").await;
     assert_matches!(refused, Err(RegistryError::AlreadyRegistered { .. }));
-    let duplicate = format!("{:?}", start(1).await.map(drop));
     assert!(duplicate.contains("its own `id`"), "{duplicate}");
     for system in [first, second, server] {
         assert!(system.stop().await);
@@ -48,7 +49,7 @@ async fn nodes_without_peers_share_the_names_in_their_store() {
 }
 
 #[test]
-fn nodes_that_switch_one_by_one_share_the_store_and_keep_it_after_a_restart() {
+fn nodes_that_switch_one_by_one_share_the_store_and_a_restarted_one_is_not_ready() {
     cluster(3)
         .system(with_store)
         .restart("n2", SECOND * 5..SECOND * 6)
@@ -60,11 +61,19 @@ fn nodes_that_switch_one_by_one_share_the_store_and_keep_it_after_a_restart() {
                     .await?;
             }
             register(&all[0], "billing").await?;
-            for time in [4, 10] {
-                world.sleep_until(SECOND * time).await;
-                let refused = register(&registry(&world, 2).await, "billing").await;
-                assert_matches!(refused, Err(RegistryError::AlreadyRegistered { .. }));
-            }
+            assert_matches!(
+                register(&all[1], "billing").await,
+                Err(RegistryError::AlreadyRegistered { .. })
+            );
+            world.sleep_until(SECOND * 10).await;
+            let restarted = world.system(NodeId(2)).await;
+            assert!(!restarted.ready().await.ok);
+            assert!(world.system(NodeId(1)).await.ready().await.ok);
+            restarted
+                .registry()?
+                .switch_to(consistent_config().backend_spec()?, WITHIN)
+                .await?;
+            assert!(restarted.ready().await.ok);
             Ok(())
         });
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::participant;
 use super::peers::{POLL_INTERVAL, Peers, REQUEST_LIMIT, RETRY_DELAY, TTL, duplicate_id};
-use super::records::{Choice, ClusterBackend, NodeRecord, Progress, Records, Switch};
+use super::records::{ClusterBackend, NodeRecord, Progress, Records, Switch};
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::registry::consistent::encoded;
@@ -172,14 +172,16 @@ impl Agent {
                 Compare::mod_revision(&key, own.map_or(Revision::NONE, |it| it.modified));
             let put = Operation::put_leased(key, encoded(&(self.node, record)), lease);
             return self.peers.write(unchanged, put).await.map(drop);
-        } else if let Some(choice) = records.decide().or_else(|| self.adopt(&records)) {
+        } else if let Some(choice) = records.decide() {
             return self.peers.choose(&records, &choice).await.map(drop);
         } else {
+            self.registry.shared.selection.lock().is_outnumbered =
+                records.is_outnumbered(self.node);
             self.registry
                 .shared
                 .report_split(records.mismatch(self.node).map(|(node, backend)| {
                     let own = &record.backend;
-                    let remedy = "so a name can have two holders; restart the node that differs, or call `switch_cluster`";
+                    let remedy = "so a name can have two holders; call `switch_cluster`";
                     format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
                         .into()
                 }));
@@ -197,21 +199,6 @@ impl Agent {
         };
         let local = self.until(|_| (self.record() != record).then_some(Ok(())));
         Ok(first(local, remote).await.map_err(|it| it.to_string())?)
-    }
-
-    /// Returns the record that makes `consistent` the cluster's choice, once every node has switched
-    /// to it on its own. With `replicated`, a starting node would not know their ports.
-    fn adopt(&self, records: &Records) -> Option<Choice> {
-        let backend = ClusterBackend::Consistent;
-        let is_agreed = self.registry.shared.selection.lock().by == Requester::Caller
-            && self.wanted(records) != Some(backend)
-            && records.is_idle()
-            && records.all_use(backend)
-            && records.absent((self.peers.members)()).is_empty();
-        is_agreed.then(|| Choice {
-            backend: Some(backend),
-            ..records.choice.clone()
-        })
     }
 
     fn wanted(&self, records: &Records) -> Option<ClusterBackend> {

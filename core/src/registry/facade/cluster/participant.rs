@@ -291,15 +291,18 @@ impl Participant<'_> {
 
     /// Replaces the registry-wide values in the new backend, which may be left from an earlier use.
     async fn copy_values(&self) -> Result<(), Failure> {
-        let mut stale = standby(&self.new).values();
-        let mut writes = Vec::new();
-        for (field, value) in standby(&self.old).values() {
-            if stale.remove(&field).is_none_or(|it| it != value) {
-                writes.push(self.new.put_meta(field, value));
-            }
+        let (stale, mut values) = (standby(&self.new).values(), standby(&self.old).values());
+        // The deletions make room for the new values.
+        let deleted = stale.keys().filter(|it| !values.contains_key(*it));
+        for write in Vec::from_iter(deleted.map(|it| self.new.delete_meta(it))) {
+            write.await?;
         }
-        writes.extend(stale.keys().map(|it| self.new.delete_meta(it)));
-        for write in writes {
+        values.retain(|field, value| stale.get(field) != Some(value));
+        for write in Vec::from_iter(
+            values
+                .into_iter()
+                .map(|(field, value)| self.new.put_meta(field, value)),
+        ) {
             write.await?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::records::{Choice, ClusterBackend, Present, Records, Switch};
+use super::records::{Choice, ClusterBackend, NodeRecord, Present, Records, Switch};
 use crate::label::Label;
 use crate::registry::config::BackendConfig;
 use crate::registry::consistent::{decoded, encoded};
@@ -150,10 +150,33 @@ impl Peers {
         {
             return Err("a switch of the backend is in progress".into());
         }
+        if self.replicated.is_none() {
+            self.reserve_id(node).await?;
+        }
         records
             .choice
             .backend
             .map_or_else(|| Ok(self.configured.clone()), |it| self.config(it))
+    }
+
+    /// Creates the node's record, which its agent then takes over.
+    async fn reserve_id(&self, node: NodeId) -> Result<(), Label> {
+        let granted = self.store.within(REQUEST_LIMIT).grant(TTL).await;
+        let lease = granted.map_err(|it| it.to_string())?.lease;
+        let (key, backend) = (self.node_key(node), self.configured.kind().into());
+        let put = Operation::put_leased(
+            &key,
+            encoded(&(
+                node,
+                NodeRecord {
+                    backend,
+                    progress: None,
+                },
+            )),
+            lease,
+        );
+        let is_free = self.write(Compare::missing(key), put).await?;
+        is_free.then_some(()).ok_or_else(|| duplicate_id(node))
     }
 
     /// See [`Registry::switch_cluster`].

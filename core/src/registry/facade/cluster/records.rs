@@ -203,6 +203,16 @@ impl Records {
         })
     }
 
+    /// Returns `true` if more nodes use the other cluster backend than that of node `me`.
+    pub(super) fn is_outnumbered(&self, me: NodeId) -> bool {
+        let backend = |it: &Present| ClusterBackend::of_kind(&it.record.backend);
+        let Some(own) = self.nodes.get(&me).and_then(backend) else {
+            return false;
+        };
+        let all = || self.nodes.values().filter_map(backend);
+        2 * all().filter(|it| *it == own).count() < all().count()
+    }
+
     /// Returns a node that should share the names of node `me`, but uses another backend.
     pub(super) fn mismatch(&self, me: NodeId) -> Option<(NodeId, &Label)> {
         let own = &self.nodes.get(&me)?.record;
