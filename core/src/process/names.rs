@@ -53,6 +53,13 @@ impl ExitReason {
         self.is_name_loss() || self.ends_with(REFUSED)
     }
 
+    /// Returns `true` if a failed start is due to a name. A supervisor whose child fails to start
+    /// exits with `Shutdown` and that child's reason.
+    pub(crate) fn is_name_outage_at_start(&self) -> bool {
+        self.is_name_outage()
+            || matches!(self, Self::Shutdown(Some(it)) if it.ends_with(LOST) || it.ends_with(REFUSED))
+    }
+
     fn ends_with(&self, cause: &str) -> bool {
         matches!(self, Self::Error(it) if it.causes.last().unwrap_or(&it.message).ends_with(cause))
     }

@@ -26,6 +26,7 @@ fn holder(system: &System, name: &str) -> Option<ProcessId> {
 /// Registers a name, and returns normally after a signal, if it traps exits.
 async fn hold(context: Context, name: String) -> Result<(), ExitReason> {
     context.register(SCOPE, name).await?;
+    context.ready();
     context.signal().await;
     Ok(())
 }
@@ -83,6 +84,14 @@ async fn start_holders(world: &World, system: &System) -> Result<Vec<String>, Te
         let spec = children.fold(SupervisorSpec::new(strategy), SupervisorSpec::child);
         top.start_child(ChildSpec::supervisor(id, spec)).await?;
     }
+    // The restart of the outer supervisor's children fails the start of the inner one.
+    let inner =
+        SupervisorSpec::new(Strategy::OneForOne).child(worker("inner").acknowledged(SECOND * 10));
+    let outer = SupervisorSpec::new(Strategy::OneForAll)
+        .child(ChildSpec::supervisor("inner", inner))
+        .child(worker("outer"));
+    top.start_child(ChildSpec::supervisor("outer", outer))
+        .await?;
     let pool =
         DynamicSupervisor::start(system.node(), "pool", DynamicSupervisorSpec::new()).await?;
     for spec in kinds("dynamic") {
@@ -91,7 +100,7 @@ async fn start_holders(world: &World, system: &System) -> Result<Vec<String>, Te
     system.spawn(|| Desk(Some("spawned".into()))).await?;
     world.sleep(SECOND * 2).await;
     let names = system.registry()?.names(SCOPE)?;
-    assert_eq!(names.len(), 25);
+    assert_eq!(names.len(), 27);
     Ok(names.iter().map(ToString::to_string).collect())
 }
 

@@ -129,7 +129,7 @@ impl RestartCounts {
                 self.due.set(until, id);
             }
             E::ChildExited { child, reason, .. } | E::ChildStartFailed { child, reason, .. }
-                if is_due_to_name(reason) =>
+                if is_due_to_name(reason, matches!(event, E::ChildStartFailed { .. })) =>
             {
                 window.nameless.insert(child.clone());
             }
@@ -170,12 +170,15 @@ impl RestartCounts {
 }
 
 /// Returns `true` if an error ends with one of the documented causes for a name.
-fn is_due_to_name(reason: &ExitReason) -> bool {
+fn is_due_to_name(reason: &ExitReason, is_start: bool) -> bool {
     let causes = [
         ": the process has lost its name",
         ": the name is unavailable for now",
     ];
-    matches!(reason, ExitReason::Error(error) if causes.iter().any(|it| error.to_string().ends_with(it)))
+    // A supervisor passes on the failed start of its child in a `Shutdown`.
+    let is_failure = matches!(reason, ExitReason::Error(_))
+        || is_start && matches!(reason, ExitReason::Shutdown(_));
+    is_failure && causes.iter().any(|it| reason.to_string().ends_with(it))
 }
 
 impl Window {
