@@ -159,7 +159,7 @@ impl Disk {
             errors.push(Outcome::Start("registry"));
         }
         let needs_store = backend(settings) == Some("consistent") && is_shared(settings);
-        if needs_store && engine(settings).is_none() {
+        if needs_store && matches!(engine(settings), None | Some("local")) {
             errors.push(Outcome::Config("registry"));
         }
         Ok(errors)

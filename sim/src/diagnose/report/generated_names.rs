@@ -161,6 +161,12 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("a claim is later than those that its node has seen", "a claim is later than those that its node has seen"),
         ("a node keeps its names while its session lasts", "a node keeps its names while its session lasts"),
     ]]),
+    Names::new("registry_systems", "registries of systems", &[&[
+        ("a name has one holder while the cluster's backend is consistent", "a name has one holder while the cluster's backend is consistent"),
+        ("connected nodes do not remove the name of a running holder", "connected nodes do not remove the name of a running holder"),
+        ("connected nodes report the exit of a holder as the cause of its removal", "connected nodes report the exit of a holder as the cause of its removal"),
+        ("a name is free within a bound after its holder has exited", "a name is free within a bound after its holder has exited"),
+    ]]),
     Names::new("claims", "assertion", &[&[
         ("a status explains itself", "a service's status includes its cause"),
         ("a status can be read", "the boot status can be recorded"),
