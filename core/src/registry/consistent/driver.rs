@@ -58,7 +58,7 @@ impl Driver<'_> {
         loop {
             let keep_alive = self.session().await;
             let renewal = async { (keep_alive.run().await, None) };
-            let (end, lost) = first(renewal, first(self.watch(), self.write())).await;
+            let (end, lost) = first(renewal, first(Box::pin(self.watch()), self.write())).await;
             *self.shared.lease.lock() = None;
             let entries = self.step(Input::Closed).ended.or(lost).unwrap_or(0);
             if self.shared.host.is_open() {
@@ -85,7 +85,10 @@ impl Driver<'_> {
             None => loop {
                 match KeepAlive::grant(&self.store, clock(), self.shared.config.ttl).await {
                     Ok(keep_alive) => break keep_alive,
-                    Err(error) => self.wait_for_store(error.to_string()).await,
+                    Err(error) => {
+                        self.wait_for_store(format!("no session could be opened ({error})"))
+                            .await
+                    }
                 }
             },
         };

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 ///
 /// The clock is hybrid: it never lags its node's wall clock, in microseconds. Claims on two sides
 /// of a partition are therefore ordered by time, up to the skew of the clocks. All nodes agree on
-/// the order whatever the skew.
+/// the order whatever the skew. After any clock was ahead, the order is only logical until the
+/// others have reached that time.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

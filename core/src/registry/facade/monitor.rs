@@ -94,6 +94,18 @@ async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailO
             failure: None,
             what: format!("fail-over of registry {name} was refused: {why}").into(),
         }));
+    } else if registry
+        .shared
+        .peers
+        .get()
+        .is_some_and(|it| it.replicated.is_some())
+    {
+        // The store, in which the nodes compare their backends, may be unreachable.
+        let split = format!(
+            "this node has failed over to the backend {}, and its changes of registry-wide values are discarded when it returns",
+            fail_over.to.kind()
+        );
+        registry.shared.report_split(Some(split.into()));
     }
 }
 

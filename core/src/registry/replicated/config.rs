@@ -63,7 +63,8 @@ pub struct ReplicatedConfig {
     pub entries_max: usize,
     /// Maximum number of scopes that one node may open.
     pub scopes_max: usize,
-    /// Maximum number of registry-wide fields, including deleted ones.
+    /// Maximum number of registry-wide fields, including deleted ones. Once half are in use, the
+    /// deletion of a field that this node has never seen has no effect.
     pub meta_max: usize,
     /// Whether only the holder may remove or update its registration.
     #[serde(skip)]

@@ -687,7 +687,9 @@ impl Replica {
         let limit = self.config.meta_max;
         let before = self.meta.get(&field).cloned();
         if !self.meta.was_written(&field) {
-            if value.is_none() {
+            // A put may be on its way, so even this deletion needs a tombstone. They are permanent,
+            // and must leave room for values.
+            if value.is_none() && self.meta.len() >= limit / 2 {
                 return Ok(None);
             }
             if self.meta.len() >= limit {

@@ -267,3 +267,18 @@ fn remote_watch_has_the_same_causes_with_every_backend() {
             });
     }
 }
+
+#[test]
+fn deletion_of_a_value_that_has_not_arrived_lasts_with_every_backend() {
+    for backend in [consistent, replicated] {
+        cluster(3).system(backend).run(|world| async move {
+            let [first, second, _] = registries(&world).await;
+            first.put_meta("release", 1).await?;
+            world.sleep(SECOND / 1_000).await;
+            second.delete_meta("release").await?;
+            world.sleep(SECOND * 2).await;
+            assert_eq!(first.meta("release"), None);
+            Ok(())
+        });
+    }
+}

@@ -166,6 +166,7 @@ fn node_returns_to_the_clusters_backend_after_a_failover() {
             let winner = register(&first, "billing").await?;
             first.put_meta("old", true).await?;
             world.sleep_until(SECOND * 24).await;
+            assert_eq!(third.health().status, HealthStatus::Degraded);
             first.delete_meta("old").await?;
             let (loser, kept) = (
                 register(&third, "billing").await?,
