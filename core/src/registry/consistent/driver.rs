@@ -87,7 +87,7 @@ impl Driver<'_> {
                     Ok(keep_alive) => break keep_alive,
                     Err(error) => {
                         self.wait_for_store(format!("no session could be opened ({error})"))
-                            .await
+                            .await;
                     }
                 }
             },
