@@ -29,7 +29,7 @@ type Name = (Label, RegistryKey);
 /// | a name conflict leaves a winner | after the healed quorum converges, every holder of a name has lost it to a live process that also lost it or never held it | `a_conflict_has_a_survivor` |
 /// | a process is notified if and only if it loses a conflict | a process permanently loses a name in a conflict without a `ConflictLost` event, or vice versa | `a_loser_is_told` |
 /// | a process never conflicts with itself | a process loses a name to itself | `nobody_loses_to_itself` |
-/// | a lost name is not restored without a request | a process that was notified of a loss gets the name back without requesting it | `a_loser_stays_away` |
+/// | a lost name is not restored without a request | a process that was notified of a loss gets the name back without requesting it, in a workload that records its requests | `a_loser_stays_away` |
 ///
 /// A winner that released the name is exempt, and earlier losses to it remain valid. Memory
 /// is bounded by the number of live processes and of names that they hold or have lost.
@@ -44,6 +44,8 @@ pub struct Conflicts {
     unpaired: SortedSet<(ProcessId, Name)>,
     /// Notified losses of processes that have not requested the name again.
     lost: SortedSet<(ProcessId, Name)>,
+    /// Whether the workload records its requests. The library emits no event for them.
+    knows_requests: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -73,6 +75,7 @@ impl Conflicts {
             names: SortedMap::new(),
             unpaired: SortedSet::new(),
             lost: SortedSet::new(),
+            knows_requests: false,
         }
     }
 
@@ -86,7 +89,7 @@ impl Conflicts {
             } if node == Some(process.node) => {
                 let name = (registry.clone(), key.clone());
                 let was_lost = self.lost.remove(&(*process, name.clone()));
-                if was_lost {
+                if was_lost && self.knows_requests {
                     let detail = format!("{process} lost {key} and regained it without a request");
                     findings.violated(LOST_NAME_NOT_RESTORED, detail);
                 }
@@ -263,6 +266,7 @@ impl Checker for Conflicts {
                     key,
                 })) = findings.fact_or(record, Reading::parse)
                 {
+                    self.knows_requests = true;
                     self.lost.remove(&(process, (registry, key)));
                 }
             }

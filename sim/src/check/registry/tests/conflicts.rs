@@ -90,11 +90,14 @@ fn loser_regaining_name_without_request_is_reported() {
         let trace = trace.on(2, 1).registered("a", pid(2, 1), 5);
         violated(trace.phase(Phase::Stop))
     };
-    assert_eq!(back(lost()), ["a_loser_stays_away"]);
+    // Without recorded requests, the loser may have registered the name itself.
+    assert!(back(lost()).is_empty());
     let wants = Reading::Wants {
         registry: "names".into(),
         process: pid(2, 1),
         key: key("a"),
     };
+    let requested_before = loses(split().reads(2, &wants), pid(2, 1), pid(1, 1));
+    assert_eq!(back(requested_before), ["a_loser_stays_away"]);
     assert!(back(lost().reads(2, &wants)).is_empty());
 }

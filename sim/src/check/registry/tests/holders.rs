@@ -125,3 +125,15 @@ fn scope_must_be_open_when_used_and_empty_when_closed() {
     let full = serving().registered("a", pid(1, 1), 1).closed("s");
     assert_eq!(violated(full), ["a_closed_scope_is_empty"]);
 }
+
+#[test]
+fn removal_matches_its_revision_before_a_renumbered_membership() {
+    let group = || RegistryKey::new("groups", "g");
+    let trace = serving()
+        .joined("g", pid(1, 1), 1)
+        .switched("partitioned")
+        .joined("g", pid(1, 1), 2)
+        .unregistered(group(), pid(1, 1), 2, Cause::Unregistered)
+        .unregistered(group(), pid(1, 1), 1, Cause::Unregistered);
+    assert!(violated(trace).is_empty());
+}

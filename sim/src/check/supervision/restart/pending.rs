@@ -65,6 +65,8 @@ struct PendingRestart {
     delay: Duration,
     /// The child whose restart this one waits for, until that restart happens.
     after: Option<Label>,
+    /// The new process, which may take until its own timeout to acknowledge its start.
+    process: Option<ProcessId>,
 }
 
 /// The most recently scheduled restart.
@@ -98,11 +100,19 @@ impl PendingRestarts {
         } else if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
             process,
             parent,
-            ..
+            path,
         })) = &record.event
             && let Some(supervisor) = parent.and_then(|parent| self.supervisors.get_mut(&parent))
         {
             supervisor.busy.insert(*process);
+            for (child, restart) in &mut supervisor.pending {
+                if path
+                    .strip_suffix(&**child)
+                    .is_some_and(|it| it.ends_with('/'))
+                {
+                    restart.process = Some(*process);
+                }
+            }
         } else {
             remove_terminated(&mut self.supervisors, record);
         }
@@ -233,8 +243,9 @@ impl Supervisor {
             .after
             .as_ref()
             .is_some_and(|failed| self.pending.contains_key(failed));
+        let is_starting = restart.process.is_some_and(|it| self.busy.contains(&it));
         // The timeout does not run while the restart is blocked, or before its delay has elapsed.
-        let from = if waits || (!self.dynamic && !self.busy.is_empty()) {
+        let from = if waits || is_starting || (!self.dynamic && !self.busy.is_empty()) {
             now
         } else if self.dynamic {
             restart.since
@@ -282,6 +293,7 @@ impl Supervisor {
             since,
             delay,
             after,
+            process: None,
         };
         self.pending.insert(child.clone(), restart);
         vec![child.clone()]
@@ -413,6 +425,7 @@ impl Supervisor {
             since: time,
             delay: Duration::ZERO,
             after: Some(failed),
+            process: None,
         };
         self.pending.insert(id.clone(), restart);
         vec![id.clone()]

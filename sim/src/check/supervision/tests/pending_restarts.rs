@@ -242,3 +242,35 @@ fn pause_or_slowdown_extends_the_deadline() {
         .start_child(1, "b", 6);
     assert!(later(slow).is_empty());
 }
+
+#[test]
+fn dynamic_child_gets_time_only_for_its_own_start() {
+    let starting = |path| {
+        Trace::top()
+            .supervisor_of_kind(1, Strategy::OneForOne, (3, 5_000), true)
+            .child(1, "a", 0, Restart::Permanent, GRACEFUL)
+            .start_child(1, "a", 2)
+            .fail_child(1, "a", 2)
+            .scheduled(1, "a", 0, 1)
+            .spawned(3, 1, path)
+    };
+    assert!(later(starting("top/a")).is_empty());
+    assert_eq!(later(starting("top/aa")), [LOST]);
+}
+
+#[test]
+fn sibling_that_exits_early_waits_for_the_restart_of_its_group() {
+    let waiting = || {
+        tree(Strategy::OneForAll)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 5_000, 1)
+            .stop_child(1, "d", 5)
+            .fail_child(1, "c", 4)
+            .stop_child(1, "a", 2)
+            .after(5_000)
+            .start_child(1, "a", 6)
+            .start_child(1, "b", 7)
+    };
+    assert!(later(waiting().start_child(1, "c", 8).start_child(1, "d", 9)).is_empty());
+    assert_eq!(later(waiting().start_child(1, "d", 9)), [LOST]);
+}
