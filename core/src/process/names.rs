@@ -3,6 +3,8 @@
 //! `ExitReason` cannot gain a variant, so such an exit is an error with a fixed last cause. That
 //! also reaches the processes that fail with the holder, such as its links.
 
+use std::collections::BTreeSet;
+
 use super::node::Node;
 use crate::label::Label;
 use crate::types::{ErrorCause, ExitReason, Key, ProcessId};
@@ -10,12 +12,18 @@ use crate::types::{ErrorCause, ExitReason, Key, ProcessId};
 const LOST: &str = "the process has lost its name";
 const REFUSED: &str = "the name is unavailable for now";
 
+/// The maximum number of missing names that are tracked for one process. At this number, it no
+/// longer counts as regaining any.
+const MISSING_MAX: usize = 65_536;
+
 /// The registry's reports about one process.
 #[derive(Default)]
 pub(super) struct Names {
-    /// The detail of the exit signal for a lost name, which contains its key.
+    /// The detail of the first exit signal for a lost name.
     lost: Option<Label>,
-    /// Whether the process has since registered that name again, or is doing so.
+    /// The names that were removed without a request, with their registries.
+    missing: BTreeSet<(Label, Key)>,
+    /// Whether it has regained all of them since the last signal.
     is_reclaimed: bool,
     /// The error of its latest refused registration.
     refusal: Option<String>,
@@ -85,29 +93,40 @@ impl Node {
         });
     }
 
-    /// Records the beginning of a registration. At its end, the name could already be lost again.
-    pub(crate) fn record_name_request(&self, process: ProcessId, key: &Key) {
-        if let Some(entry) = self.table().entry(process) {
-            entry.control.with_names(|names| {
-                if let Some(names) = names
-                    && let Some(lost) = &names.lost
-                {
-                    names.is_reclaimed |= lost.contains(&format!("{key} "));
-                }
-            });
-        }
+    /// Records that a registry has removed a name without a request.
+    pub(crate) fn record_name_loss(&self, process: ProcessId, name: (Label, Key)) {
+        self.with_names(process, |names| {
+            let missing = &mut names.get_or_insert_default().missing;
+            if missing.len() < MISSING_MAX {
+                missing.insert(name);
+            }
+        });
+    }
+
+    /// Records that a process holds a name, which it may have lost before.
+    pub(crate) fn record_name_gain(&self, process: ProcessId, name: &(Label, Key)) {
+        self.with_names(process, |names| {
+            if let Some(names) = names
+                && names.missing.len() < MISSING_MAX
+                && names.missing.remove(name)
+            {
+                names.is_reclaimed = names.missing.is_empty();
+            }
+        });
     }
 
     /// Records that a registration by the calling process has failed for a reason outside this node.
     pub(crate) fn record_name_refusal(&self, error: String) {
-        if let Some(process) = self.current_process()
-            && let Some(entry) = self.table().entry(process)
-        {
-            entry.control.with_names(|names| {
-                let names = names.get_or_insert_default();
-                names.refusal = Some(error);
-                names.is_reclaimed = false;
+        if let Some(process) = self.current_process() {
+            self.with_names(process, |names| {
+                names.get_or_insert_default().refusal = Some(error)
             });
+        }
+    }
+
+    fn with_names(&self, process: ProcessId, change: impl FnOnce(&mut Option<Box<Names>>)) {
+        if let Some(entry) = self.table().entry(process) {
+            entry.control.with_names(change);
         }
     }
 }

@@ -362,7 +362,8 @@ impl<R: Runtime> Registry<R> {
     }
 
     /// Applies [`register`](Self::register) to each request in order, atomically: either
-    /// all succeed or none takes effect.
+    /// all succeed or none takes effect. On a backend that spans nodes, the call gets this handle's
+    /// timeout once for every 4,096 rows.
     ///
     /// # Errors
     ///

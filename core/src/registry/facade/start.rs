@@ -1,5 +1,6 @@
 //! Starting a registry, and the node's implementation of [`Host`].
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use super::registry::Registry;
@@ -13,7 +14,7 @@ use crate::registry::backend::{
     BackendParts, BackendSpec, DefaultStore, Host, Inherited, MissingStore, SharedHost,
 };
 use crate::registry::config::{RegistryConfig, RegistryConfigError};
-use crate::registry::data::{RegistryChange, RegistryError};
+use crate::registry::data::{Cause, RegistryChange, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
@@ -123,6 +124,7 @@ pub(super) fn new_host(node: Node, registry: Label) -> Arc<NodeHost> {
         registry,
         node,
         hub,
+        has_losses: AtomicBool::new(false),
     })
 }
 
@@ -172,6 +174,30 @@ pub(super) struct NodeHost {
     node: Node,
     /// Outlives backend switches, and so preserves the subscriptions.
     hub: Arc<Hub>,
+    /// Whether a local process has ever lost a name. Until then, changes need not lock the node.
+    has_losses: AtomicBool,
+}
+
+impl NodeHost {
+    /// Records the names that local processes lose and regain, which decide their exit reasons.
+    fn track_losses(&self, change: &RegistryChange) {
+        let entry = change.entry();
+        let name = || (self.registry.clone(), entry.key.clone());
+        if let RegistryChange::Unregistered {
+            cause: Cause::Conflict { .. } | Cause::NodeGone,
+            ..
+        } = change
+            && self.is_local(entry.process)
+        {
+            self.has_losses.store(true, Ordering::Release);
+            self.node.record_name_loss(entry.process, name());
+        } else if let RegistryChange::Registered(_) = change
+            && self.has_losses.load(Ordering::Acquire)
+            && self.is_local(entry.process)
+        {
+            self.node.record_name_gain(entry.process, &name());
+        }
+    }
 }
 
 impl Host for NodeHost {
@@ -197,8 +223,9 @@ impl Host for NodeHost {
 
     fn changed(&self, changes: &[RegistryChange]) {
         let is_observed = self.node.runtime().is_observed() || crate::telemetry::is_debug_enabled();
-        if is_observed {
-            for change in changes {
+        for change in changes {
+            self.track_losses(change);
+            if is_observed {
                 self.announce(change.fact(&self.registry));
             }
         }

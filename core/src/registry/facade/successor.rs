@@ -4,7 +4,7 @@
 //! start while this node still lists its predecessor. The child does not evict that holder: only
 //! the backend can release a name without violating its own guarantees.
 //!
-//! The node also records each registration in a backend that spans nodes, so that a supervisor can
+//! The node also records each refusal in a backend that spans nodes, so that a supervisor can
 //! distinguish an unavailable name from a crash.
 
 use std::sync::Arc;
@@ -26,6 +26,9 @@ const RELEASE_LIMIT_MIN: Duration = Duration::from_secs(30);
 
 /// The delay between two probes of a holder, and between two attempts if it is not visible.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// The rows of a batch that get one timeout. A store needs many transactions for a large one.
+const ROWS_PER_TIMEOUT: usize = 4_096;
 
 /// The cluster's knowledge of processes.
 pub(crate) trait Liveness: Send + Sync {
@@ -50,9 +53,6 @@ pub(super) fn register<'a>(
     if !shared.backend.read(|backend| backend.sees_other_nodes()) {
         return shared.register(request, limit);
     }
-    shared
-        .node
-        .record_name_request(request.process, &request.key);
     let progress = match Successor::of(shared, config, std::slice::from_ref(&request)) {
         Some(successor) => successor.retry(move || shared.register(request.clone(), limit)),
         None => shared.register(request, limit),
@@ -70,11 +70,8 @@ pub(super) fn register_all<'a>(
     if !shared.backend.read(|backend| backend.sees_other_nodes()) {
         return shared.register_all(requests, limit);
     }
-    for request in &requests {
-        shared
-            .node
-            .record_name_request(request.process, &request.key);
-    }
+    let timeouts = requests.len().div_ceil(ROWS_PER_TIMEOUT).max(1);
+    let limit = limit.saturating_mul(u32::try_from(timeouts).unwrap_or(u32::MAX));
     let progress = match Successor::of(shared, config, &requests) {
         Some(successor) => successor.retry(move || shared.register_all(requests.clone(), limit)),
         None => shared.register_all(requests, limit),

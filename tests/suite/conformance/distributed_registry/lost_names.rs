@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{self, Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::cluster::{Child, ChildType};
@@ -17,7 +18,7 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::systems::{SCOPE, cluster, consistent, replicated};
-use crate::conformance::harness::SECOND;
+use crate::conformance::harness::{SECOND, assert_matches};
 
 fn holder(system: &System, name: &str) -> Option<ProcessId> {
     system.registry().unwrap().whereis(SCOPE, name).unwrap()
@@ -66,6 +67,7 @@ async fn start_holders(world: &World, system: &System) -> Result<Vec<String>, Te
         [
             worker(&format!("{prefix}-permanent")),
             transient("transient"),
+            transient("acknowledged").acknowledged(SECOND * 10),
             transient("trapping").trap_exit(true),
             actor::child_spec(name.clone(), move || Desk(Some(name.clone()))).0,
         ]
@@ -100,7 +102,7 @@ async fn start_holders(world: &World, system: &System) -> Result<Vec<String>, Te
     system.spawn(|| Desk(Some("spawned".into()))).await?;
     world.sleep(SECOND * 2).await;
     let names = system.registry()?.names(SCOPE)?;
-    assert_eq!(names.len(), 27);
+    assert_eq!(names.len(), 33);
     Ok(names.iter().map(ToString::to_string).collect())
 }
 
@@ -208,22 +210,49 @@ fn cluster_holders_return_after_a_conflict() {
 }
 
 #[test]
-fn holder_that_registers_again_can_finish() {
-    let test = cluster(3).system(consistent);
-    test.partition("n2", SECOND * 4..SECOND * 20)
-        .run(|world| async move {
-            let second = world.system(NodeId(2)).await;
-            let spec = ChildSpec::worker("job", |context: Context| async move {
-                context.register(SCOPE, "job").await?;
-                context.signal().await;
-                context.sleep(SECOND * 20).await;
-                context.register(SCOPE, "job").await
+fn holder_finishes_only_if_it_regains_all_its_names() {
+    for backend in [consistent, replicated] {
+        let test = cluster(3).system(backend);
+        test.partition("n2", SECOND * 4..SECOND * 26)
+            .run(|world| async move {
+                let (first, second) =
+                    (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
+                let (mut jobs, mut all) = (Vec::new(), Vec::new());
+                for (id, regained) in [("first", 0..1), ("second", 1..2), ("both", 0..2)] {
+                    let names = [0, 1].map(|it| format!("{id}{it}"));
+                    all.extend(names.clone());
+                    let spec = ChildSpec::worker(id, move |context: Context| {
+                        let (names, regained) = (names.clone(), regained.clone());
+                        async move {
+                            for name in &names {
+                                context.register(SCOPE, name.clone()).await?;
+                            }
+                            context.sleep(SECOND * 40).await;
+                            for name in &names[regained] {
+                                context.register(SCOPE, name.clone()).await?;
+                            }
+                            ActorResult::Ok(())
+                        }
+                    });
+                    let spec = spec.restart(Restart::Transient).trap_exit(true);
+                    jobs.push(second.supervisor()?.start_child(spec).await?.process);
+                }
+                world.sleep_until(SECOND * 23).await;
+                usurp(&first, &all).await?;
+                world.sleep_until(SECOND * 35).await;
+                first.supervisor()?.terminate_child("usurper").await?;
+                let exits = join_all(jobs.iter().map(|it| second.node().exited(*it))).await;
+                assert_matches!(
+                    &exits[..],
+                    [
+                        ExitReason::Error(_),
+                        ExitReason::Error(_),
+                        ExitReason::Normal
+                    ]
+                );
+                Ok(())
             });
-            let spec = spec.restart(Restart::Transient).trap_exit(true);
-            let job = second.supervisor()?.start_child(spec).await?.process;
-            assert_eq!(second.node().exited(job).await, ExitReason::Normal);
-            Ok(())
-        });
+    }
 }
 
 #[test]
