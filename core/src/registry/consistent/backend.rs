@@ -202,6 +202,11 @@ impl Backend for Consistent {
                     "the store's watch has stalled, so the names of other nodes may be stale";
                 (HealthStatus::Degraded, detail.to_owned())
             }
+            Ok(()) if state.requests.is_store_full => {
+                let detail =
+                    "the store was too full for the last change: delete keys or raise its quota";
+                (HealthStatus::Degraded, detail.to_owned())
+            }
             Ok(()) => {
                 let (waiting, removing) = (state.requests.len(), state.writer.dirty_len());
                 let detail = format!(

@@ -95,6 +95,8 @@ pub(super) struct Requests {
     started: BTreeMap<RequestId, Started>,
     /// The last number of a job or a group membership.
     last: u64,
+    /// Whether the store was too full for the last job that needed space.
+    pub(super) is_store_full: bool,
 }
 
 impl Requests {
@@ -154,6 +156,9 @@ impl State {
             return;
         };
         self.write_inherited();
+        if self.requests.queued.is_empty() {
+            return;
+        }
         // Jobs for one name start in order.
         let mut blocked = BTreeSet::new();
         let mut adding: usize = self
@@ -477,6 +482,14 @@ impl State {
         let Some(Started { job, plan, horizon }) = self.requests.started.remove(&id) else {
             return;
         };
+        let needs_space = matches!(
+            job,
+            Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), _)
+        );
+        if needs_space {
+            self.requests.is_store_full =
+                matches!(outcome, Outcome::Refused(store::TransactError::Full { .. }));
+        }
         let rejection = match outcome {
             Outcome::Committed => return self.confirm(job, plan),
             Outcome::Conflict => self.conflict(&job, &plan),

@@ -178,8 +178,7 @@ impl State {
             return;
         }
         let lease = self.writer.mirror.lease(store_key);
-        let is_own = lease.is_some() && lease == self.writer.lease();
-        let row = if is_own {
+        let row = if self.writer.is_leased(store_key) {
             None
         } else {
             self.stored::<Row>(store_key)

@@ -130,6 +130,13 @@ struct Request {
     staged: usize,
 }
 
+impl Request {
+    fn needs_space(&self) -> bool {
+        let is_put = |it: &Write| matches!(it.action, Action::Hold(_) | Action::Put(_));
+        self.writes.iter().any(is_put)
+    }
+}
+
 #[derive(Debug, Clone, Hash)]
 struct Session {
     lease: LeaseId,
@@ -375,7 +382,7 @@ impl Writer {
         out.push(Output::Done(request.id, outcome));
     }
 
-    fn is_leased(&self, key: &Key) -> bool {
+    pub(super) fn is_leased(&self, key: &Key) -> bool {
         self.lease().is_some() && self.mirror.lease(key) == self.lease()
     }
 }
@@ -514,8 +521,14 @@ impl Writer {
                 self.flight = Some(flight);
                 return;
             }
-            self.is_full |= matches!(error, TransactError::Full { .. });
-            for request in flight.requests {
+            let is_full = matches!(error, TransactError::Full { .. });
+            self.is_full |= is_full;
+            let mut refused = flight.requests;
+            // A full store may accept the deletions without the other requests.
+            if is_full && refused.iter().any(Request::needs_space) {
+                self.requeue(refused.extract_if(.., |it| !it.needs_space()).collect());
+            }
+            for request in refused {
                 self.finish(request, Outcome::Refused(error.clone()), out);
             }
         }
@@ -570,7 +583,11 @@ impl Writer {
         for request in failed {
             self.finish(request, Outcome::Conflict, out);
         }
-        for request in retried.into_iter().rev() {
+        self.requeue(retried);
+    }
+
+    fn requeue(&mut self, requests: Vec<Request>) {
+        for request in requests.into_iter().rev() {
             self.queue.push_front(request);
         }
     }

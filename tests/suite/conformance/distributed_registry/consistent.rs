@@ -282,3 +282,40 @@ fn deletion_of_a_value_that_has_not_arrived_lasts_with_every_backend() {
         });
     }
 }
+
+#[test]
+fn full_store_degrades_the_registry_and_accepts_a_deletion() {
+    let test = cluster(3).system(|it| consistent(it).configure(|it| it.quota_bytes = Some(20_000)));
+    test.run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        first.put_meta("old", "x".repeat(200)).await?;
+        let store = world.system(NodeId(1)).await.store()?.clone();
+        let mut key = 0;
+        while store.put(format!("{key}"), vec![0; 256]).await.is_ok() {
+            key += 1;
+        }
+        let (put, deleted) = join(
+            first.put_meta("new", "x".repeat(900)),
+            first.delete_meta("old"),
+        )
+        .await;
+        assert_matches!(put, Err(RegistryError::Unavailable { .. }));
+        deleted?;
+        assert_eq!(first.health().status, HealthStatus::Degraded);
+        first.put_meta("new", 1).await?;
+        assert_eq!(first.health().status, HealthStatus::Healthy);
+        Ok(())
+    });
+}
+
+#[test]
+fn large_batch_gets_a_longer_timeout() {
+    // The batch cannot complete within the default timeout.
+    held(&[1], &[2, 3], SECOND * 3..SECOND * 8).run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        world.sleep_until(SECOND * 3).await;
+        let row = Registration::new(GROUPS, "pool", idle(&first));
+        assert_eq!(first.register_all(vec![row; 4_097]).await?.len(), 4_097);
+        Ok(())
+    });
+}
