@@ -182,3 +182,38 @@ fn switch_replaces_the_values_of_an_earlier_use_at_the_limit() {
         Ok(())
     });
 }
+
+#[test]
+fn switch_that_fills_the_store_frees_it_again() {
+    let test = cluster(3).system(|it| with_store(it).configure(|it| it.quota_bytes = Some(20_000)));
+    test.run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        for field in 0..300 {
+            first.put_meta(format!("{field}"), "x".repeat(60)).await?;
+        }
+        let switched = first.switch_cluster(Consistent, SECOND * 10).await;
+        assert_matches!(switched, Err(SwitchError::Undone { .. }));
+        let system = world.system(NodeId(1)).await;
+        system.store()?.put("application", vec![0; 15_000]).await?;
+        assert!(first.meta("0").is_some());
+        Ok(())
+    });
+}
+
+#[test]
+fn invalid_record_is_reported() {
+    let test = cluster(3).system(|it| with_store(it).configure(|it| it.cluster = "shop".into()));
+    test.run(|world| async move {
+        registries(&world).await;
+        let key = "steadfast/registry-backend/shop/choice";
+        world
+            .system(NodeId(1))
+            .await
+            .store()?
+            .put(key, "text")
+            .await?;
+        world.sleep(SECOND * 2).await;
+        assert!(world.incidents().iter().any(|it| it.what.contains(key)));
+        Ok(())
+    });
+}

@@ -152,7 +152,10 @@ impl Agent {
     }
 
     async fn read(&self) -> Result<Arc<Records>, Label> {
-        let records = Arc::new(self.peers.read().await?);
+        let (entries, revision) = self.peers.fetch().await?;
+        // With an invalid record, the node can no longer follow its cluster.
+        let report = |why: &Label| self.registry.shared.report_split(Some(why.clone()));
+        let records = Arc::new(self.peers.decode(entries, revision).inspect_err(report)?);
         self.update(|known| known.records = records.clone());
         Ok(records)
     }

@@ -1,6 +1,6 @@
 //! One node's steps in a switch of the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,9 @@ use super::records::{ClusterBackend, Progress, Stage, Switch};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::backend::{Backend, BackendParts, Standby};
+use crate::registry::backend::{Answer, Backend, BackendParts, Standby};
 use crate::registry::consistent::encoded;
+use crate::registry::data::{RegistryError, Value};
 use crate::registry::facade::key_lock::LockRequest;
 use crate::registry::facade::shared::{ClosedGate, Shared};
 use crate::registry::facade::supervisors::start_next_driver;
@@ -96,6 +97,17 @@ fn standby(backend: &Arc<dyn Backend>) -> &dyn Standby {
 
 fn holders(backend: &dyn Backend) -> BTreeSet<ProcessId> {
     all_entries(backend).iter().map(|it| it.process).collect()
+}
+
+/// Waits for all writes, and returns the first error.
+async fn finish_all<T: Unpin>(
+    writes: Vec<Answer<Result<T, RegistryError>>>,
+) -> Result<(), RegistryError> {
+    let mut result = Ok(());
+    for write in writes {
+        result = result.and(write.await.map(drop));
+    }
+    result
 }
 
 impl Participant<'_> {
@@ -245,8 +257,13 @@ impl Participant<'_> {
                 .nodes
                 .values()
                 .all(|it| &*it.record.backend == self.old.kind());
-            if is_unused && self.switch.nodes.keys().next() == Some(&agent.node) {
-                self.copy_values().await?;
+            if is_unused
+                && self.switch.nodes.keys().next() == Some(&agent.node)
+                && let Err(error) = self.set_values(old.values()).await
+            {
+                // The copies may have filled the store. The next switch replaces any that remain.
+                drop(self.set_values(BTreeMap::new()).await);
+                return Err(error.into());
             }
         }
         let position = agent.until(|_| new.position()).await;
@@ -290,22 +307,16 @@ impl Participant<'_> {
     }
 
     /// Replaces the registry-wide values in the new backend, which may be left from an earlier use.
-    async fn copy_values(&self) -> Result<(), Failure> {
-        let (stale, mut values) = (standby(&self.new).values(), standby(&self.old).values());
+    async fn set_values(&self, values: BTreeMap<Label, Value>) -> Result<(), RegistryError> {
+        let stale = standby(&self.new).values();
         // The deletions make room for the new values.
         let deleted = stale.keys().filter(|it| !values.contains_key(*it));
-        for write in Vec::from_iter(deleted.map(|it| self.new.delete_meta(it))) {
-            write.await?;
-        }
-        values.retain(|field, value| stale.get(field) != Some(value));
-        for write in Vec::from_iter(
-            values
-                .into_iter()
-                .map(|(field, value)| self.new.put_meta(field, value)),
-        ) {
-            write.await?;
-        }
-        Ok(())
+        finish_all(deleted.map(|it| self.new.delete_meta(it)).collect()).await?;
+        // Equal values are written too, which fences the late writes of an undone switch.
+        let puts = values
+            .into_iter()
+            .map(|(field, value)| self.new.put_meta(field, value));
+        finish_all(puts.collect()).await
     }
 
     async fn commit(&mut self) {

@@ -11,7 +11,8 @@ use crate::registry::facade::switch::{SwitchError, all_entries};
 use crate::registry::facade::{Registry, StartRegistryError};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, timeout};
 use crate::store::{
-    Compare, Key, KeyRange, Operand, Operation, Relation, Reserve, Store, Transaction,
+    Compare, Entry, Key, KeyRange, Operand, Operation, Relation, Reserve, Revision, Store,
+    Transaction,
 };
 
 /// The TTL of a node's record.
@@ -64,12 +65,20 @@ impl Peers {
         }
     }
 
-    pub(super) async fn read(&self) -> Result<Records, Label> {
+    async fn read(&self) -> Result<Records, Label> {
+        let (entries, revision) = self.fetch().await?;
+        self.decode(entries, revision)
+    }
+
+    pub(super) async fn fetch(&self) -> Result<(Vec<Entry>, Revision), Label> {
         let store = self.store.within(REQUEST_LIMIT);
         let read = store
             .read_all(&self.range(), store.limits().read_len_max)
             .await;
-        let (entries, revision) = read.map_err(|it| it.to_string())?;
+        read.map_err(|it| it.to_string().into())
+    }
+
+    pub(super) fn decode(&self, entries: Vec<Entry>, revision: Revision) -> Result<Records, Label> {
         let mut records = Records {
             revision,
             ..Records::default()
@@ -150,13 +159,14 @@ impl Peers {
         {
             return Err("a switch of the backend is in progress".into());
         }
+        let config = match records.choice.backend {
+            Some(chosen) => self.config(chosen)?,
+            None => self.configured.clone(),
+        };
         if self.replicated.is_none() {
             self.reserve_id(node).await?;
         }
-        records
-            .choice
-            .backend
-            .map_or_else(|| Ok(self.configured.clone()), |it| self.config(it))
+        Ok(config)
     }
 
     /// Creates the node's record, which its agent then takes over.
