@@ -159,6 +159,13 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
+    /// Like [`acknowledged`](Self::acknowledged), for a child that bounds its own start. A pause of
+    /// the node then cannot fail the start.
+    pub(crate) const fn acknowledged_without_timeout(mut self) -> Self {
+        self.policy.acknowledgement = Acknowledgement::Within(None);
+        self
+    }
+
     /// Sets whether the child counts as a worker or a supervisor, for processes that spawn
     /// children of their own.
     ///

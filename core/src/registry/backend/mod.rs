@@ -24,7 +24,7 @@ mod traits;
 mod write_result;
 
 pub use super::data::EntryParts;
-pub(super) use outlet::{Notification, Outlet};
+pub(super) use outlet::{Exits, Notification, Outlet};
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 pub use spec::BackendSpec;
 pub(crate) use spec::DefaultStore;

@@ -31,7 +31,7 @@ impl Notification {
     }
 }
 
-type Exits = Vec<(ProcessId, ExitReason)>;
+pub(crate) type Exits = Vec<(ProcessId, ExitReason)>;
 
 enum Mode {
     Open,

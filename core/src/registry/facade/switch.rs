@@ -10,9 +10,9 @@ use super::supervisors::{self, SupervisionTree};
 use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
-use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
+use crate::process::{Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{
-    Backend, BackendParts, BackendSnapshot, BackendSpec, DefaultStore, NameConflict,
+    Backend, BackendParts, BackendSnapshot, BackendSpec, DefaultStore, Exits, NameConflict,
 };
 use crate::registry::config::BackendConfig;
 use crate::registry::data::{
@@ -223,8 +223,6 @@ struct Migration {
     /// Remote registrations that were dropped.
     lost: Vec<RegistryEntry>,
 }
-
-type Exits = Vec<(ProcessId, ExitReason)>;
 
 /// See [`Registry::switch_to`].
 pub(super) fn switch(

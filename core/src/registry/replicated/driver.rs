@@ -24,10 +24,6 @@ use crate::runtime::{
 };
 use crate::sync::yield_now;
 
-/// Startup timeout of the driver. The driver bounds its own wait, and a pause of the node during
-/// that wait must not fail the start.
-pub(super) const START_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// The message size needed for the largest registration. Encoded metadata takes up to twice
 /// its weight.
 const MESSAGE_LEN_MIN: usize = 2 * Metadata::WEIGHT_MAX + 2 * Key::LEN_MAX + 2 * PACKET_LEN;

@@ -226,7 +226,7 @@ impl Replicated {
         ChildSpec::worker(id, body)
             .trap_exit(true)
             .system(true)
-            .acknowledged(driver::START_TIMEOUT)
+            .acknowledged_without_timeout()
     }
 
     /// Returns a spec of this backend, for
