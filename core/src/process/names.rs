@@ -119,7 +119,7 @@ impl Node {
     pub(crate) fn record_name_refusal(&self, error: String) {
         if let Some(process) = self.current_process() {
             self.with_names(process, |names| {
-                names.get_or_insert_default().refusal = Some(error)
+                names.get_or_insert_default().refusal = Some(error);
             });
         }
     }
