@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use serde::Deserialize;
-use steadfast_sim::trace::Capture;
-use steadfast_sim::{Outcome, Plan, run_plan};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -22,7 +20,27 @@ struct Seeds {
 struct Regression {
     scenario: String,
     plan: PathBuf,
+    kind: Kind,
     found: String,
+}
+
+/// The location of a bug; see `seeds.toml`.
+#[derive(Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+enum Kind {
+    Library,
+    LibraryUnasserted,
+    Checker,
+    Scenario,
+    Simulator,
+    Fixture,
+}
+
+/// The reachability assertions that a capsule or plan requires.
+#[derive(Deserialize)]
+struct Required {
+    #[serde(default)]
+    reaches: Vec<String>,
 }
 
 /// The entries of `seeds.toml`.
@@ -40,22 +58,16 @@ fn assert_passes(path: &str) {
     let regression = REGRESSIONS.iter().find(|it| it.plan == Path::new(path));
     let regression = regression.unwrap_or_else(|| panic!("add {path} to tests/seeds.toml"));
     let text = fs::read_to_string(in_package(path)).expect("the plan is there");
-    let plan: Plan = serde_json::from_str(&text).expect("the plan can be read");
-    assert_eq!(plan.scenario, *regression.scenario);
-    plan.validate().expect("the plan can be run");
+    let required: Required = serde_json::from_str(&text).expect("the plan can be read");
+    assert!(
+        regression.kind != Kind::Library || !required.reaches.is_empty(),
+        "add `reaches` to {path}, with an assertion at the fix of this bug: {}",
+        regression.found
+    );
     let mut catalogue = steadfast_scenarios::catalogue().into_iter();
     let scenario = catalogue.find(|scenario| scenario.name() == regression.scenario);
     let scenario = scenario.expect("the scenario is in the catalogue");
-    // Every run needs a fresh thread.
-    #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
-    let run = std::thread::spawn(move || run_plan(&*scenario, &plan, Capture::Nothing));
-    let report = run.join().expect("a run does not panic").report;
-    assert_eq!(
-        report.outcome,
-        Outcome::Passed,
-        "{path}: {}",
-        regression.found
-    );
+    steadfast_sim::replay(&*scenario, &text);
 }
 
 include!(concat!(env!("OUT_DIR"), "/regressions.rs"));
@@ -72,4 +84,12 @@ fn every_entry_has_its_own_test() {
         assert!(plans.insert(plan), "{name} is listed twice");
     }
     assert!(!plans.is_empty());
+}
+
+#[test]
+fn no_library_bug_is_added_without_an_assertion() {
+    let unasserted = REGRESSIONS
+        .iter()
+        .filter(|it| it.kind == Kind::LibraryUnasserted);
+    assert_eq!(unasserted.count(), 13, "this number may only decrease");
 }

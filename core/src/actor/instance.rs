@@ -328,8 +328,11 @@ impl<A: ClusterActor> Instance<A> {
                 }
                 Input::CheckIdleness => {
                     idle_checks = 3.min(idle_checks + 1);
-                    let is_awaited =
-                        runtime.now() < awaited_until || self.runner.context.has_timers();
+                    let is_new = runtime.now() < awaited_until;
+                    if idle_checks == 3 && is_new {
+                        runtime.reached("steadfast.actor.first_message_is_awaited");
+                    }
+                    let is_awaited = is_new || self.runner.context.has_timers();
                     if idle_checks == 3 && !is_awaited {
                         idle_checks = 0;
                         Box::pin(self.passivate()).await;
@@ -470,6 +473,12 @@ impl<A: ClusterActor> Instance<A> {
         if self.save_if_changed(Urgency::Optional).await.is_ok() {
             let elapsed = self.runner.context.runtime().now().since(started_at);
             self.runner.intake.exclude(elapsed);
+            if !elapsed.is_zero() {
+                self.runner
+                    .context
+                    .runtime()
+                    .reached("steadfast.actor.late_instance_saves");
+            }
         }
     }
 

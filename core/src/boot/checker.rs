@@ -62,6 +62,11 @@ async fn observe(
             Ok(Ok(None)) | Err(_) => {
                 let reason = format!("check timed out after {:?}", check.limit);
                 let has_started = has_started.load(Ordering::Acquire);
+                if !has_started {
+                    context
+                        .runtime()
+                        .reached("steadfast.boot.unstarted_check_is_ignored");
+                }
                 return has_started.then(|| Observation::Failed(reason.into()));
             }
         },

@@ -220,6 +220,9 @@ impl Driver {
             return Ok(());
         };
         if protocol.compensate_pause(now) {
+            self.hub
+                .runtime
+                .reached("steadfast.membership.pause_is_compensated");
             self.hub.count(|counts| counts.stood_still += 1);
         }
         let mut effects = Effects::default();
@@ -386,6 +389,10 @@ impl Driver {
             let members_max = self.hub.config.members_max;
             let error = MembershipError::TooManyMembers { peer, members_max };
             self.report(error, Severity::Error);
+        } else {
+            self.hub
+                .runtime
+                .reached("steadfast.membership.rejection_is_repeated");
         }
     }
 
@@ -499,6 +506,9 @@ impl Driver {
         if let (Sent::Accepted, Some(unanswered)) = (sent, &mut self.unanswered) {
             *unanswered = unanswered.saturating_add(1);
             if *unanswered == UNANSWERED {
+                self.hub
+                    .runtime
+                    .reached("steadfast.membership.no_peer_responds");
                 let own = self.hub.own();
                 self.context
                     .node()

@@ -273,6 +273,10 @@ impl Hub {
                 return Err(JoinError::TooManyPending);
             }
             join.insert(node);
+            if state.leave != Leave::Idle {
+                self.runtime
+                    .reached("steadfast.membership.join_awaits_a_leave");
+            }
             state.driver.take()
         };
         if let Some(driver) = driver {

@@ -328,6 +328,9 @@ impl Node {
                 return;
             }
             wait = stop.extension(self.runtime().now(), limit);
+            if wait.is_some() {
+                self.runtime().reached("steadfast.process.stop_is_extended");
+            }
         }
         let remaining = self.table().leaves(root).take(LISTED_MAX).collect();
         stop.record_timeout(self.path(root).map(|path| Overdue {

@@ -267,6 +267,12 @@ impl Observer for AnyRuntime {
 }
 
 impl AnyRuntime {
+    /// Records that a run has reached the fix of a bug, so that its stored plan can require that.
+    /// The assertion is never evaluated as false, because a sweep need not reach so rare a case.
+    pub(crate) fn reached(&self, name: &'static str) {
+        self.0.sometimes(name, true);
+    }
+
     /// Returns a threshold, or 1 if the fault point `name` fires.
     pub(crate) fn threshold(&self, name: &'static str, usual: usize) -> usize {
         self.tuned(name, usual, 1)

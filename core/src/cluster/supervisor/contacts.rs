@@ -47,3 +47,21 @@ impl Contacts {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_that_end_one_check_apart_are_published_together() {
+        let mut contacts = Contacts::default();
+        let mut unreachable = BTreeSet::new();
+        for check in 0..10_u32 {
+            let now = Timestamp::ZERO + CHECK_INTERVAL * check;
+            let links = [(NodeId(2), check < 1), (NodeId(3), check < 2)];
+            contacts.check(now, UNREACHABLE_MIN, links.into_iter(), &mut unreachable);
+            assert_ne!(unreachable.len(), 1, "check {check}");
+        }
+        assert_eq!(unreachable.len(), 2);
+    }
+}

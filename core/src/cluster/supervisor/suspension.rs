@@ -109,9 +109,11 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
     };
     let limit = if has_others() { PROBE_LIMIT } else { BRIEF };
     // A node that was removed is no voter, although its replica may not show that.
-    let is_last = (may_have_hosts || has_others())
-        && !directory.view.lock().is_cut_off
-        && voter.depart(limit).await;
+    let is_cut_off = directory.view.lock().is_cut_off;
+    if is_cut_off {
+        runtime.reached("steadfast.cluster.cut_off_node_does_not_suspend");
+    }
+    let is_last = (may_have_hosts || has_others()) && !is_cut_off && voter.depart(limit).await;
     runtime.sometimes("steadfast.cluster.stop_ends_the_quorum", is_last);
     if !is_last {
         return;
@@ -123,6 +125,7 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
     let mut lost = match suspend(directory, voter, if has_others() { TTL } else { BRIEF }).await {
         Ok(Waited { marked, has_quorum }) => {
             if has_quorum {
+                runtime.reached("steadfast.cluster.quorum_returns_during_a_stop");
                 // The hosts that are still alive report their own losses from now on.
                 let alive = other_hosts(directory);
                 others.retain(|host| !alive.contains(host));
@@ -215,6 +218,7 @@ async fn suspend(
             seen = revision;
             advanced_at = runtime.now();
         } else if runtime.now() >= advanced_at + OUTAGE_MAX {
+            runtime.reached("steadfast.cluster.stalled_suspension_ends");
             return Err(SuspensionError::Stalled(OUTAGE_MAX));
         }
         // Only a write that reaches the view shows that this node will see the hosts leave: one of

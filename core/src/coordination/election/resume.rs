@@ -83,6 +83,7 @@ impl Resume<'_> {
         // takes over.
         while session.withdrawals().is_pending(session.id(), key) {
             let runtime = session.runtime();
+            runtime.reached("steadfast.coordination.resume_awaits_a_removal");
             let interval = runtime.interval("coordination.resume.poll", REMOVAL_POLL_INTERVAL);
             runtime.sleep(interval).await;
         }
@@ -96,7 +97,14 @@ impl Resume<'_> {
                 .then([Operation::put_leased(key, &value, session.id())])
                 .otherwise(reads);
             let error = match session.store().transact(put).await {
-                Ok(done) if done.succeeded => return Ok(Some(done.revision)),
+                Ok(done) if done.succeeded => {
+                    if written > term.0 {
+                        session
+                            .runtime()
+                            .reached("steadfast.coordination.proclaimed_term_is_resumed");
+                    }
+                    return Ok(Some(done.revision));
+                }
                 Ok(done) => match self.diagnose(&done) {
                     Mismatch::LeadershipGone => return Ok(None),
                     Mismatch::Modified(revision) => {

@@ -138,6 +138,10 @@ impl Grant {
                 let session = &self.session;
                 let resource = self.hold.resource();
                 session.emit_all(resource.revocation_requested(session.id(), self.token()));
+            } else {
+                self.session
+                    .runtime()
+                    .reached("steadfast.coordination.ended_hold_is_revoked");
             }
         })
     }
@@ -261,6 +265,11 @@ impl Grant {
                 Ok(response) => response,
                 Err(end) => return Ok(UpdateOutcome::SessionEnded(end)),
             };
+            if in_doubt {
+                self.session
+                    .runtime()
+                    .reached("steadfast.coordination.update_may_arrive_late");
+            }
             if done.succeeded {
                 self.written.fetch_max(done.revision.0, Ordering::AcqRel);
                 return Ok(UpdateOutcome::Done);
@@ -321,7 +330,14 @@ impl Grant {
                 Ok(Ok((done, retry.in_doubt)))
             }
             Ok(Ok(Err(error))) => Err(error),
-            Ok(Err(_)) => Err(retry.into_timeout_error(limit)),
+            Ok(Err(_)) => {
+                if rest < limit {
+                    session
+                        .runtime()
+                        .reached("steadfast.coordination.repeated_update_times_out");
+                }
+                Err(retry.into_timeout_error(limit))
+            }
         }
     }
 

@@ -235,7 +235,11 @@ impl Host for NodeHost {
     fn announce(&self, event: RegistryEvent) {
         // The last handle may be dropped after the node has stopped. Closing the scopes
         // then must not emit events for that node.
-        if !self.node.has_stopped() {
+        if self.node.has_stopped() {
+            self.node
+                .runtime()
+                .reached("steadfast.registry.late_event_is_dropped");
+        } else {
             self.node.emit(&Event::Registry(event));
         }
     }

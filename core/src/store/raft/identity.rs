@@ -210,6 +210,7 @@ impl Identity {
         let _writer = self.inner.writer.acquire().await;
         let current = self.get();
         if *self.inner.durable.lock() == Some(current) {
+            self.storage.reached("steadfast.store.repair_skips_a_sync");
             return Ok(());
         }
         self.write(current).await

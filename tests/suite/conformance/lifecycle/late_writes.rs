@@ -1,4 +1,4 @@
-//! Writes of a host that time out, and take effect later.
+//! Writes that time out, take effect late or conflict.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -8,20 +8,24 @@ use std::time::Duration;
 
 use steadfast::cluster::{Child, ChildType};
 use steadfast::process::ExitReason;
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{
     Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
     LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
     Transacted, Transaction, Unknown, Watch, WatchError, WatchFrom, WatchSource,
 };
 use steadfast::{Context, System};
-use steadfast_sim::{TestError, World};
+use steadfast_sim::{SimRuntime, TestError, World};
 
 use super::{bare_node, nodes};
+use crate::conformance::actors::{Account, Request, hooks};
 use crate::conformance::cluster_moves::{LIMIT, TENTH, shared};
 use crate::conformance::harness::{SECOND, SharedLog};
 
 const JOBS: &str = "jobs";
+const STATE: &str = "steadfast-actors/accounts/a";
+/// Longer than the time for which a checkpoint is retried.
+const CONFLICT_DELAY: Duration = Duration::from_secs(11);
 
 /// The faults of a [`SlowClient`].
 #[derive(Default)]
@@ -32,6 +36,8 @@ struct Faults {
     /// Whether watches deliver nothing, and add their wakers to `stalled`.
     stalls_watches: AtomicBool,
     stalled: SharedLog<Waker>,
+    /// Whether the response to the next conflict is delayed, while [`STATE`] is written again.
+    repeats_conflict: AtomicBool,
 }
 
 /// A client of another store. Unlike the simulator's `StoreErrors`, it lets the test choose when a
@@ -63,7 +69,13 @@ impl Engine for SlowClient {
                 faults.delayed.write(transaction);
                 return Err(Unknown::TimedOut { limit }.into());
             }
-            self.0.transact(transaction).await
+            let done = self.0.transact(transaction).await?;
+            if !done.succeeded && faults.repeats_conflict.swap(false, Relaxed) {
+                rewrite_state(&self.0).await;
+                let runtime = SimRuntime::current().unwrap();
+                runtime.sleep(CONFLICT_DELAY).await;
+            }
+            Ok(done)
         })
     }
 
@@ -204,6 +216,38 @@ fn release_that_times_out_and_arrives_late_does_not_cause_two_instances() {
         faults.stalled.take().into_iter().for_each(Waker::wake);
         assert!(first.stop().await);
         assert!(second.stop().await);
+        Ok(())
+    });
+}
+
+/// Changes the revision of [`STATE`], as a cancelled checkpoint does.
+async fn rewrite_state(store: &Store) {
+    let entry = store.get(STATE).await.unwrap().unwrap();
+    store.put(STATE, entry.value).await.unwrap();
+}
+
+#[test]
+fn second_conflict_of_a_checkpoint_is_retried_after_its_deadline() {
+    nodes("repeated_conflict", 2).run(async |world| {
+        let server = bare_node(&world, 2).await;
+        let store = LocalStore::start(&server, "store", LocalOptions::default())?;
+        let slow = Store::new(Arc::new(SlowClient(store.clone())));
+        let builder = System::builder().id(1).store_from(move |_| slow.clone());
+        let node = bare_node(&world, 1).await;
+        let system = builder.actors::<Account>().start_on(&node).await?;
+        let account = system.actor::<Account>("a")?;
+        account.call(Request::Deposit(1)).await?;
+        world.sleep(SECOND).await;
+        let before = store.get(STATE).await?.unwrap().value;
+
+        let faults = world.shared_state::<Faults>();
+        rewrite_state(&store).await;
+        faults.repeats_conflict.store(true, Relaxed);
+        account.send(Request::Deposit(2)).await?;
+        world.sleep(CONFLICT_DELAY + SECOND).await;
+        assert!(!faults.repeats_conflict.load(Relaxed));
+        assert_ne!(store.get(STATE).await?.unwrap().value, before);
+        assert_eq!(hooks(&world), ["New 0"]);
         Ok(())
     });
 }

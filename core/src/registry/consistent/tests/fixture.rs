@@ -32,7 +32,17 @@ pub(super) struct Fixture {
 
 /// Runs a test on a registry backed by the store.
 pub(super) fn run<F: Future<Output = ()>>(config: &ConsistentConfig, body: impl Fn(Fixture) -> F) {
+    run_with_client(config, |store| store, body);
+}
+
+/// As [`run`], with the registry's handle of the store replaced by the result of `client`.
+pub(super) fn run_with_client<F: Future<Output = ()>>(
+    config: &ConsistentConfig,
+    client: fn(Store) -> Store,
+    body: impl Fn(Fixture) -> F,
+) {
     run_on(body, &async |node, store| {
+        let store = client(store);
         let config = config.clone().ttl(TTL);
         let mut created = None;
         let registry = Registry::with_backend(node, "names", |host| {

@@ -1,5 +1,6 @@
 //! Tests of the consistent backend on one node and its store.
 
+mod compaction;
 mod failed_switch;
 mod fixture;
 mod search;

@@ -315,3 +315,32 @@ fn unresponsive_member_does_not_starve_pulls_from_others() {
     network.rounds(10);
     assert_eq!(network.holder(2, "k"), Some(process));
 }
+
+#[test]
+fn member_that_sends_but_does_not_receive_does_not_starve_pulls_from_others() {
+    let config = ReplicatedConfig {
+        pulls_max: 1,
+        ..ReplicatedConfig::default()
+    };
+    let mut network = Network::unconnected(3, config);
+    let process = network.claim(2, "k");
+    network.push(2);
+    for node in [1, 2] {
+        network.report_up(3, node);
+        network.report_up(node, 3);
+    }
+    for _ in 0..10 {
+        network.pass(Duration::from_millis(500));
+        for node in 1..=3 {
+            network.tick(node);
+        }
+        while let Some(message) = network.in_flight.first() {
+            if message.to == 1 {
+                network.in_flight.remove(0);
+            } else {
+                network.deliver(0);
+            }
+        }
+    }
+    assert_eq!(network.holder(3, "k"), Some(process));
+}

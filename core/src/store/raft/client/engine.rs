@@ -246,7 +246,13 @@ impl RaftEngine {
                 None => Err(RpcError::NotLeader(None)),
             };
             match response.and_then(&extract) {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    if unknown {
+                        self.runtime
+                            .reached("steadfast.store.unanswered_request_is_retried");
+                    }
+                    return Ok(response);
+                }
                 Err(RpcError::NotLeader(leader)) => {
                     hint = leader;
                     let other = leader.filter(|leader| Some(*leader) != target);

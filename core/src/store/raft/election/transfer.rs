@@ -189,9 +189,20 @@ async fn pause_writes(
         match wait_until(replica, to.0, resume_at, has_caught_up).await {
             Some(TransferState::Ready) => return Ok(Some(transfer)),
             // This node was deposed, possibly long ago, and the target may have failed since.
-            Some(TransferState::Done) => return Err(not_leader(replica, Some(to.0))),
+            Some(TransferState::Done) => {
+                replica
+                    .runtime()
+                    .reached("steadfast.store.deposed_transfer_fails");
+                return Err(not_leader(replica, Some(to.0)));
+            }
             Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
-            Some(TransferState::CatchingUp(_) | TransferState::Silent) | None => {}
+            Some(TransferState::CatchingUp(_) | TransferState::Silent) | None => {
+                if resume_at < deadline {
+                    replica
+                        .runtime()
+                        .reached("steadfast.store.transfer_resumes_writes");
+                }
+            }
         }
         awaited = replica.raft.metrics().borrow().last_log_index.unwrap_or(0);
         pause = pause.saturating_mul(2);

@@ -137,6 +137,8 @@ async fn resume(
         );
     } else if data.affiliation.is_some() {
         identity.sync().await?;
+        node.runtime()
+            .reached("steadfast.store.recovered_cluster_id_is_synced");
     }
     for file in std::mem::take(&mut data.log.damaged) {
         report(

@@ -99,8 +99,13 @@ async fn compact(replica: &Replica, policy: Policy, writer: &SharedLog) -> Optio
             let elections = replica.runtime().tuned("store.log.hold", HOLD_ELECTIONS, 5);
             let since = now - replica.timeouts.election * elections;
             // A former leader's record of its followers no longer advances.
-            let is_needed = replica.leader() == Some(replica.id())
-                && index > replica.peers.followers.purge_limit(since);
+            let is_lacked = index > replica.peers.followers.purge_limit(since);
+            let is_needed = is_lacked && replica.leader() == Some(replica.id());
+            if is_lacked && !is_needed {
+                replica
+                    .runtime()
+                    .reached("steadfast.store.former_leader_purges");
+            }
             if !is_needed || log.weight_since(0) > policy.held_max(state) {
                 purge = None;
                 replica.raft.trigger().purge_log(index).await.ok()?;

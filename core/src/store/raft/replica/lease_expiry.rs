@@ -110,6 +110,9 @@ pub(crate) async fn run(replica: Arc<Replica>, delay: Duration) -> ExitReason {
                         queued: Vec::new(),
                     });
                 } else {
+                    replica
+                        .runtime()
+                        .reached("steadfast.store.lease_clock_start_is_delayed");
                     // The request itself changed the metrics. Without a delay, this would
                     // be a busy loop for as long as no node responds.
                     replica.runtime().sleep(delay).await;

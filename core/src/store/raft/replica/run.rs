@@ -197,6 +197,8 @@ impl Replica {
                 return Some(written);
             }
             if self.log.vote() != vote || !self.is_leader() {
+                self.runtime()
+                    .reached("steadfast.store.deposed_commit_is_abandoned");
                 return None;
             }
             // Followers do not respond while they write. On slow disks, the entries of retries

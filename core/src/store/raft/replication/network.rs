@@ -204,7 +204,13 @@ impl Peers {
         self.followers
             .record_probe(vote, target.0, last.index, response.as_ref());
         // After any other result, the append itself shows what is wrong.
-        matches!(response, Some(AppendEntriesResponse::Success))
+        let has_entries = matches!(response, Some(AppendEntriesResponse::Success));
+        if has_entries {
+            self.node
+                .runtime()
+                .reached("steadfast.store.inherited_entries_are_skipped");
+        }
+        has_entries
     }
 
     /// Sends a large append, unless the receiver of its result is dropped.

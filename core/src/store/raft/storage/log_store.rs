@@ -62,6 +62,11 @@ impl LogStore {
     /// Its write numbers continue theirs. A crash can bring back a removed segment, and higher
     /// numbers in that one would hide the loss of a newer segment from the mark.
     pub(crate) fn blank(context: LogContext, segments: Segments) -> Self {
+        if segments.recovered_writes > 0 {
+            context
+                .runtime
+                .reached("steadfast.store.write_numbers_continue");
+        }
         let content = LogContent {
             writes: segments.recovered_writes,
             ..LogContent::default()
@@ -220,7 +225,11 @@ impl LogStore {
     /// full disk could tear both, which recovery cannot distinguish from damage.
     pub(crate) async fn vote(&mut self, vote: Vote) -> Result<(), StorageError> {
         self.buffer(Record::Vote(vote));
-        let writes = self.write_unmarked().await?;
+        let writes = self.write_unmarked().await.inspect_err(|_| {
+            self.context
+                .runtime
+                .reached("steadfast.store.failed_vote_is_not_marked");
+        })?;
         self.context.marks.advance(writes);
         let marked = self.context.marks.voted(vote).await;
         self.track_outcome(marked)?;
