@@ -8,6 +8,7 @@
 //! files and sockets through which `steadfast-host` serves system calls are hidden on their types.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,11 +16,17 @@ use crate::fault::{Fault, Swarm, Target};
 use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
-use crate::{BoxFuture, CapsuleFolder, NodeId, Scenario, SimRuntime, Test, World};
+use crate::{
+    BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Scenario, SimRuntime, Test, World,
+};
 
 // For `assert_trace_snapshot!`, whose callers need not depend on insta.
 
 pub use insta;
+
+// The result of a hidden method of `Scenario`.
+
+pub use crate::plan::Premises;
 
 // For `steadfast-tokio`, which runs tokio's tasks and timers on a simulated node.
 
@@ -71,6 +78,8 @@ pub use crate::diagnose::explain::{Divergence, parting, story_between};
 pub use crate::diagnose::report::description::describe_key;
 #[cfg(not(steadfast_minimal))]
 pub use crate::run::real;
+pub use crate::search::capsule::StoredRun;
+pub use crate::search::kept::{Replayed, replay_stored};
 pub use crate::search::{AnnotatedRun, CurvePoint, chance_after, curve, guided, steepest};
 
 pub fn into_program_scenario(test: Test) -> Arc<dyn Scenario> {
@@ -83,6 +92,14 @@ pub const fn aimed_at_rare_calls(swarm: Swarm) -> Swarm {
 
 pub fn with_stem(folder: CapsuleFolder, stem: fn(&str) -> &str) -> CapsuleFolder {
     folder.with_stem(stem)
+}
+
+pub fn write_with_hosts(
+    folder: &CapsuleFolder,
+    capsule: &Capsule,
+    scenario: &dyn Scenario,
+) -> Result<PathBuf, CapsuleWriteError> {
+    folder.write_with_hosts(capsule, scenario)
 }
 
 pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, bool)> + use<> {

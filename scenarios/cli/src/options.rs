@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use steadfast_sim::shrink::ShrinkLimits;
 use steadfast_sim::sweep::{Sweep, Watchdog};
 
 /// The output format of a command.
@@ -85,6 +86,13 @@ pub(crate) fn parse_jobs(text: &str) -> Result<usize, String> {
             Sweep::WORKERS_MAX
         )),
     }
+}
+
+/// Returns the default limits of shrinking, or else the given time limit.
+pub(crate) fn shrink_limits(time: Option<Duration>) -> ShrinkLimits {
+    time.map_or_else(ShrinkLimits::default, |time| {
+        ShrinkLimits::default().time(time)
+    })
 }
 
 #[cfg(test)]

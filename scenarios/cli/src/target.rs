@@ -6,11 +6,11 @@ use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_sim::__private::AnnotatedRun;
+use steadfast_sim::__private::{AnnotatedRun, StoredRun};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
-use steadfast_sim::{Capsule, CapsuleError, Plan, Run, RunReport, Scenario, SimulationModel};
+use steadfast_sim::{Capsule, CapsuleError, Run, RunReport, Scenario, SimulationModel};
 
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
@@ -28,17 +28,12 @@ pub(crate) enum Target {
         scenario: Arc<dyn Scenario>,
         seed: u64,
     },
-    /// A capsule.
-    Capsule {
+    /// A capsule or a plan.
+    Stored {
         scenario: Arc<dyn Scenario>,
-        capsule: Box<Capsule>,
-        /// Whether this build wrote the capsule, in which case the digest must match.
+        stored: Box<StoredRun>,
+        /// Whether this build wrote it as a capsule, in which case the digest must match.
         is_same_build: bool,
-    },
-    /// A plan without a capsule.
-    Plan {
-        scenario: Arc<dyn Scenario>,
-        plan: Box<Plan>,
     },
     /// A trace file, which is read instead of run.
     TraceFile,
@@ -47,9 +42,13 @@ pub(crate) enum Target {
 impl Target {
     /// Returns the model to run under: a capsule's own, or else the latest.
     pub(crate) fn model(&self) -> SimulationModel {
+        self.stored().map(StoredRun::model).unwrap_or_default()
+    }
+
+    pub(crate) fn stored(&self) -> Option<&StoredRun> {
         match self {
-            Self::Capsule { capsule, .. } => capsule.model(),
-            Self::Seed { .. } | Self::Plan { .. } | Self::TraceFile => SimulationModel::default(),
+            Self::Stored { stored, .. } => Some(stored),
+            Self::Seed { .. } | Self::TraceFile => None,
         }
     }
 
@@ -57,10 +56,9 @@ impl Target {
     pub(crate) fn source(&self) -> Option<(&dyn Scenario, Source<'_>)> {
         match self {
             Self::Seed { scenario, seed } => Some((&**scenario, Source::Seed(*seed))),
-            Self::Capsule {
-                scenario, capsule, ..
-            } => Some((&**scenario, Source::Plan(&capsule.plan))),
-            Self::Plan { scenario, plan } => Some((&**scenario, Source::Plan(plan))),
+            Self::Stored {
+                scenario, stored, ..
+            } => Some((&**scenario, Source::Plan(&stored.plan))),
             Self::TraceFile => None,
         }
     }
@@ -115,36 +113,32 @@ impl Target {
             ));
         }
         let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
-        let find = |plan: &Plan, input: String| {
-            let entry = catalogue.find(&plan.scenario, &input);
-            entry.map(|entry| entry.scenario.clone())
+        let (input, is_same_build) = match Capsule::read_bare_plan(path).map_err(unusable)? {
+            Some(_) => (format!("plan {name}: scenario"), false),
+            None => (
+                format!("capsule {name}: plan.scenario"),
+                !any_build && is_of_this_build(path)?,
+            ),
         };
-        if let Some(plan) = Capsule::read_bare_plan(path).map_err(unusable)? {
-            return Ok(Self::Plan {
-                scenario: find(&plan, format!("plan {name}: scenario"))?,
-                plan: Box::new(plan),
-            });
-        }
-        let (capsule, is_same_build) = read_capsule(path, any_build)?;
-        // The programs of a test file are not part of the build, and change with every fix.
-        let is_same_build = is_same_build && !is_test_file(&capsule.plan.scenario);
-        Ok(Self::Capsule {
-            scenario: find(&capsule.plan, format!("capsule {name}: plan.scenario"))?,
-            capsule: Box::new(capsule),
-            is_same_build,
+        let stored = StoredRun::read(path).map_err(unusable)?;
+        let scenario = catalogue
+            .find(&stored.plan.scenario, &input)?
+            .scenario
+            .clone();
+        Ok(Self::Stored {
+            // The programs of a test file are not part of the build, and change with every fix.
+            is_same_build: is_same_build && !is_test_file(&stored.plan.scenario),
+            stored: Box::new(stored.for_hosts_of(&*scenario)),
+            scenario,
         })
     }
 }
 
-/// Reads a capsule and returns whether this build wrote it. Prints a note if another build
-/// did, unless `any_build` is set.
-fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), CommandError> {
+/// Returns whether this build wrote a capsule. Prints a note if another build did.
+fn is_of_this_build(path: &Path) -> Result<bool, CommandError> {
     let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
-    if any_build {
-        return Ok((Capsule::read(path, None).map_err(unusable)?, false));
-    }
     let mismatch = match Capsule::read(path, Some(&current_build()?)) {
-        Ok(capsule) => return Ok((capsule, true)),
+        Ok(_) => return Ok(true),
         Err(error @ CapsuleError::OtherBuild { .. }) => error,
         Err(error) => return Err(unusable(error)),
     };
@@ -159,7 +153,7 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
          outcome (recorded: {}).",
         capsule.outcome
     ));
-    Ok((capsule, false))
+    Ok(false)
 }
 
 /// Returns the first bytes of a file's decoded text.

@@ -70,8 +70,10 @@ pub enum SimulationModel {
     V2,
     /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`. An idle tokio runtime
     /// without timers is rarely polled.
-    #[default]
     V3,
+    /// Each fault point counts its own visits, and the digest omits source locations.
+    #[default]
+    V4,
 }
 
 /// One step of a scenario's workload. The scenario defines the meaning of the action.

@@ -7,13 +7,16 @@
 //! | `fault` | faults, their targets and triggers, and random fault generation |
 //! | `event` | the events that a run can record and that a trigger can wait for |
 //! | `definition` | [`Plan`] and its validation |
+//! | `premises` | the parts of a plan that a test specifies |
 
 mod definition;
 pub(crate) mod event;
 pub mod fault;
 mod key;
+mod premises;
 mod topology;
 
 pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel};
 pub use key::Key;
+pub use premises::Premises;
 pub use topology::Topology;

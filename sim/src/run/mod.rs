@@ -51,5 +51,5 @@ pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;
 pub use watchdog::{Keep, Source, Watchdog, run_isolated};
-pub(crate) use watchdog::{run_annotated, run_reseeded, run_watched};
+pub(crate) use watchdog::{run_annotated, run_reaching, run_reseeded, run_watched};
 pub use world::World;

@@ -1,7 +1,9 @@
 //! The `Scenario` trait and a builder that implements it from closures.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::future::{Future, ready};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use steadfast::process::Node;
 use super::runtime::SimRuntime;
 use super::world::World;
 use crate::check::{Checker, standard};
-use crate::plan::Plan;
+use crate::plan::{Plan, Premises};
 
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -76,6 +78,18 @@ pub trait Scenario: Send + Sync + 'static {
     #[doc(hidden)]
     fn take_hints(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Removes and returns the installed files that the runs so far have read.
+    #[doc(hidden)]
+    fn take_read_files(&self) -> BTreeSet<PathBuf> {
+        BTreeSet::new()
+    }
+
+    /// Returns the premises of a test. Any other scenario must pass every valid plan.
+    #[doc(hidden)]
+    fn premises(&self, _seed: u64) -> Option<Premises> {
+        None
     }
 
     /// Returns whether the run continues after a task panic that no other task can observe.
@@ -168,6 +182,8 @@ pub(crate) struct ClosureScenario {
     ends_with_drive: bool,
     controls_faults: bool,
     take_hints: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    take_read_files: Box<dyn Fn() -> BTreeSet<PathBuf> + Send + Sync>,
+    premises: Option<Box<dyn Fn(u64) -> Premises + Send + Sync>>,
     ignores_lost_panics: bool,
     start_date: Option<Duration>,
     nodes_min: u32,
@@ -193,6 +209,8 @@ impl ScenarioBuilder {
             ends_with_drive: false,
             controls_faults: false,
             take_hints: Box::new(Vec::new),
+            take_read_files: Box::new(BTreeSet::new),
+            premises: None,
             ignores_lost_panics: false,
             start_date: None,
             nodes_min: 1,
@@ -252,6 +270,22 @@ impl ScenarioBuilder {
 
     pub(crate) fn hints(mut self, take: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Self {
         self.0.take_hints = Box::new(take);
+        self
+    }
+
+    pub(crate) fn read_files(
+        mut self,
+        take: impl Fn() -> BTreeSet<PathBuf> + Send + Sync + 'static,
+    ) -> Self {
+        self.0.take_read_files = Box::new(take);
+        self
+    }
+
+    pub(crate) fn premises(
+        mut self,
+        of_seed: impl Fn(u64) -> Premises + Send + Sync + 'static,
+    ) -> Self {
+        self.0.premises = Some(Box::new(of_seed));
         self
     }
 
@@ -398,6 +432,14 @@ impl Scenario for ClosureScenario {
 
     fn take_hints(&self) -> Vec<String> {
         (self.take_hints)()
+    }
+
+    fn take_read_files(&self) -> BTreeSet<PathBuf> {
+        (self.take_read_files)()
+    }
+
+    fn premises(&self, seed: u64) -> Option<Premises> {
+        self.premises.as_ref().map(|of_seed| of_seed(seed))
     }
 
     fn ignores_lost_panics(&self) -> bool {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::driver::{Watcher, run_plan_reseeded};
 use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
-use super::os::{Budget, SharedList, publish_counts};
+use super::os::{Budget, SharedList, held_assertions, publish_counts};
 use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
 use crate::explain::explain;
@@ -95,7 +95,7 @@ impl Watchdog {
             limit,
             is_extensible: false,
             separation: Separation::Process,
-            model: SimulationModel::V3,
+            model: SimulationModel::V4,
             is_silent: false,
         }
     }
@@ -181,6 +181,20 @@ pub(crate) fn run_annotated(
         annotations.retain(|annotation| !annotation.event.has_line());
     }
     Ok((planned, annotations))
+}
+
+/// Runs a plan like [`run_isolated`], and also returns the reachability assertions that held in it.
+pub(crate) fn run_reaching(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    watchdog: Watchdog,
+) -> Result<(PlannedRun, Vec<String>), IsolationError> {
+    let source = Source::Plan(plan);
+    let work = || {
+        let planned = run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
+        (planned, held_assertions())
+    };
+    Ok(run_watched(scenario, source, watchdog, work)?.unwrap_or_else(|lost| (*lost, Vec::new())))
 }
 
 fn run_in_isolation(

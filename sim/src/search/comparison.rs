@@ -32,6 +32,16 @@ pub(crate) fn run_source(
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
     let first = run_isolated(scenario, source, Keep::Report, watchdog)?;
+    repeat_failure(scenario, source, first, watchdog)
+}
+
+/// Repeats a run if it has failed, as [`run_seed`] does.
+pub(super) fn repeat_failure(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    first: PlannedRun,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
     let report = &first.run.report;
     // A run that was killed or crashed would do the same again, and take as long.
     if report.outcome == Outcome::Passed || report.known_digest().is_none() {

@@ -6,7 +6,9 @@
 //! | `comparison` | repeating a failed run to check that it is deterministic |
 //! | `coverage`, `guided` | the features that runs reach, and plans that reach new ones |
 //! | `sweep` | parallel runs over many seeds |
+//! | `work` | the budget of a search |
 //! | `shrink` | minimization of failing plans |
+//! | `kept` | replaying a stored run, and searching its neighbourhood |
 //! | `annotated` | replaying a run to collect its programs' own events |
 //! | `strategy` | proptest strategies for plans |
 //! | `nearest`, `curve` | the most similar passing run, and when a failure became inevitable |
@@ -17,11 +19,13 @@ mod comparison;
 pub mod coverage;
 mod curve;
 pub mod guided;
+pub(crate) mod kept;
 mod nearest;
 pub mod shrink;
 #[cfg(any(test, feature = "proptest"))]
 pub mod strategy;
 pub mod sweep;
+mod work;
 
 pub use annotated::AnnotatedRun;
 pub use curve::{CurvePoint, chance_after, curve, steepest};

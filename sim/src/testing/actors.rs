@@ -15,9 +15,10 @@ use steadfast::{Label, System, SystemError};
 use super::clients::{Client, Clients, NotDone};
 use super::upgrade::{Probe, set_probe};
 use crate::check::linearizability::Model;
-use crate::fault::{ExtendedFaultKind, Fault, FaultKind, Swarm};
+use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::history::{Invocation, Value, Vocabulary};
 use crate::plan::Plan;
+use crate::run::runtime::supports_clock_faults;
 
 /// The default duration, which fits several failovers at the default session TTL of 10 seconds.
 pub(super) const DURATION: Duration = Duration::from_secs(60);
@@ -33,6 +34,11 @@ const OPERATION: &str = "call";
 /// Adds faults of every kind that the store survives. They start in the first half of the run, so
 /// that later calls observe their effects.
 pub(super) fn add_faults(plan: &mut Plan) {
+    plan.episodes
+        .extend(default_faults(plan, supports_clock_faults()));
+}
+
+pub(super) fn default_faults(plan: &Plan, with_clocks: bool) -> Vec<Episode> {
     use ExtendedFaultKind::{Kill, Stop, StoreErrors};
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
@@ -44,12 +50,21 @@ pub(super) fn add_faults(plan: &mut Plan) {
         .extended(2.0, &[Stop, Stop, Kill, StoreErrors])
         .between(Duration::ZERO, plan.limits.safety / 2)
         .lengths(plan.limits.safety / 120, plan.limits.safety / 3);
-    plan.episodes = swarm.draw(plan.seed, &plan.topology);
-    for episode in &mut plan.episodes {
+    let mut episodes = swarm.draw(plan.seed, &plan.topology);
+    // They are drawn regardless, so that a seed has the same other faults on every platform.
+    episodes.retain(|it| {
+        with_clocks
+            || !matches!(
+                it.fault,
+                Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
+            )
+    });
+    for episode in &mut episodes {
         if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
             *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
         }
     }
+    episodes
 }
 
 /// Returns clients that call actors of type `A`, each through the system of its own node.

@@ -4,29 +4,21 @@ use std::time::Duration;
 
 use super::failure_directory::{FailureDirectory, FailureFiles};
 use super::test_id::{TestId, sanitize};
-use crate::plan::Plan;
 use crate::record::{Build, InstalledFiles};
 use crate::report::{FailureReport, headline};
 use crate::run::Scenario;
 use crate::run::isolation::{Monitor, Separation, notify};
 use crate::search::AnnotatedRun;
-use crate::search::capsule::{Capsule, CapsuleOrigin};
+use crate::search::capsule::{Capsule, CapsuleOrigin, StoredRun};
 use crate::shrink::{ShrinkLimits, shrink};
 use crate::sweep::{PlannedRun, Watchdog};
-
-/// The default time limit for shrinking.
-const SHRINK_TIME: Duration = Duration::from_secs(5);
-
-/// The number of runs for which that limit is extended, and the time at which the extension ends.
-const SHRINK_RUNS_MIN: u64 = 50;
-const SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
 
 /// A failed run and the context of its test.
 pub(super) struct Failure<'a> {
     pub(super) scenario: &'a dyn Scenario,
     pub(super) planned: PlannedRun,
-    /// The original plan of a kept failure.
-    pub(super) original: Option<&'a Plan>,
+    /// The kept failure that has occurred again.
+    pub(super) stored: Option<&'a StoredRun>,
     pub(super) command: String,
     pub(super) id: &'a TestId,
     pub(super) monitor: &'a Monitor,
@@ -70,9 +62,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
 fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String> {
     let limits = match failure.shrink {
         Some(limit) => ShrinkLimits::default().time(limit),
-        None => ShrinkLimits::default()
-            .time(SHRINK_TIME)
-            .at_least(SHRINK_RUNS_MIN, SHRINK_TIME_MAX),
+        None => ShrinkLimits::default(),
     };
     let plan = &planned.plan;
     let limits = limits.with_progress(format!("{} seed {}", plan.scenario, plan.seed));
@@ -83,14 +73,12 @@ fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String>
     let has_inputs = shrunk.before.episodes + shrunk.before.operations > 0;
     let remark = if has_inputs && shrunk.before != shrunk.after {
         Some(format!("shrunk: {shrunk}"))
-    } else if planned.plan.episodes != shrunk.planned.plan.episodes {
-        Some("shrunk: the faults are earlier, shorter or simpler".to_owned())
     } else if has_inputs && !shrunk.finished {
         let limit = failure
             .shrink
-            .unwrap_or(Duration::from_secs(shrunk.elapsed.as_secs()));
+            .map_or_else(|| format!("{} runs", shrunk.runs), |it| format!("{it:?}"));
         Some(format!(
-            "the faults were not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
+            "the faults were not shrunk within {limit}: raise the limit with `.shrink(…)`"
         ))
     } else {
         None
@@ -129,9 +117,16 @@ fn write_files(
         let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
             .with_model(failure.watchdog.model);
         let traced = replay.map_or(planned, |replay| &replay.planned);
-        let original = failure.original.unwrap_or(&failure.planned.plan);
-        let mut origin = CapsuleOrigin::of_run(original.clone(), &traced.run);
+        let original = failure
+            .stored
+            .and_then(StoredRun::original)
+            .unwrap_or(&failure.planned.plan);
+        let mut origin = CapsuleOrigin::of_run(failure.scenario, original.clone(), traced);
         origin.installed_files = InstalledFiles::read(failure.monitor.installed_files());
+        origin.nearby = failure.stored.and_then(|it| it.origin.as_ref()?.nearby);
+        if failure.shrink != Some(Duration::ZERO) {
+            origin.measure_rate(failure.scenario, planned, failure.watchdog);
+        }
         let stem = format!("{}-{}", sanitize(&planned.plan.scenario), planned.plan.seed);
         let files = directory.files(&stem, &capsule.to_text_with(Some(&origin)))?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];

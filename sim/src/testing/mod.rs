@@ -5,17 +5,17 @@ mod actors;
 mod census;
 mod clients;
 mod determinism;
+mod failovers;
 mod failure;
 mod failure_directory;
 mod findings;
-mod kept;
 mod programs;
 mod replay;
 mod runs;
 mod scheduled;
 mod services;
 mod snapshot;
-mod stored_plan;
+mod specification;
 mod summary;
 #[cfg(not(steadfast_minimal))]
 mod systems;
@@ -25,8 +25,10 @@ mod test_id;
 mod tests;
 #[cfg(not(steadfast_minimal))]
 mod upgrade;
+mod variables;
 
 pub use clients::{Client, ClientCall, Clients, NotDone};
 pub use programs::ProgramEnd;
 pub use replay::{assert_passes, replay};
-pub use test::{CAPSULE_VARIABLE, SEED_VARIABLE, Test, test, this_test};
+pub use test::{Test, test, this_test};
+pub use variables::{CAPSULE_VARIABLE, SEED_VARIABLE};

@@ -5,21 +5,19 @@ use std::panic::{Location, resume_unwind};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::failure::failure_text;
-use super::kept::{Kept, run_kept};
-use super::stored_plan::{self, StoredPlan};
 use super::summary::warn;
 use super::test_id::TestId;
 use crate::plan::Plan;
 use crate::run::Scenario;
 use crate::run::isolation::{Separation, relay_with_digest};
+use crate::search::capsule::StoredRun;
+use crate::search::kept::{Replayed, replay_stored};
 use crate::sweep::Watchdog;
 
 /// Replays a stored run of a scenario and asserts that it passes. `capsule` is the text of
 /// a capsule, as written by `steadfast shrink`, or of a plan.
 ///
-/// The capsule of a failure also runs its original plan and five nearby schedules, and
-/// prints a warning if the events that the failure depended on no longer occur. A plan runs
-/// alone.
+/// It makes the same runs as [`Test::replay`](crate::Test::replay).
 ///
 /// ```no_run
 /// # use steadfast_sim::ScenarioBuilder;
@@ -41,7 +39,7 @@ use crate::sweep::Watchdog;
 #[track_caller]
 pub fn replay(scenario: &dyn Scenario, capsule: &str) {
     let name = scenario.name();
-    let stored = stored_plan::parse(capsule)
+    let stored = StoredRun::parse(capsule)
         .unwrap_or_else(|error| panic!("invalid stored run of {name:?}: {error}"));
     assert!(
         stored.plan.scenario == name,
@@ -59,20 +57,21 @@ pub fn replay(scenario: &dyn Scenario, capsule: &str) {
 /// Panics if the run fails, as [`Test::run`](crate::Test::run) does.
 #[track_caller]
 pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
-    assert_run_passes(scenario, &StoredPlan::bare(plan.clone()));
+    assert_run_passes(scenario, &StoredRun::bare(plan.clone()));
 }
 
 #[track_caller]
-fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
+fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
     let id = TestId::current(Location::caller());
     let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
     let ran = relay_with_digest(digest, |separation| {
-        let kept = run_kept(
+        let kept = replay_stored(
             scenario,
             stored,
             Watchdog::default().with_separation(separation),
         );
         kept.map(|kept| (kept, separation == Separation::Thread))
+            .map_err(|error| error.to_string())
     });
     let (kept, is_property) = match ran {
         Ok(Ok(ran)) => ran,
@@ -80,14 +79,15 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
         Err(error) => panic!("the plan could not be run: {error}"),
     };
     let text = match kept {
-        Kept::Passed { warning, .. } => {
-            if let Some(text) = &warning {
+        Replayed::Passed { warnings, .. } => {
+            for text in &warnings {
                 warn(text);
             }
             return;
         }
-        Kept::Failed { planned, remark } => {
-            failure_text(&planned, None, remark.as_slice(), &id.command(None))
+        Replayed::Unreached(text) => text,
+        Replayed::Failed { planned, remarks } => {
+            failure_text(&planned, None, &remarks, &id.command(None))
         }
     };
     if is_property {

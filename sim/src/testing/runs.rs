@@ -9,18 +9,20 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::census::{Leaks, find_leaks, for_census, seeds_to_examine};
 use super::clients::Tally;
+use super::failovers;
 use super::failure::{Failure, describe};
 use super::findings::{confirm_suspects, first_findings, warnings};
-use super::kept::{Kept, run_kept};
-use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use super::test_id::TestId;
 use crate::plan::Plan;
 use crate::record::Outcome;
-use crate::run::isolation::{Monitor, Separation};
+use crate::run::isolation::{Monitor, Separation, notify};
 use crate::run::os::OperationLog;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::run::{Quiet, Scenario, catch};
+use crate::search::capsule::StoredRun;
+use crate::search::kept::{Replayed, replay_stored};
+use crate::shrink::PlanSize;
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
 /// The maximum number of findings that the report of another failure mentions.
@@ -30,7 +32,7 @@ const FINDINGS_MAX: usize = 2;
 pub(super) struct Runs {
     pub(super) scenario: Arc<dyn Scenario>,
     /// Plans that are run before any seed.
-    pub(super) stored: Vec<StoredPlan>,
+    pub(super) stored: Vec<StoredRun>,
     pub(super) seeds: Option<Seeds>,
     /// The number of parallel runs.
     pub(super) jobs: usize,
@@ -72,21 +74,37 @@ impl Runs {
         let reachability = (separation == Separation::Process).then(Reachability::collect);
         let mut log = (reachability.is_some() && self.has_processes).then(OperationLog::collect);
         for stored in &self.stored {
-            let changes = stored.installed_files.changes();
-            let kept = run_kept(&*self.scenario, stored, watchdog)?;
+            let changes = stored.changed_files();
+            let replayed = replay_stored(&*self.scenario, stored, watchdog);
             summary.add_counts(log.as_mut().and_then(|log| log.take(stored.plan.seed)));
-            match kept {
-                Kept::Passed { reports, warning } => {
+            match replayed.map_err(|error| error.to_string())? {
+                Replayed::Passed {
+                    reports,
+                    note,
+                    warnings,
+                } => {
                     for report in &reports {
                         summary.add(report);
                     }
-                    summary.warnings.extend(warning.into_iter().chain(changes));
+                    summary.warnings.extend(warnings.into_iter().chain(changes));
+                    match note {
+                        // The user is checking a fix, and the harness would hide the summary.
+                        Some(note) if self.seeds.is_none() => notify(&note),
+                        note => summary.notes.extend(note),
+                    }
                 }
-                Kept::Failed { planned, remark } => {
+                Replayed::Unreached(text) => return Ok(TestResult::Failed(text)),
+                Replayed::Failed { planned, remarks } => {
+                    let is_shrunk = stored.original().is_some_and(|original| {
+                        PlanSize::of(original) != PlanSize::of(&planned.plan)
+                    });
                     let mut failure =
-                        self.failure(*planned, None, watchdog.with_model(stored.model));
-                    failure.original = stored.origin.as_ref().map(|origin| &origin.plan);
-                    failure.remarks.extend(remark.into_iter().chain(changes));
+                        self.failure(*planned, None, watchdog.with_model(stored.model()));
+                    if is_shrunk {
+                        failure.shrink = Some(Duration::ZERO);
+                    }
+                    failure.stored = Some(stored);
+                    failure.remarks.extend(remarks.into_iter().chain(changes));
                     failure.remarks.extend(summary.describe_printed());
                     return Ok(TestResult::Failed(describe(&failure)));
                 }
@@ -128,6 +146,12 @@ impl Runs {
             .into_iter()
             .flat_map(Reachability::never_held)
             .collect();
+        let unmet = summary.never_held.iter();
+        summary.warnings.extend(
+            unmet
+                .filter_map(|it| failovers::warning(it))
+                .map(|it| format!("{} passed, but {it}", self.scenario.name())),
+        );
         summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
         summary.run_warnings = self.monitor.warnings();
         let seeds = seeds_to_examine(&self.policy)?.into_iter();
@@ -254,7 +278,7 @@ impl Runs {
         Failure {
             scenario: &*self.scenario,
             planned,
-            original: None,
+            stored: None,
             command: self.id.command(seed),
             id: &self.id,
             monitor: &self.monitor,

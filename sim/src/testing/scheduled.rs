@@ -61,7 +61,7 @@ pub(super) struct WorkloadSchedule {
 impl Test {
     /// Lets scheduled faults name the next selector of a workload.
     pub(crate) fn with_selector(mut self, name: &'static str) -> Self {
-        self.by_workload.selectors.push(name);
+        self.settings.by_workload.selectors.push(name);
         self
     }
 
@@ -73,7 +73,7 @@ impl Test {
             action: action.into(),
             value,
         };
-        let operations = &mut self.by_workload.operations;
+        let operations = &mut self.settings.by_workload.operations;
         operations.insert(operations.partition_point(|it| it.at <= at), operation);
         self
     }

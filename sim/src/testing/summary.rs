@@ -36,7 +36,9 @@ pub(super) struct Summary {
     moments: MomentCounts,
     /// The operations whose errors the test allows.
     pub(super) may_fail: Vec<String>,
-    /// Warnings about kept failures that may no longer test their bugs.
+    /// The searches for kept failures.
+    pub(super) notes: Vec<String>,
+    /// Warnings that a pass may not mean what it should, which hold even for a single run.
     pub(super) warnings: Vec<String>,
     /// The reachability assertions that held in no run.
     pub(super) never_held: Vec<String>,
@@ -90,7 +92,7 @@ impl Summary {
         let warnings = if with_coverage {
             self.coverage_warnings()
         } else {
-            self.operation_warnings()
+            [self.warnings.clone(), self.operation_warnings()].concat()
         };
         for warning in &warnings {
             warn(warning);
@@ -225,7 +227,7 @@ impl fmt::Display for Summary {
         if invoked > 0 {
             write!(f, ", {ok} of {invoked} client operations ok")?;
         }
-        if let Some(line) = self.describe_printed() {
+        for line in self.describe_printed().iter().chain(&self.notes) {
             write!(f, "\n{line}")?;
         }
         // Only these faults hit moments. A `RunReport` has just the names of its faults.

@@ -17,20 +17,20 @@ use steadfast::runtime::NodeId;
 
 #[cfg(not(steadfast_minimal))]
 use super::actors;
-use super::clients::{ClientWorkload, Clients, OperationMix, Tally};
+use super::clients::{ClientWorkload, Clients, Tally};
 use super::determinism::first_difference;
+use super::failovers::{Failovers, as_workload};
 use super::programs::{Programs, both};
 use super::runs::{Runs, TestResult};
-use super::scheduled::{ScheduledFault, WorkloadSchedule};
+use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::snapshot;
-use super::stored_plan::{self, StoredPlan};
+use super::specification::Settings;
 use super::summary::{warn, warn_if_not_isolated};
 #[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
-use super::test_id::{TestId, variable};
-#[cfg(not(steadfast_minimal))]
-use super::upgrade::Upgrade;
+use super::test_id::TestId;
+use super::variables::{named_capsule, named_seed};
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::plan::Plan;
@@ -38,25 +38,15 @@ use crate::run::isolation::{Monitor, RealIo, RelayError, relay_with_digest, test
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
 use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
+use crate::search::capsule::StoredRun;
 use crate::sweep::{Seeds, Watchdog};
 use crate::trace::render::{Domain, Options};
 use crate::trace::{Digest, StableTrace};
 
-/// The environment variable that makes every simulated test run only the given seed.
-pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
-
-/// The environment variable that holds the path of a capsule. The test that wrote the
-/// capsule replays it instead of running its seeds.
-pub const CAPSULE_VARIABLE: &str = "STEADFAST_CAPSULE";
-
-/// The default number of nodes.
-const NODES: u32 = 3;
-
-type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
+/// The settings that replace each other as the code of all nodes.
+const SERVICE: &str = "`system`, `app` or `boot`";
 
 type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
-
-type ChangeFn = Box<dyn Fn(&mut Plan) + Send + Sync>;
 
 /// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
 /// [`Test::trace`].
@@ -89,24 +79,16 @@ pub struct Test {
     /// The source location of the test.
     location: &'static Location<'static>,
     scenario: ScenarioBuilder,
-    /// `None` means three nodes, or one per host if there are hosts.
-    nodes: Option<u32>,
+    pub(super) settings: Settings,
+    /// The settings so far that a second call would replace.
+    given: Vec<&'static str>,
     pub(super) programs: Programs,
     pub(super) services: Services,
     pub(super) policy: Policy,
-    #[cfg(not(steadfast_minimal))]
-    pub(super) upgrade: Upgrade,
-    pub(super) duration: Option<Duration>,
     ends_early: bool,
-    faults: Option<Box<FaultsFn>>,
-    scheduled: Vec<ScheduledFault>,
-    pub(super) by_workload: WorkloadSchedule,
-    swarm: Option<Swarm>,
     clients: Option<Box<ClientsFn>>,
-    operations: Option<OperationMix>,
     tally: Option<Arc<Tally>>,
-    change: Option<ChangeFn>,
-    stored: Vec<StoredPlan>,
+    stored: Vec<StoredRun>,
     seeds: Range<u64>,
     jobs: usize,
     shrink: Option<Duration>,
@@ -160,22 +142,14 @@ pub fn test(name: &'static str) -> Test {
         name,
         location: Location::caller(),
         scenario: ScenarioBuilder::new(name, "a test").drive_must_end(true),
-        nodes: None,
+        settings: Settings::default(),
+        given: Vec::new(),
         programs: Programs::default(),
         services: Services::default(),
         policy: Policy::default(),
-        #[cfg(not(steadfast_minimal))]
-        upgrade: Upgrade::default(),
-        duration: None,
         ends_early: false,
-        faults: None,
-        scheduled: Vec::new(),
-        by_workload: WorkloadSchedule::default(),
-        swarm: None,
         clients: None,
-        operations: None,
         tally: None,
-        change: None,
         stored: Vec::new(),
         seeds: 0..100,
         jobs: jobs_default(),
@@ -202,22 +176,30 @@ pub fn this_test() -> Test {
 impl Test {
     /// Sets the number of nodes, named `n1` to `nN`.
     pub fn nodes(mut self, nodes: u32) -> Self {
-        self.nodes = Some(nodes);
+        self.settings.nodes = Some(nodes);
         self
     }
 
-    /// Returns the configured number of nodes, but at least one per host.
     fn node_count(&self) -> u32 {
-        let hosts = self.programs.nodes();
-        let default = if hosts == 0 { NODES } else { hosts };
-        self.nodes.unwrap_or(default).max(hosts)
+        self.settings.node_count(self.programs.nodes())
+    }
+
+    /// Warns if a setting replaces an earlier one.
+    fn set_once(&mut self, setting: &'static str) {
+        if self.given.contains(&setting) {
+            warn(&format!(
+                "{} sets {setting} twice, so the first has no effect: combine them in one call",
+                self.name
+            ));
+        }
+        self.given.push(setting);
     }
 
     /// Sets the duration of the test in simulated time. Defaults to 10 seconds. The closure
     /// of [`run`](Self::run) must complete within it. Faults continue for the whole
     /// duration, even if the closure completes early; see [`end_early`](Self::end_early).
     pub fn duration(mut self, duration: Duration) -> Self {
-        self.duration = Some(duration);
+        self.settings.duration = Some(duration);
         self
     }
 
@@ -243,9 +225,14 @@ impl Test {
     }
 
     /// Sets the function that generates the fault episodes for a seed. All randomness
-    /// should derive from the seed, for example through a [`Key`](crate::Key).
+    /// should derive from the seed, for example through a [`Key`](crate::Key). A second call replaces the
+    /// function, with a warning.
+    ///
+    /// Shrinking keeps the episodes that all seeds have, and each kind of fault that all seeds have
+    /// equally often, up to three times.
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
-        self.faults = Some(Box::new(draw));
+        self.set_once("`faults`");
+        self.settings.faults = Some(Box::new(draw));
         self
     }
 
@@ -273,7 +260,9 @@ impl Test {
         time: Range<Duration>,
     ) -> Self {
         let fault = fault.into();
-        self.scheduled.push(ScheduledFault { fault, name, time });
+        self.settings
+            .scheduled
+            .push(ScheduledFault { fault, name, time });
         self
     }
 
@@ -309,19 +298,14 @@ impl Test {
     /// test.swarm(Swarm::of(FaultKind::MESSAGES)).run(|_world| async { Ok(()) });
     /// ```
     pub fn swarm(mut self, swarm: Swarm) -> Self {
-        self.swarm = Some(swarm);
+        self.settings.swarms.push(swarm);
         self
     }
 
     /// Adds clients that perform random operations during the test, and checks their
     /// history. See [`Clients`]. A second call replaces them, with a warning.
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
-        if self.clients.is_some() {
-            let name = self.name;
-            warn(&format!(
-                "{name} sets `Clients` twice, so the first never run"
-            ));
-        }
+        self.set_once("`Clients`");
         self.clients = Some(Box::new(|nodes| clients.build(nodes)));
         self
     }
@@ -362,7 +346,7 @@ impl Test {
     /// |---|---|
     /// | [`system`](Self::system) | `.actors::<A>()` and a Raft store, which needs the `raft` feature of `steadfast` |
     /// | [`duration`](Self::duration) | 60 seconds |
-    /// | [`faults`](Self::faults), [`swarm`](Self::swarm) or a [single fault](Self::inject) | message faults, crashes, kills, pauses, slow nodes and disks, bounded clock faults, torn writes, store errors, graceful stops and rolling restarts |
+    /// | [`faults`](Self::faults) or [`swarm`](Self::swarm) | message faults, crashes, kills, pauses, slow nodes and disks, bounded clock faults (on Linux), torn writes, store errors, graceful stops and rolling restarts |
     ///
     /// # Panics
     ///
@@ -380,30 +364,16 @@ impl Test {
             self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
         }
         self.policy.denies_panics = true;
-        self.duration.get_or_insert(actors::DURATION);
-        let has_faults = self.has_faults();
-        let (change, upgrade) = (self.change.take(), self.upgrade);
-        let test = self.plan(move |plan| {
-            if !has_faults && !upgrade.is_calm(plan.seed) {
-                actors::add_faults(plan);
-            }
-            if let Some(change) = &change {
-                change(plan);
-            }
-        });
-        test.run_clients(actors::clients::<A>(message));
-    }
-
-    /// Returns whether the test has chosen its own faults.
-    #[cfg(not(steadfast_minimal))]
-    fn has_faults(&self) -> bool {
-        self.faults.is_some() || self.swarm.is_some() || !self.scheduled.is_empty()
+        self.settings.duration.get_or_insert(actors::DURATION);
+        self.settings.has_default_faults = true;
+        self.run_clients(actors::clients::<A>(message));
     }
 
     /// Sets a function that modifies each seed's plan after it has been generated, for
-    /// example its limits, delays or operations.
+    /// example its limits, delays or operations. A second call replaces the function, with a warning.
     pub fn plan(mut self, change: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
-        self.change = Some(Box::new(change));
+        self.set_once("`plan`");
+        self.settings.change = Some(Box::new(change));
         self
     }
 
@@ -414,7 +384,8 @@ impl Test {
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         #[cfg(not(steadfast_minimal))]
-        self.upgrade.assert_absent("boot");
+        self.settings.upgrade.assert_absent("boot");
+        self.set_once(SERVICE);
         self.scenario = self.scenario.boot(move |node, _plan| boot(node));
         self.services.boot = Boot::Function;
         self
@@ -515,7 +486,8 @@ impl Test {
         mut self,
         service: impl Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
-        self.upgrade.assert_absent("system");
+        self.settings.upgrade.assert_absent("system");
+        self.set_once(SERVICE);
         let service: Arc<Configure> = Arc::new(service);
         let boot = move |node, plan| start(node, plan, service.clone());
         self.scenario = self.scenario.boot(boot);
@@ -537,17 +509,22 @@ impl Test {
         mut self,
         new: impl Fn() -> Vec<Box<dyn Checker>> + Send + Sync + 'static,
     ) -> Self {
+        self.set_once("`checkers`");
         self.scenario = self.scenario.checkers(new);
         self
     }
 
     /// Sets the liveness check: a future that must complete after a quorum of nodes is
-    /// healed, within `limits.liveness` of the [plan](Self::plan).
+    /// healed, within `limits.liveness` of the [plan](Self::plan). A second call replaces the
+    /// check, with a warning.
     pub fn settle<F>(mut self, settle: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.scenario = self.scenario.settle(settle);
+        self.set_once("`settle`");
+        self.scenario = self
+            .scenario
+            .settle(move |world| as_workload(settle(world)));
         self
     }
 
@@ -597,9 +574,12 @@ impl Test {
         self
     }
 
-    /// Sets the wall-clock time limit for shrinking a failing seed to fewer faults and
-    /// operations that fail the same way. Zero disables shrinking. By default, it takes 5 seconds, or
-    /// up to 3 minutes if that is needed for 50 runs.
+    /// Sets a wall-clock time limit for shrinking a failing seed to fewer faults and
+    /// operations that fail the same way. Zero disables shrinking. The
+    /// [default](crate::shrink::ShrinkLimits) is a budget of simulated work, with which a seed has the
+    /// same report on every machine.
+    ///
+    /// Shrinking keeps the nodes, the duration and the [scheduled faults](Self::inject).
     pub fn shrink(mut self, limit: Duration) -> Self {
         self.shrink = Some(limit);
         self
@@ -637,16 +617,19 @@ impl Test {
     /// # }
     /// ```
     ///
-    /// The capsule of a failure also runs its original plan and five nearby schedules, and
-    /// prints a warning if the events that the failure depended on no longer occur. The text
-    /// of a [`Plan`] runs alone.
+    /// If the plan of a failure passes, its original plan and nearby runs follow: with other task
+    /// schedules, random decisions and fault times. The test warns if they cannot show that the bug is
+    /// fixed. The text of a [`Plan`] runs alone.
+    ///
+    /// With a top-level key such as `"reaches": ["a retry is deduplicated"]` in the text, the test also
+    /// fails unless those [assertions](steadfast::runtime::Observer::sometimes) hold in the stored run.
     ///
     /// # Panics
     ///
     /// Panics if the text is neither a capsule nor a plan.
     #[track_caller]
     pub fn replay(mut self, capsule: &str) -> Self {
-        match stored_plan::parse(capsule) {
+        match StoredRun::parse(capsule) {
             Ok(plan) => self.stored.push(plan),
             Err(error) => panic!("invalid stored run of {}: {error}", self.name),
         }
@@ -681,7 +664,7 @@ impl Test {
     /// test ends (see [`duration`](Self::duration) and [`endless`](Self::endless)), or if a
     /// standard checker reports a violation.
     ///
-    /// If [`SEED_VARIABLE`] is set, runs only that seed.
+    /// If [`SEED_VARIABLE`](crate::SEED_VARIABLE) is set, runs only that seed.
     ///
     /// # Panics
     ///
@@ -712,25 +695,26 @@ impl Test {
         };
         let ends_early = has_programs || self.ends_early;
         #[cfg(not(steadfast_minimal))]
-        let ends_early = ends_early && !self.upgrade.needs_whole_duration();
+        let ends_early = ends_early && !self.settings.upgrade.needs_whole_duration();
         self.scenario = self.scenario.ends_with_drive(ends_early);
         let Some(clients) = self.clients.take() else {
-            self.scenario = self.scenario.drive(drive);
+            self.scenario = self.scenario.drive(move |world| as_workload(drive(world)));
             return self;
         };
         let clients = clients(self.node_count());
         let run = clients.run;
         self.scenario = (clients.check)(self.scenario)
-            .drive(move |world| both(run(world.clone()), drive(world)));
+            .drive(move |world| as_workload(both(run(world.clone()), drive(world))));
         self.tally = clients.tally;
-        self.operations = Some(clients.mix);
+        self.settings.operations = Some(clients.mix);
         self
     }
 
     #[track_caller]
-    fn run_seeds(self) {
+    fn run_seeds(mut self) {
+        self.scenario = self.scenario.checker(Failovers::default);
         let id = TestId::current(self.location);
-        let named = (stored_plan::named(self.name), named_seed());
+        let named = (named_capsule(self.name), named_seed());
         let (stored, seeds) = match named {
             (Some(plan), _) => (vec![plan], None),
             (None, Some(seed)) => (Vec::new(), Some(seed..seed + 1)),
@@ -769,12 +753,12 @@ impl Test {
         }
     }
 
-    fn into_runs(mut self, id: TestId, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
+    fn into_runs(mut self, id: TestId, stored: Vec<StoredRun>, seeds: Option<Seeds>) -> Runs {
         let monitor = Monitor::new(self.real_io);
         self.policy.observations = SharedList::new().ok();
         let policy = Arc::new(std::mem::take(&mut self.policy));
-        Runs {
-            stored,
+        let mut runs = Runs {
+            stored: Vec::new(),
             seeds,
             jobs: self.jobs,
             watchdog: self.watchdog,
@@ -783,6 +767,7 @@ impl Test {
             id,
             has_processes: self.services.has_processes,
             scheduled: self
+                .settings
                 .scheduled
                 .iter()
                 .map(|scheduled| scheduled.fault.word())
@@ -790,7 +775,13 @@ impl Test {
             scenario: self.into_scenario(monitor.clone(), policy.clone()),
             policy,
             monitor,
-        }
+        };
+        runs.stored.extend(
+            stored
+                .into_iter()
+                .map(|it| it.for_hosts_of(&*runs.scenario)),
+        );
+        runs
     }
 
     /// Runs every seed, continuing after failures, and returns the trace digests in seed
@@ -881,50 +872,34 @@ impl Test {
     }
 
     fn into_scenario(self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
-        let nodes = self.node_count();
-        let duration = self.duration;
-        let hosts = self.programs.nodes();
+        let name = self.name;
+        #[cfg(not(steadfast_minimal))]
+        let upgrade = self.settings.upgrade;
+        #[cfg(not(steadfast_minimal))]
+        if self.settings.drops_upgrade_faults() {
+            warn(&format!(
+                "{name} schedules a fault, so `rolling_upgrade` adds no random ones: add a `.swarm(…)`, \
+                 or `.faults(|_| Vec::new())` if that is intended"
+            ));
+        }
         let start = self.programs.starter();
-        #[cfg(not(steadfast_minimal))]
-        let has_faults = self.has_faults();
-        #[cfg(not(steadfast_minimal))]
-        let upgrade = self.upgrade;
-        let faults = self.faults;
-        let swarm = if self.services.has_processes {
-            self.swarm.map(Swarm::for_processes)
-        } else {
-            self.swarm
-        };
-        let operations = self.operations;
         let host_names = self.programs.host_names();
-        let selectors = self.by_workload.selectors;
-        let fixed_operations = self.by_workload.operations;
-        let resolve = |fault: &ScheduledFault| fault.episode(&host_names, &selectors, nodes);
-        let scheduled: Vec<Episode> = self.scheduled.iter().map(resolve).collect();
-        let change = self.change;
-        let plan = move |plan: &mut Plan| {
-            plan.topology.nodes = nodes;
-            if let Some(duration) = duration {
-                plan.limits.safety = duration;
-            }
-            if let Some(draw) = &faults {
-                plan.episodes = draw(plan.seed);
-            }
-            plan.episodes.extend_from_slice(&scheduled);
-            if let Some(swarm) = &swarm {
-                plan.episodes.extend(swarm.draw(plan.seed, &plan.topology));
-            }
-            if let Some(operations) = &operations {
-                plan.operations = operations.generate(plan);
-            }
-            plan.operations.extend_from_slice(&fixed_operations);
-            if let Some(change) = &change {
-                change(plan);
-            }
-            #[cfg(not(steadfast_minimal))]
-            upgrade.add_to(plan, has_faults);
-        };
-        let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
+        let specification = Arc::new(
+            self.settings
+                .validate(host_names.clone(), self.services.has_processes),
+        );
+        let nodes = specification.nodes;
+        let (planner, files) = (specification.clone(), monitor.clone());
+        let scenario = self
+            .scenario
+            .plan(move |plan| planner.complete(plan))
+            .premises(move |seed| specification.premises(name, seed))
+            .nodes_min(nodes)
+            .read_files(move || {
+                let read = files.installed_files();
+                files.forget_installed_files();
+                read
+            });
         let scenario = scenario.controls_faults(self.services.controls_faults);
         #[cfg(not(steadfast_minimal))]
         let scenario = upgrade.check_in(scenario);
@@ -953,12 +928,4 @@ fn is_in_property() -> bool {
 /// Returns the number of CPUs, which is also cargo's default number of parallel tests.
 fn jobs_default() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
-}
-
-fn named_seed() -> Option<u64> {
-    let text = variable(SEED_VARIABLE)?;
-    match text.parse() {
-        Ok(seed) if seed < u64::MAX => Some(seed),
-        Ok(_) | Err(_) => panic!("{SEED_VARIABLE} is {text:?}, which is not a seed"),
-    }
 }

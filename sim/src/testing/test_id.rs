@@ -1,10 +1,9 @@
 //! The name of a test and the command that reruns it.
 
-use std::env;
 use std::panic::Location;
 use std::path::Path;
 
-use super::test::{CAPSULE_VARIABLE, SEED_VARIABLE};
+use super::variables::{CAPSULE_VARIABLE, SEED_VARIABLE, variable};
 use crate::run::isolation::test_name;
 
 /// The names that identify a test.
@@ -75,12 +74,4 @@ pub(super) fn sanitize(name: &str) -> String {
         }
     };
     name.chars().map(sanitize).take(100).collect()
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a test has no command line, so it is configured through the environment"
-)]
-pub(super) fn variable(name: &str) -> Option<String> {
-    env::var(name).ok()
 }

@@ -88,7 +88,7 @@ fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, Co
     }
     let name = match target {
         Target::Seed { seed, .. } => format!("{name} seed {seed}"),
-        Target::Capsule { .. } | Target::Plan { .. } | Target::TraceFile => name.to_owned(),
+        Target::Stored { .. } | Target::TraceFile => name.to_owned(),
     };
     Ok(Side { name, planned })
 }

@@ -1,24 +1,29 @@
 //! `steadfast replay`: repeats a run and checks that the result is identical.
 
 use std::io::BufReader;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
-use steadfast_sim::__private::{CurvePoint, chance_after, curve, steepest, story_between};
+use steadfast_sim::__private::{
+    CurvePoint, Replayed, StoredRun, chance_after, curve, replay_stored, steepest, story_between,
+    write_with_hosts,
+};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{
-    Keep, PlannedRun, WALL_CLOCK, compare, compare_with_capsule, run_isolated,
+    Keep, PlannedRun, WALL_CLOCK, Watchdog, compare, compare_with_capsule, run_isolated,
 };
 use steadfast_sim::trace::file;
-use steadfast_sim::{Build, Capsule, Outcome, Run, RunReport};
+use steadfast_sim::{Build, Capsule, Outcome, Run, RunReport, Scenario};
 
+use crate::capsules::{capsule_error, current_build, open_folder};
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
 use crate::output::{Output, describe_outcome};
-use crate::shell::{further_commands, program, shell_quote};
+use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::{Replay, Target, annotate, recorded_run, run_once};
 use crate::test_file;
 
@@ -90,20 +95,55 @@ pub(super) fn replay(
     }
     // An aborted run has no digest to compare, and its outcome already gives the reason.
     let has_digest = first.run.report.known_digest().is_some();
-    if let Target::Capsule {
-        capsule,
+    if let Target::Stored {
+        stored,
         is_same_build,
         ..
     } = &target
+        && let Some(capsule) = &stored.capsule
         && has_digest
     {
         if is_of_timeout(capsule) {
             output.line(TIMEOUT_NOTE);
         } else if let Some(diverged) = compare_with_capsule(capsule, &first) {
             if test_file::is_test_file(scenario.name()) && !arguments.any_build {
-                output.line("note: the run differs from the capsule's, as it does after a change to the test file or its programs");
+                output.line("note: the run differs from the capsule's, as it does after a change to the test file, its programs or their paths");
+                if let Some(files) = stored.changed_files() {
+                    output.line(format!("note: {files}"));
+                }
             }
             difference = difference.or(is_same_build.then_some(diverged));
+        }
+    }
+    // A capsule whose duration was cut by shrinking can stall with a correct program.
+    let may_be_fixed = has_digest
+        && matches!(
+            first.run.report.outcome,
+            Outcome::Passed | Outcome::Stalled { .. }
+        );
+    if let Some(stored) = target.stored()
+        && may_be_fixed
+        && difference.is_none()
+        && !stored.capsule.as_ref().is_some_and(is_of_timeout)
+    {
+        let replayed = replay_stored(scenario, stored, watchdog)
+            .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
+        match replayed {
+            Replayed::Passed { note, warnings, .. } => {
+                let warnings = warnings.iter().map(|it| format!("warning: {it}"));
+                for line in note.iter().map(|it| format!("note: {it}")).chain(warnings) {
+                    output.line(line);
+                }
+                first.run.report.outcome = Outcome::Passed;
+            }
+            Replayed::Unreached(text) => {
+                output.line(text);
+                return Ok(ExitCode::Unknown);
+            }
+            Replayed::Failed { planned, .. } if planned.plan == first.plan => {}
+            Replayed::Failed { planned, remarks } => {
+                return report_neighbour(scenario, stored, &planned, &remarks, watchdog, output);
+            }
         }
     }
     let has_failed =
@@ -118,6 +158,37 @@ pub(super) fn replay(
         difference,
         output,
     ))
+}
+
+/// Reports a failing run near the stored one, with a capsule of its own for the other commands.
+fn report_neighbour(
+    scenario: &dyn Scenario,
+    stored: &StoredRun,
+    planned: &PlannedRun,
+    remarks: &[String],
+    watchdog: Watchdog,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let capsule = Capsule::new(current_build()?, planned.plan.clone(), &planned.run)
+        .with_model(stored.model());
+    let written = open_folder(Path::new("capsules")).and_then(|folder| {
+        write_with_hosts(&folder, &capsule, scenario).map_err(|error| capsule_error(&error))
+    });
+    // The failure is reported even if the directory is read-only.
+    let path = written.inspect_err(CommandError::print).ok();
+    let command = path.as_ref().map_or_else(
+        || "the same command".to_owned(),
+        |path| capsule_command("replay", path),
+    );
+    let report = FailureReport {
+        planned,
+        capsule: path.as_deref(),
+        trace: None,
+        command: &command,
+    };
+    let replay = annotate(scenario, planned, watchdog)?;
+    output.line(Replay::report(Some(&replay), report, remarks));
+    Ok(ExitCode::of_run(planned))
 }
 
 const TIMEOUT_NOTE: &str = "note: the watchdog killed the capsule's run, but this one has ended in \

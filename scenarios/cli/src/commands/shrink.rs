@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use steadfast_sim::__private::StoredRun;
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run};
+use steadfast_sim::shrink::{Shrunk, shrink as shrink_run};
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare};
 use steadfast_sim::{Capsule, CapsuleOrigin, Outcome, Scenario};
 
@@ -14,7 +15,7 @@ use crate::catalogue::{Builtins, Catalogue};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
-use crate::options::{WatchdogArguments, parse_duration};
+use crate::options::{WatchdogArguments, parse_duration, shrink_limits};
 use crate::output::Output;
 use crate::shell::capsule_command;
 use crate::target::{Replay, Target, annotate, run_once};
@@ -28,9 +29,9 @@ pub(crate) struct ShrinkArguments {
     /// Seed of the scenario.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Time limit for shrinking.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
-    time: Duration,
+    /// Time limit, in place of a budget of simulated work that gives the same result on every machine.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    time: Option<Duration>,
     /// Directory for the shrunk capsule and its test; created if missing.
     #[arg(long, value_name = "DIR", default_value = "capsules")]
     out: PathBuf,
@@ -59,8 +60,7 @@ pub(super) fn shrink(
         ));
     }
     let interruption = Interruption::install()?;
-    let limits = ShrinkLimits::default()
-        .time(arguments.time)
+    let limits = shrink_limits(arguments.time)
         .runs(u64::MAX)
         .stopped_by(interruption.flag());
     let shrunk = shrink_run(scenario, &failed, limits, watchdog)
@@ -68,12 +68,11 @@ pub(super) fn shrink(
     let PlannedRun { plan, run } = &shrunk.planned;
     let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
     // A capsule that is shrunk again keeps the plan that first failed.
-    let original = match target {
-        Target::Capsule { .. } => Capsule::read_original_plan(Path::new(&arguments.target))
-            .map_err(|error| CommandError::usage(error.to_string(), error.remedy()))?,
-        Target::Seed { .. } | Target::Plan { .. } | Target::TraceFile => None,
-    };
-    let original = original.unwrap_or_else(|| failed.plan.clone());
+    let original = target
+        .stored()
+        .and_then(StoredRun::original)
+        .unwrap_or(&failed.plan)
+        .clone();
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| capsule_error(&error))?;

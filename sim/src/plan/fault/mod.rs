@@ -5,6 +5,7 @@ mod decoded;
 mod episode;
 mod extended;
 mod kind;
+mod renumber;
 mod swarm;
 mod trigger;
 

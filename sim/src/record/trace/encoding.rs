@@ -5,32 +5,52 @@ use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::Record;
-use crate::trace::{MessageId, NetEvent, TraceEvent};
+use super::locations::{may_have_location, without_locations};
+use crate::trace::{MessageId, NetEvent, TaskEvent, TraceEvent};
 
 /// The flag in a record's length prefix that marks the fixed message layout.
 const MESSAGE: u32 = 1 << 31;
 
-/// Appends a record with a length prefix, so that different traces never have the same
-/// encoding.
+/// The event after which the encoding omits source locations.
 ///
-/// Most records are messages, so these use a fixed layout. All other records are encoded
-/// with postcard.
-pub(super) fn encode(record: &Record, bytes: &mut Vec<u8>) {
-    if let TraceEvent::Net(event) = &record.event {
-        encode_message(record.index, record.time, record.node, event, bytes);
-        return;
+/// A digest follows from the records alone, and stored traces must keep theirs, so a trace has to
+/// mark this itself. `TraceEvent` is exhaustive, and no earlier release records this value.
+pub(crate) const OMIT_LOCATIONS: TraceEvent = TraceEvent::Task(TaskEvent::Foreign { count: 0 });
+
+/// The encoder of one trace.
+#[derive(Default)]
+pub(super) struct Encoder {
+    omits_locations: bool,
+}
+
+impl Encoder {
+    /// Appends a record with a length prefix, so that different traces never have the same
+    /// encoding.
+    ///
+    /// Most records are messages, so these use a fixed layout. All other records are encoded
+    /// with postcard.
+    pub(super) fn encode(&mut self, record: &Record, bytes: &mut Vec<u8>) {
+        if let TraceEvent::Net(event) = &record.event {
+            encode_message(record.index, record.time, record.node, event, bytes);
+            return;
+        }
+        self.omits_locations = self.omits_locations || record.event == OMIT_LOCATIONS;
+        const LENGTH: usize = size_of::<u32>();
+        let start = bytes.len();
+        bytes.extend_from_slice(&[0; LENGTH]);
+        let mut serializer = postcard::Serializer {
+            output: Appending {
+                bytes,
+                last_field: start,
+                omits_locations: self.omits_locations,
+            },
+        };
+        record
+            .serialize(&mut serializer)
+            .expect("writing to memory cannot fail, and all event fields have a known length");
+        let length = (bytes.len() - start - LENGTH) as u32;
+        bytes[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
     }
-    const LENGTH: usize = size_of::<u32>();
-    let start = bytes.len();
-    bytes.extend_from_slice(&[0; LENGTH]);
-    let mut serializer = postcard::Serializer {
-        output: Appending(bytes),
-    };
-    record
-        .serialize(&mut serializer)
-        .expect("writing to memory cannot fail, and all event fields have a known length");
-    let length = (bytes.len() - start - LENGTH) as u32;
-    bytes[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
 }
 
 /// Appends a message record. Every field has a fixed offset, regardless of the event.
@@ -75,18 +95,36 @@ pub(super) fn encode_message(
     bytes.extend_from_slice(&encoded);
 }
 
-struct Appending<'a>(&'a mut Vec<u8>);
+struct Appending<'a> {
+    bytes: &'a mut Vec<u8>,
+    /// The position of the last number or text.
+    last_field: usize,
+    omits_locations: bool,
+}
 
 impl Flavor for Appending<'_> {
     type Output = ();
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
+        self.bytes.push(byte);
         Ok(())
     }
 
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
+        if self.omits_locations
+            && may_have_location(bytes)
+            && let Ok(text) = str::from_utf8(bytes)
+        {
+            let text = without_locations(text);
+            // Postcard has just written the length of the text.
+            self.bytes.truncate(self.last_field);
+            self.bytes
+                .extend_from_slice(&(text.len() as u64).to_le_bytes());
+            self.bytes.extend_from_slice(text.as_bytes());
+        } else {
+            self.last_field = self.bytes.len();
+            self.bytes.extend_from_slice(bytes);
+        }
         Ok(())
     }
 
@@ -164,7 +202,7 @@ mod tests {
                     node,
                     event,
                 };
-                encode(&record, &mut bytes);
+                Encoder::default().encode(&record, &mut bytes);
                 seen.insert(bytes);
                 records += 1;
             }
@@ -193,7 +231,7 @@ mod tests {
                 node: None,
                 event,
             };
-            encode(&record, &mut bytes);
+            Encoder::default().encode(&record, &mut bytes);
             let length = u32::from_le_bytes(bytes[..4].try_into().unwrap());
             assert_eq!(length & MESSAGE != 0, is_message);
             let len = (length & !MESSAGE) as usize;

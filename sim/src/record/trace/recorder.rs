@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::Record;
 use super::digest::Digest;
-use super::encoding::{encode, encode_message};
+use super::encoding::{Encoder, encode_message};
 use crate::trace::{NetEvent, TraceEvent};
 
 /// The part of a trace that is kept in memory. The digest always covers the whole trace.
@@ -25,9 +25,10 @@ pub enum Capture {
 ///
 /// The digest is a hash over the records in order, each encoded with its length,
 /// index, time and node, so that no two different traces are hashed as the same bytes.
-/// Recording allocates nothing unless records are kept.
+/// The traces of [`SimulationModel::V4`](crate::SimulationModel::V4) are hashed without their source locations.
 pub struct Recorder {
     hasher: Xxh3,
+    encoder: Encoder,
     // Encoded records that are not hashed yet. Hashing in larger chunks is faster.
     pending: Vec<u8>,
     prefixes: Vec<Digest>,
@@ -58,6 +59,7 @@ impl Recorder {
         };
         Self {
             hasher: fresh_hasher(),
+            encoder: Encoder::default(),
             pending: Vec::with_capacity(2 * Self::PENDING_MAX),
             prefixes: Vec::new(),
             kept: VecDeque::new(),
@@ -84,7 +86,7 @@ impl Recorder {
             node,
             event,
         };
-        encode(&record, &mut self.pending);
+        self.encoder.encode(&record, &mut self.pending);
         self.count();
         if self.kept_max == 1 && self.kept.len() == 1 {
             self.kept[0] = record;
@@ -180,9 +182,10 @@ pub fn first_differing_prefix(left: &[Digest], right: &[Digest]) -> Option<u64> 
 pub fn digest_of(records: &[Record]) -> Digest {
     let mut hasher = fresh_hasher();
     let mut bytes = Vec::new();
+    let mut encoder = Encoder::default();
     for record in records {
         bytes.clear();
-        encode(record, &mut bytes);
+        encoder.encode(record, &mut bytes);
         hasher.update(&bytes);
     }
     Digest(hasher.digest128())

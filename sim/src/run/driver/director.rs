@@ -242,6 +242,9 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let ids = {
             let mut state = self.shared.lock();
+            if state.model >= SimulationModel::V4 {
+                state.journal.omit_locations(now);
+            }
             if !self.scenario.controls_faults() {
                 let run_start = 0;
                 arm_episodes(&mut state, now, run_start);

@@ -21,7 +21,7 @@ pub(crate) use operations::publish_counts;
 pub use operations::{OperationCounts, OperationLog, RunCounts, set_operation_counts};
 pub(crate) use panic_message::{PanicMessage, record_panic_message};
 pub use reachability::Reachability;
-pub(crate) use reachability::record_assertion;
+pub(crate) use reachability::{held_assertions, record_assertion};
 pub(crate) use shared_file::SharedList;
 pub(crate) use stat::Stat;
 pub use stopwatch::Stopwatch;

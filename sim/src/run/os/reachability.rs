@@ -65,6 +65,14 @@ fn read(file: &File) -> SortedMap<String, bool> {
     results
 }
 
+/// Returns the assertions that have held in the run on this thread.
+pub(crate) fn held_assertions() -> Vec<String> {
+    KNOWN.with_borrow(|known| {
+        let held = known.iter().filter(|(_, has_held)| **has_held);
+        held.map(|(name, _)| (*name).to_owned()).collect()
+    })
+}
+
 /// Adds the result of an assertion to the current collection, if there is one.
 pub(crate) fn record_assertion(name: &'static str, holds: bool) {
     // A result is new if it is the first, or the first that holds: `None < Some(false) < Some(true)`.

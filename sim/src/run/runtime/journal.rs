@@ -11,7 +11,7 @@ use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
 use crate::run::incident::Incidents;
 use crate::run::panic::{Caught, catch};
-use crate::trace::{Capture, NetEvent, Recorder, RunEvent, TraceEvent};
+use crate::trace::{Capture, NetEvent, OMIT_LOCATIONS, Recorder, RunEvent, TraceEvent};
 
 /// The maximum number of explanation lines in a report.
 const TAIL_MAX: usize = 30;
@@ -83,6 +83,11 @@ impl Journal {
             }
         }
         self.close_if_full()
+    }
+
+    /// Makes the digest independent of source locations. No checker or trigger sees that record.
+    pub(crate) fn omit_locations(&mut self, time: u64) {
+        self.recorder.record(time, None, OMIT_LOCATIONS);
     }
 
     /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.

@@ -46,6 +46,8 @@ mod task;
 pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations};
 pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
+#[cfg(not(steadfast_minimal))]
+pub(crate) use clock::supports_clock_faults;
 pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
 pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
 pub(crate) use event_queue::QueuedEvent;

@@ -53,8 +53,8 @@ pub(crate) struct NodeState {
     /// The tasks waiting for a jump of the wall clock.
     pub(crate) clock_waiting: Vec<Waker>,
     pub(crate) faults: NodeFaults,
-    /// The number of fault points reached while any were on.
-    pub(crate) points_reached: u64,
+    /// The visits of each fault point while any were on.
+    pub(crate) points_reached: SortedMap<&'static str, u64>,
     /// The fault points that have fired, with their episodes.
     pub(crate) points_fired: SortedSet<(u32, &'static str)>,
     pub(crate) program: Program,
@@ -145,7 +145,7 @@ impl State {
             disk_waiting: Vec::new(),
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
-            points_reached: 0,
+            points_reached: SortedMap::new(),
             points_fired: SortedSet::new(),
             program: Program::default(),
             madsim: *madsim,

@@ -39,7 +39,7 @@ pub struct Capsule {
 /// The contents of a capsule file: the fields of [`Capsule`] and an optional origin.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename = "Capsule")]
-pub(crate) struct CapsuleFile {
+pub(super) struct CapsuleFile {
     format_version: u32,
     build: Build,
     outcome: String,
@@ -47,7 +47,10 @@ pub(crate) struct CapsuleFile {
     records: u64,
     plan: Plan,
     prefix_digests: Vec<Digest>,
-    pub(crate) origin: Option<CapsuleOrigin>,
+    pub(super) origin: Option<CapsuleOrigin>,
+    /// See [`take_reaches`].
+    #[serde(default, rename = "reaches")]
+    _reaches: Vec<String>,
 }
 
 impl From<CapsuleFile> for Capsule {
@@ -72,7 +75,7 @@ struct Envelope {
 
 impl Capsule {
     /// The format version that this build reads and writes.
-    pub const FORMAT_VERSION: u32 = 3;
+    pub const FORMAT_VERSION: u32 = 4;
 
     /// The maximum number of capsules per scenario and seed in a directory.
     pub const SAME_NAME_MAX: usize = 100;
@@ -101,7 +104,8 @@ impl Capsule {
         match self.format_version {
             1 => SimulationModel::V1,
             2 => SimulationModel::V2,
-            _ => SimulationModel::V3,
+            3 => SimulationModel::V3,
+            _ => SimulationModel::V4,
         }
     }
 
@@ -112,12 +116,13 @@ impl Capsule {
             SimulationModel::V1 => 1,
             SimulationModel::V2 => 2,
             SimulationModel::V3 => 3,
+            SimulationModel::V4 => 4,
         };
         self
     }
 
     /// Returns whether this build reads capsules with the given `format_version`.
-    pub(crate) fn is_readable(version: &Value) -> bool {
+    fn is_readable(version: &Value) -> bool {
         let readable = 1..=u64::from(Self::FORMAT_VERSION);
         version
             .as_u64()
@@ -148,11 +153,11 @@ impl Capsule {
     ///
     /// Returns the first [`CapsuleError`] found.
     pub fn read_bare_plan(path: &Path) -> Result<Option<Plan>, CapsuleError> {
-        let value = parse(path, &read_bounded(path)?)?;
-        let is_plan = value.get("format_version").is_none() && value.get("scenario").is_some();
-        if !is_plan {
+        let mut value = parse(path, &read_bounded(path)?)?;
+        if !is_bare_plan(&value) {
             return Ok(None);
         }
+        take_reaches(path, &mut value)?;
         let plan = decode(path, &value)?;
         check_plan(path, &plan)?;
         Ok(Some(plan))
@@ -206,7 +211,23 @@ impl Capsule {
     }
 }
 
-fn check_plan(path: &Path, plan: &Plan) -> Result<(), CapsuleError> {
+pub(super) fn is_bare_plan(value: &Value) -> bool {
+    value.get("format_version").is_none() && value.get("scenario").is_some()
+}
+
+/// Removes the list of assertions that a user may add to a capsule or a plan.
+pub(super) fn take_reaches(path: &Path, value: &mut Value) -> Result<Vec<String>, CapsuleError> {
+    let Some(list) = value.as_object_mut().and_then(|it| it.remove("reaches")) else {
+        return Ok(Vec::new());
+    };
+    serde_json::from_value(list).map_err(|error| CapsuleError::Field {
+        path: path.to_owned(),
+        field: "reaches".to_owned(),
+        reason: without_position(&error),
+    })
+}
+
+pub(super) fn check_plan(path: &Path, plan: &Plan) -> Result<(), CapsuleError> {
     plan.validate().map_err(|source| CapsuleError::Plan {
         path: path.to_owned(),
         source,
@@ -214,7 +235,7 @@ fn check_plan(path: &Path, plan: &Plan) -> Result<(), CapsuleError> {
 }
 
 /// Reads the file, which may use any encoding that [`DecodedText`] supports.
-fn read_bounded(path: &Path) -> Result<Vec<u8>, CapsuleError> {
+pub(super) fn read_bounded(path: &Path) -> Result<Vec<u8>, CapsuleError> {
     let failed = |source| CapsuleError::Read {
         path: path.to_owned(),
         source,
@@ -235,7 +256,7 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, CapsuleError> {
     Ok(bytes)
 }
 
-fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
+pub(super) fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
     serde_json::from_slice(bytes).map_err(|error| CapsuleError::Syntax {
         path: path.to_owned(),
         line: error.line(),
@@ -246,7 +267,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
 
 /// Checks the format version. This comes first, because another version may differ in every
 /// other field.
-fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleError> {
+pub(super) fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleError> {
     match value.get("format_version") {
         Some(version) if Capsule::is_readable(version) => Ok(()),
         Some(other) => Err(CapsuleError::Format {
@@ -288,7 +309,10 @@ fn check_build(path: &Path, found: &Build, running: &Build) -> Result<(), Capsul
     }
 }
 
-fn decode<'de, T: Deserialize<'de>>(path: &Path, value: &'de Value) -> Result<T, CapsuleError> {
+pub(super) fn decode<'de, T: Deserialize<'de>>(
+    path: &Path,
+    value: &'de Value,
+) -> Result<T, CapsuleError> {
     serde_path_to_error::deserialize(value).map_err(|error| {
         let field = error.path().to_string();
         let whole = field == ".";

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::error::CapsuleWriteError;
 use super::file::Capsule;
 use super::origin::CapsuleOrigin;
+use crate::run::Scenario;
 
 /// The maximum number of attempts to create a directory that is concurrently removed.
 const CREATE_TRIES_MAX: usize = 10;
@@ -83,6 +84,16 @@ impl CapsuleFolder {
         origin: &CapsuleOrigin,
     ) -> Result<PathBuf, CapsuleWriteError> {
         self.write_as(capsule, Some(origin), "-small")
+    }
+
+    /// Writes the capsule of an unshrunk run, with the names of its hosts if it has any.
+    pub(crate) fn write_with_hosts(
+        &self,
+        capsule: &Capsule,
+        scenario: &dyn Scenario,
+    ) -> Result<PathBuf, CapsuleWriteError> {
+        let origin = CapsuleOrigin::of_plan(scenario, capsule.plan.clone());
+        self.write_as(capsule, Some(&origin).filter(|it| !it.hosts.is_empty()), "")
     }
 
     fn write_as(

@@ -3,24 +3,22 @@
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedSet;
 
+use super::anchor::{Anchor, pattern};
 use crate::explain::explain;
 use crate::plan::Plan;
 use crate::record::{InstalledFiles, PlannedRun, Run};
-use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
+use crate::run::Scenario;
 use crate::trace::render::{Domain, domain};
 use crate::trace::{EventKind, FaultEvent, NetEvent, Record, TraceEvent};
 
 /// The maximum number of preconditions in a capsule.
 const PRECONDITIONS_MAX: usize = 32;
 
-/// The maximum number of characters that identify a note.
-const NOTE_CHARS_MAX: usize = 60;
-
 /// The plan of a failure before it was shrunk, and the events that the failure depended on.
 ///
 /// A shrunk plan only just fails, so a small change to the program can make it pass while
 /// the bug remains. [`replay`](crate::replay()) and [`Test::replay`](crate::Test::replay)
-/// therefore also run the original plan, and warn if the events no longer occur. It is
+/// therefore also run the original plan and nearby ones, and warn if the events no longer occur. It is
 /// stored in the `origin` section of a capsule file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,34 +28,54 @@ pub struct CapsuleOrigin {
     pub(crate) depends_on: SortedSet<String>,
     #[serde(default, skip_serializing_if = "InstalledFiles::is_empty")]
     pub(crate) installed_files: InstalledFiles,
+    /// The names of the first nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hosts: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) anchors: Vec<Anchor>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) nearby: Option<FailureRate>,
+}
+
+/// The results of the random neighbours of a failure, while the program had its bug.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FailureRate {
+    pub(crate) failed: u32,
+    pub(crate) runs: u32,
+}
+
+impl FailureRate {
+    /// Returns the number of neighbours among which the bug would cause ten failures, within a limit.
+    pub(crate) fn samples(self) -> u32 {
+        (self.runs.saturating_mul(10) / self.failed.max(1)).min(250)
+    }
+
+    /// Returns `true` if so many `passed` neighbours have a chance of under 2% with the bug. That
+    /// is the chance that all failures fall among the recorded runs.
+    pub(crate) fn is_refuted_by(self, passed: u32) -> bool {
+        let share = f64::from(self.runs) / (f64::from(self.runs) + f64::from(passed));
+        share.powf(self.failed.into()) < 0.02
+    }
 }
 
 impl CapsuleOrigin {
-    /// Creates the origin of the failure `shrunk`, which was shrunk from `original`.
-    ///
-    /// Repeats the run to read its trace, so the calling process must be single-threaded,
-    /// as for [`run_isolated`]. If there is no trace, the origin holds only the plan.
-    #[must_use]
-    pub fn new(
-        scenario: &dyn Scenario,
-        original: Plan,
-        shrunk: &PlannedRun,
-        watchdog: Watchdog,
-    ) -> Self {
-        let traced = shrunk.run.report.known_digest().and_then(|_| {
-            run_isolated(
-                scenario,
-                Source::Plan(&shrunk.plan),
-                Keep::Trace,
-                watchdog.silent(),
-            )
-            .ok()
-        });
-        Self::of_run(original, &traced.as_ref().unwrap_or(shrunk).run)
+    pub(super) fn of_plan(scenario: &dyn Scenario, plan: Plan) -> Self {
+        let hosts = scenario.premises(plan.seed).unwrap_or_default().hosts;
+        Self {
+            plan,
+            depends_on: SortedSet::new(),
+            installed_files: InstalledFiles::default(),
+            hosts: hosts.into_iter().map(str::to_owned).collect(),
+            anchors: Vec::new(),
+            nearby: None,
+        }
     }
 
     /// Creates the origin from a failed run with its trace.
-    pub(crate) fn of_run(original: Plan, run: &Run) -> Self {
+    pub(crate) fn of_run(scenario: &dyn Scenario, original: Plan, failed: &PlannedRun) -> Self {
+        let run = &failed.run;
+        let premises = scenario.premises(failed.plan.seed).unwrap_or_default();
         let explanation = explain(&run.trace, &run.report.outcome);
         let is_relevant = |record: &Record| {
             matches!(record.event, TraceEvent::Net(NetEvent::Delivered { .. }))
@@ -65,9 +83,9 @@ impl CapsuleOrigin {
         };
         let depends_on = preconditions(run, is_relevant).into_iter();
         Self {
-            plan: original,
             depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
-            installed_files: InstalledFiles::default(),
+            anchors: Anchor::of_run(failed, &premises),
+            ..Self::of_plan(scenario, original)
         }
     }
 }
@@ -107,9 +125,5 @@ pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) ->
 /// Returns the start of a note with `#` in place of each number, or `None` if the note
 /// holds machine-readable data.
 fn note_pattern(text: &str) -> Option<String> {
-    let mask = |char: char| if char.is_ascii_digit() { '#' } else { char };
-    let mut chars: Vec<_> = text.chars().map(mask).collect();
-    chars.dedup_by(|next, last| (*next, *last) == ('#', '#'));
-    let pattern: String = chars.into_iter().take(NOTE_CHARS_MAX).collect();
-    (!text.contains('{')).then(|| format!("note `{pattern}`"))
+    (!text.contains('{')).then(|| format!("note `{}`", pattern(text)))
 }

@@ -3,7 +3,6 @@
 use steadfast::__private::collections::{CompactSort, SortedMap};
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Aim, Episode, Start, Target, Trigger};
 use crate::plan::Plan;
 
 /// Returns the smaller node counts to try, in ascending order.
@@ -36,7 +35,7 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
         None => (!is_member(node)).then_some(node),
     };
     smaller.episodes = (plan.episodes.iter())
-        .filter_map(|episode| renumbered(episode, &renumber))
+        .filter_map(|episode| episode.renumbered(&renumber))
         .collect();
     smaller
 }
@@ -59,70 +58,12 @@ fn kept(plan: &Plan, count: u32) -> SortedMap<NodeId, NodeId> {
     nodes.into_iter().zip((1..).map(NodeId)).collect()
 }
 
-/// Returns the episode with its nodes renumbered, or `None` if it needs a removed node.
-fn renumbered(episode: &Episode, renumber: &impl Fn(NodeId) -> Option<NodeId>) -> Option<Episode> {
-    let group = |nodes: &[NodeId]| {
-        let group: Vec<_> = nodes.iter().filter_map(|node| renumber(*node)).collect();
-        (!group.is_empty()).then_some(group)
-    };
-    let target = match &episode.target {
-        Target::All => Target::All,
-        Target::Leader => Target::Leader,
-        Target::Node(node) => Target::Node(renumber(*node)?),
-        Target::Link { from, to } => Target::Link {
-            from: renumber(*from)?,
-            to: renumber(*to)?,
-        },
-        Target::Between { left, right } => Target::Between {
-            left: group(left)?,
-            right: group(right)?,
-        },
-        Target::OneWay { from, to } => Target::OneWay {
-            from: group(from)?,
-            to: group(to)?,
-        },
-    };
-    let start = match &episode.start {
-        Start::On {
-            event: Trigger::NodeStarted(node),
-            count,
-        } => Start::On {
-            event: Trigger::NodeStarted(renumber(*node)?),
-            count: *count,
-        },
-        Start::On {
-            event: Trigger::MessageSent { from, to },
-            count,
-        } => Start::On {
-            event: Trigger::MessageSent {
-                from: renumber(*from)?,
-                to: renumber(*to)?,
-            },
-            count: *count,
-        },
-        start @ (Start::At(_) | Start::On { .. }) => match Aim::of(start) {
-            Some(aim) => Aim {
-                node: renumber(aim.node)?,
-                ..aim
-            }
-            .to_start(),
-            None => start.clone(),
-        },
-    };
-    Some(Episode {
-        fault: episode.fault,
-        target,
-        start,
-        duration: episode.duration,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::fault::Fault;
+    use crate::fault::{Episode, Fault, Start, Target};
     use crate::plan::Operation;
 
     fn plan(targets: Vec<Target>, operations: &[u32]) -> Plan {

@@ -9,23 +9,22 @@ use std::time::Duration;
 /// The limits of [`shrink`](super::shrink()). Shrinking stops at the first limit reached
 /// and returns the smallest plan found so far.
 ///
+/// The default budget is a million trace records, but at least 50 runs, so the result is the same on
+/// every machine. Only a run that the watchdog has killed gets 5 seconds instead.
+///
 /// ```
 /// use std::time::Duration;
 /// use steadfast_sim::shrink::ShrinkLimits;
 ///
 /// let thorough = ShrinkLimits::default().time(Duration::from_secs(60));
-/// // The same result every time, on every machine.
-/// let repeatable = ShrinkLimits::default().time(Duration::MAX).runs(200);
-/// # let _ = (thorough, repeatable);
+/// let quick = ShrinkLimits::default().runs(20);
+/// # let _ = (thorough, quick);
 /// ```
 #[derive(Debug, Clone)]
 pub struct ShrinkLimits {
-    pub(super) time: Duration,
+    /// `None` means a budget of simulated work.
+    pub(super) time: Option<Duration>,
     pub(super) runs: u64,
-    /// The time limit is extended until this many runs have been made.
-    pub(super) runs_min: u64,
-    /// The upper bound of that extension.
-    pub(super) extended_time: Duration,
     pub(super) jobs: usize,
     pub(super) stop: Arc<AtomicBool>,
     /// The name in the progress lines, if any are printed.
@@ -33,12 +32,15 @@ pub struct ShrinkLimits {
 }
 
 impl ShrinkLimits {
-    /// Sets the wall-clock time limit. Defaults to 10 seconds. The run in progress is
+    /// Sets a wall-clock time limit in place of the default budget. The run in progress is
     /// allowed to finish. With [`Duration::MAX`], only the number of runs limits the
     /// search, so the result is deterministic.
     #[must_use]
     pub fn time(self, time: Duration) -> Self {
-        Self { time, ..self }
+        Self {
+            time: Some(time),
+            ..self
+        }
     }
 
     /// Sets the maximum number of runs. Defaults to 2,000. At least one run is made, to
@@ -46,15 +48,6 @@ impl ShrinkLimits {
     #[must_use]
     pub fn runs(self, runs: u64) -> Self {
         Self { runs, ..self }
-    }
-
-    /// Extends the time limit until `runs` runs have been made, but not beyond `time`.
-    pub(crate) fn at_least(self, runs: u64, time: Duration) -> Self {
-        Self {
-            runs_min: runs,
-            extended_time: time,
-            ..self
-        }
     }
 
     /// Prints periodic progress lines that start with `name`.
@@ -82,10 +75,8 @@ impl ShrinkLimits {
 impl Default for ShrinkLimits {
     fn default() -> Self {
         Self {
-            time: Duration::from_secs(10),
+            time: None,
             runs: 2_000,
-            runs_min: 0,
-            extended_time: Duration::ZERO,
             jobs: thread::available_parallelism().map_or(1, NonZero::get),
             stop: Arc::default(),
             progress: None,

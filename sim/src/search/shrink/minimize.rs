@@ -8,7 +8,8 @@ use steadfast::__private::collections::SortedSet;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::search::{Candidate, Search};
-use crate::plan::Plan;
+use super::variants::may_depend_on_duration;
+use crate::plan::{Plan, Premises};
 use crate::sweep::PlannedRun;
 
 /// A runner for candidate plans.
@@ -37,22 +38,24 @@ pub(super) trait Oracle {
 }
 
 /// A candidate whose run has yet to end.
-struct InFlight {
+struct InFlight<'a> {
     candidate: Candidate,
     digest: u128,
     /// The state of the search when it returned the candidate.
-    checkpoint: Search,
+    checkpoint: Search<'a>,
 }
 
 /// Returns the smallest plan that fails like `failed`, and whether the search completed.
 pub(super) fn minimize<A: Oracle>(
     failed: PlannedRun,
+    premises: Option<&Premises>,
     oracle: &mut A,
 ) -> Result<(PlannedRun, bool), A::Error> {
+    let duration = failed.plan.limits.safety;
     let mut smallest = failed;
     let nodes_min = oracle.nodes_min();
     let can_be_run = |plan: &Plan| plan.topology.nodes >= nodes_min && plan.validate().is_ok();
-    let mut search = Search::new(&smallest.plan);
+    let mut search = Search::new(&smallest.plan, premises);
     // Never run a plan twice, which would waste time or cause a cycle.
     let mut seen = SortedSet::from([digest(&smallest.plan)]);
     loop {
@@ -61,7 +64,7 @@ pub(super) fn minimize<A: Oracle>(
         let mut ahead = search.clone();
         let mut known = seen.clone();
         let mut is_end = false;
-        let in_flight = RefCell::new(VecDeque::<InFlight>::new());
+        let in_flight = RefCell::new(VecDeque::<InFlight<'_>>::new());
         let mut plans = std::iter::from_fn(|| {
             loop {
                 let Some(candidate) = ahead.candidate(&smallest) else {
@@ -108,7 +111,9 @@ pub(super) fn minimize<A: Oracle>(
             }
             continue;
         };
+        let is_cut_short = premises.is_some() && run.plan.limits.safety < duration;
         let fails_by_itself = match &candidate.control {
+            _ if is_cut_short && may_depend_on_duration(&run) => true,
             Some(control) => oracle.fails(control)?.is_some(),
             None => false,
         };

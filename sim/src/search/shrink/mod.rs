@@ -31,7 +31,8 @@ use crate::run::isolation::{IsolationError, Stopwatch};
 use crate::sweep::{PlannedRun, Watchdog};
 
 /// Shrinks a failing run: removes faults, operations, nodes and time, and simplifies what
-/// remains, as long as the run fails in the same way.
+/// remains, as long as the run fails in the same way. Of a [`Test`](crate::Test), it only removes generated
+/// faults and operations.
 ///
 /// Two runs fail in the same way if they have the same
 /// [`Outcome::key`](crate::Outcome::key). Stalled runs must also hit the same bound, and
@@ -64,12 +65,23 @@ pub fn shrink(
     let Some(failure) = Failure::from_run(failed) else {
         return Ok(shrunk(failed.clone(), 0, true));
     };
-    let mut runner = Runner::new(scenario, failure, limits, watchdog);
-    let Some(first) = runner.first(failed)? else {
+    let premises = scenario.premises(failed.plan.seed);
+    let premises = premises.as_ref();
+    let mut runner = Runner::new(scenario, failure, premises, limits, watchdog);
+    let Some(first) = runner.first(failed, premises)? else {
         return Ok(shrunk(failed.clone(), runner.count(), false));
     };
-    let (smallest, finished) = minimize(first, &mut runner)?;
-    let explained = runner.explained(&smallest.plan)?;
+    let (smallest, finished) = minimize(first, premises, &mut runner)?;
+    let mut explained = None;
+    // A test's duration is cut only to speed up the search. A correct program may need all of it.
+    if premises.is_some() && smallest.plan.limits != failed.plan.limits {
+        let mut plan = smallest.plan.clone();
+        plan.limits = failed.plan.limits.clone();
+        explained = runner.explained(&plan)?;
+    }
+    if explained.is_none() {
+        explained = runner.explained(&smallest.plan)?;
+    }
     let planned = explained.unwrap_or(smallest);
     Ok(shrunk(planned, runner.count(), finished))
 }

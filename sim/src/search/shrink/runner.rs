@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::limits::ShrinkLimits;
 use super::minimize::Oracle;
 use super::same_failure::Failure;
-use crate::plan::Plan;
+use crate::plan::{Plan, Premises};
 use crate::run::Scenario;
 use crate::run::isolation::{IsolationError, Separation, Stopwatch, notify};
+use crate::search::work::{Budget, Work};
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
 
 /// The number of explanation lines for the final failure.
@@ -22,6 +23,15 @@ const TIMEOUT_FACTOR: u32 = 10;
 
 /// The minimum timeout of a candidate.
 const TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+/// The default budget.
+const BUDGET: Budget = Budget {
+    records: 1_000_000,
+    runs_min: 50,
+};
+
+/// The default time limit for a hang, each of whose runs lasts until its timeout.
+const HANG_TIME: Duration = Duration::from_secs(5);
 
 /// The minimum time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,7 +44,7 @@ pub(super) struct Runner<'a> {
     watchdog: Watchdog,
     since: Stopwatch,
     since_progress: Stopwatch,
-    count: u64,
+    work: Work,
     /// The duration of the longest run that was not killed.
     longest: Duration,
 }
@@ -57,9 +67,11 @@ impl<'a> Runner<'a> {
     pub(super) fn new(
         scenario: &'a dyn Scenario,
         failure: Failure,
-        limits: ShrinkLimits,
+        premises: Option<&Premises>,
+        mut limits: ShrinkLimits,
         watchdog: Watchdog,
     ) -> Self {
+        limits.time = limits.time.or(failure.is_hang().then_some(HANG_TIME));
         Self {
             scenario,
             failure,
@@ -67,20 +79,21 @@ impl<'a> Runner<'a> {
             watchdog,
             since: Stopwatch::start(),
             since_progress: Stopwatch::start(),
-            count: 0,
+            work: Work::new(premises),
             longest: Duration::ZERO,
         }
     }
 
     /// Returns the number of runs so far.
     pub(super) const fn count(&self) -> u64 {
-        self.count
+        self.work.runs
     }
 
     /// Reproduces the original failure.
     pub(super) fn first(
         &mut self,
         failed: &PlannedRun,
+        premises: Option<&Premises>,
     ) -> Result<Option<PlannedRun>, IsolationError> {
         if !self.failure.is_hang() {
             return self.fails(&failed.plan);
@@ -90,6 +103,9 @@ impl<'a> Runner<'a> {
         let mut baseline = failed.plan.clone();
         baseline.episodes.clear();
         baseline.operations.clear();
+        if let Some(premises) = premises {
+            premises.restore(&failed.plan, &mut baseline);
+        }
         let hangs = self.fails(&baseline)?;
         Ok(Some(hangs.unwrap_or_else(|| failed.clone())))
     }
@@ -119,7 +135,7 @@ impl<'a> Runner<'a> {
 
     /// Counts a run, and returns it if it fails in the same way.
     fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
-        self.count += 1;
+        self.work.add(&timed.planned.run.report);
         if let Some(name) = &self.limits.progress
             && self.since_progress.elapsed() >= PROGRESS_INTERVAL
         {
@@ -127,7 +143,7 @@ impl<'a> Runner<'a> {
             let seconds = self.since.elapsed().as_secs();
             notify(&format!(
                 "{name}: still shrinking after {seconds}s, at run {}",
-                self.count
+                self.work.runs
             ));
         }
         let failure = Failure::from_run(&timed.planned);
@@ -140,14 +156,14 @@ impl<'a> Runner<'a> {
     /// Returns the timeout of the next run. A hung run must not use up the whole time
     /// budget.
     fn timeout(&self) -> Duration {
-        if self.limits.time == Duration::MAX {
+        let Some(time) = self.limits.time.filter(|it| *it < Duration::MAX) else {
             // The result must not depend on the speed of the machine.
             return self.watchdog.limit;
-        }
+        };
         let limit = if self.longest.is_zero() {
             // No run has been timed yet.
             if self.failure.is_hang() {
-                self.limits.time / 4
+                time / 4
             } else {
                 self.watchdog.limit
             }
@@ -179,14 +195,11 @@ impl Oracle for Runner<'_> {
     }
 
     fn is_exhausted(&self) -> bool {
-        let elapsed = self.since.elapsed();
-        // Each run of a hang lasts until its timeout.
-        let is_extended = self.count < self.limits.runs_min
-            && elapsed < self.limits.extended_time
-            && !self.failure.is_hang();
-        self.count >= self.limits.runs
-            || elapsed >= self.limits.time && !is_extended
-            || self.limits.stop.load(Ordering::Relaxed)
+        let is_spent = match self.limits.time {
+            Some(time) => self.since.elapsed() >= time,
+            None => self.work.exceeds(BUDGET),
+        };
+        is_spent || self.work.runs >= self.limits.runs || self.limits.stop.load(Ordering::Relaxed)
     }
 
     fn run_each(

@@ -5,7 +5,7 @@ use steadfast::__private::collections::SortedSet;
 
 use super::deletion::Deletion;
 use super::variants;
-use crate::plan::Plan;
+use crate::plan::{Plan, Premises};
 use crate::sweep::PlannedRun;
 
 /// A plan that may fail in the same way.
@@ -21,6 +21,8 @@ pub(super) struct Candidate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Idle,
+    /// Ends the run at its failure, which makes all later candidates cheaper.
+    Rest,
     OneEpisode,
     Episodes,
     Operations,
@@ -44,6 +46,7 @@ struct Stage {
 
 const REMOVALS: &[Step] = &[
     Step::Idle,
+    Step::Rest,
     Step::Episodes,
     Step::Operations,
     Step::Nodes,
@@ -53,7 +56,7 @@ const REMOVALS: &[Step] = &[
 /// Scheduler seeds to try for failures that depend on the exact interleaving.
 const SCHEDULER_SEEDS: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
 
-/// The stages, most effective first, because the time limit may expire at any point.
+/// The stages, most effective first, because the budget may end at any point.
 const STAGES: &[Stage] = &[
     Stage {
         steps: REMOVALS,
@@ -84,6 +87,23 @@ const STAGES: &[Stage] = &[
     },
 ];
 
+/// The stages for a test. They keep the time, target and kind of each fault, because the test may
+/// rule out all others.
+const TEST_STAGES: &[Stage] = &[
+    Stage {
+        steps: &[Step::Idle, Step::Rest, Step::Episodes, Step::Operations],
+        schedulers: &[],
+    },
+    Stage {
+        steps: &[Step::OneEpisode, Step::Episodes, Step::Operations],
+        schedulers: &[0, 1, 2],
+    },
+    Stage {
+        steps: &[Step::Scheduler],
+        schedulers: &[],
+    },
+];
+
 /// The position within a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Cursor {
@@ -94,7 +114,8 @@ enum Cursor {
 
 /// The state of a search for the smallest plan.
 #[derive(Debug, Clone)]
-pub(super) struct Search {
+pub(super) struct Search<'a> {
+    premises: Option<&'a Premises>,
     stage: usize,
     step: usize,
     cursor: Cursor,
@@ -105,15 +126,16 @@ pub(super) struct Search {
     values_are_ids: bool,
 }
 
-impl Search {
+impl<'a> Search<'a> {
     /// Starts a search from this plan.
-    pub(super) fn new(plan: &Plan) -> Self {
+    pub(super) fn new(plan: &Plan, premises: Option<&'a Premises>) -> Self {
         let values: SortedSet<_> = plan
             .operations
             .iter()
             .map(|operation| operation.value)
             .collect();
         Self {
+            premises,
             stage: 0,
             step: 0,
             cursor: Cursor::Begin,
@@ -123,12 +145,20 @@ impl Search {
         }
     }
 
+    const fn stages(&self) -> &'static [Stage] {
+        if self.premises.is_some() {
+            TEST_STAGES
+        } else {
+            STAGES
+        }
+    }
+
     /// Returns the next candidate given the smallest plan so far, or `None` if there are no
     /// more. Call [`accepted`](Self::accepted) or [`rejected`](Self::rejected) before calling
     /// this again.
     pub(super) fn candidate(&mut self, smallest: &PlannedRun) -> Option<Candidate> {
         loop {
-            let stage = STAGES.get(self.stage)?;
+            let stage = self.stages().get(self.stage)?;
             let Some(step) = stage.steps.get(self.step) else {
                 // A simplification may have made something else unnecessary.
                 self.stage = if self.progressed { 0 } else { self.stage + 1 };
@@ -142,6 +172,9 @@ impl Search {
                 self.cursor = Cursor::Begin;
                 continue;
             };
+            if let Some(premises) = self.premises {
+                premises.restore(&smallest.plan, &mut candidate.plan);
+            }
             if candidate.plan == smallest.plan {
                 // Changing only the scheduler seed would not make the plan smaller.
                 self.advance(&smallest.plan);
@@ -172,7 +205,8 @@ impl Search {
     /// Reports that the last candidate did not reproduce the failure. `smallest` is
     /// unchanged.
     pub(super) fn rejected(&mut self, smallest: &Plan) {
-        let schedulers = STAGES
+        let schedulers = self
+            .stages()
             .get(self.stage)
             .map_or(0, |stage| stage.schedulers.len());
         if self.scheduler + 1 < schedulers {
@@ -197,7 +231,8 @@ impl Search {
 
     /// Returns the length of the list that the current step works on.
     fn len(&self, plan: &Plan) -> usize {
-        let step = STAGES
+        let step = self
+            .stages()
             .get(self.stage)
             .and_then(|stage| stage.steps.get(self.step));
         match step {
@@ -228,6 +263,7 @@ impl Search {
                 })
             }
             Step::Idle => self.of_variants(1, |_| variants::without_idle(smallest)),
+            Step::Rest => self.of_variants(1, |_| variants::until_failure(smallest)),
             Step::OneEpisode => self.of_variants(1, |_| variants::with_one_episode(plan)),
             Step::Nodes => self
                 .of_variants(1, |_| variants::with_fewer_nodes(smallest))

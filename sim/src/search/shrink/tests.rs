@@ -95,7 +95,7 @@ fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, b
         runs: 0,
         runs_max,
     };
-    let Ok((smallest, finished)) = minimize(failed(plan), &mut oracle);
+    let Ok((smallest, finished)) = minimize(failed(plan), None, &mut oracle);
     (smallest.plan, finished, oracle.runs)
 }
 

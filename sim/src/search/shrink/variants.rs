@@ -63,6 +63,16 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
         .collect()
 }
 
+/// Returns the plan whose safety phase ends at the failure, if that is earlier.
+pub(super) fn until_failure(PlannedRun { plan, run }: &PlannedRun) -> Vec<Plan> {
+    Vec::from_iter(with_safety(plan, end(&run.report)))
+}
+
+/// Returns `true` if a run has failed after its safety phase, whose length may then be the cause.
+pub(super) fn may_depend_on_duration(PlannedRun { plan, run }: &PlannedRun) -> bool {
+    end(&run.report) >= plan.limits.safety
+}
+
 /// Returns the plan with a safety phase of about this length, if that is shorter.
 fn with_safety(plan: &Plan, length: Duration) -> Option<Plan> {
     let steps = length.as_nanos() / SAFETY_STEP.as_nanos() + 1;

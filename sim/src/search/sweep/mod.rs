@@ -21,7 +21,6 @@ pub use seeds::{Seeds, SeedsError};
 
 pub use driver::{Hunt, SeedResult, Sweep};
 
-pub(crate) use super::comparison::run_source;
 pub use super::comparison::{compare, compare_with_capsule, run_seed};
 pub use crate::record::{PlannedRun, WALL_CLOCK};
 pub use crate::run::{Keep, Reachability, Source, Watchdog, run_isolated};

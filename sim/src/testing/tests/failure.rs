@@ -13,10 +13,11 @@ use crate::record::target_directory;
 use crate::record::{EpisodeReport, Outcome, RunReport};
 use crate::report::LINES_MAX;
 use crate::run::isolation::Separation;
+use crate::search::capsule::StoredRun;
 use crate::testing::clients::OperationCounts;
 use crate::testing::failure_directory::FailureDirectory;
 use crate::testing::summary::Summary;
-use crate::testing::{Test, stored_plan, test};
+use crate::testing::{Test, test};
 
 /// Returns a test that fails if n2 crashes, with much unrelated activity.
 fn fragile(jobs: usize) -> Test {
@@ -171,7 +172,9 @@ fn invalid_stored_run_is_rejected_with_the_reason() {
     let plan = Plan::new("stored", 1, 3);
     let text = serde_json::to_string(&plan).unwrap();
     assert_eq!(
-        stored_plan::parse(&text).map(|stored| stored.plan),
+        StoredRun::parse(&text)
+            .map(|stored| stored.plan)
+            .map_err(drop),
         Ok(plan)
     );
     let cases = [
@@ -187,7 +190,7 @@ fn invalid_stored_run_is_rejected_with_the_reason() {
         ),
     ];
     for (text, part) in cases {
-        let error = stored_plan::parse(text).unwrap_err();
+        let error = StoredRun::parse(text).unwrap_err().to_string();
         assert!(error.contains(part), "{part}: {error}");
     }
 }

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::Value;
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
 use super::failure;
 use crate::fault::{Episode, Fault, Target};
@@ -13,9 +14,10 @@ use crate::plan::SimulationModel;
 use crate::run::isolation::Separation;
 use crate::run::{Scenario, ScenarioBuilder, TestError, World};
 use crate::search::capsule::Capsule;
+use crate::search::capsule::StoredRun;
+use crate::search::kept::{Replayed, replay_stored};
 use crate::sweep::Watchdog;
-use crate::testing::kept::{Kept, run_kept};
-use crate::testing::{replay, stored_plan, test};
+use crate::testing::{Test, replay, test};
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -36,22 +38,45 @@ async fn loses_its_value(world: World, warm_up: Duration) -> Result<(), TestErro
 }
 
 /// Returns the capsule that a failure report names.
-fn capsule_of(report: &str) -> String {
+pub(super) fn capsule_of(report: &str) -> String {
     let path = report
         .lines()
         .find_map(|line| line.trim().strip_prefix("capsule: "));
     fs::read_to_string(path.unwrap_or_else(|| panic!("{report}"))).unwrap()
 }
 
-/// Returns the capsule of a failure whose crash has been shrunk from 700 ms to 10 ms or less.
+/// Returns a test whose first seed crashes n1 at these times. They are not premises.
+fn crashing(times: &'static [u64]) -> Test {
+    let crash = |at: &u64| {
+        Episode::during(
+            Fault::Crash { wipe_disk: false },
+            Target::Node(NodeId(1)),
+            millis(*at)..millis(at + 5),
+        )
+    };
+    test("kept")
+        .nodes(1)
+        .seeds(0..1)
+        .faults(move |seed| times.iter().filter(|_| seed == 0).map(crash).collect())
+}
+
+/// Returns the capsule of a failure that has kept only its crash at 10 ms.
 fn shrunk_capsule() -> String {
-    let crash = Fault::Crash { wipe_disk: false };
-    let crash = Episode::during(crash, Target::Node(NodeId(1)), millis(700)..millis(800));
-    let test = test("kept").nodes(1).seeds(0..1).shrink(millis(60_000));
-    let test = test.faults(move |_| vec![crash.clone()]);
     capsule_of(&failure(|| {
-        test.run(|world| loses_its_value(world, millis(5)));
+        crashing(&[10, 700]).run(|world| loses_its_value(world, millis(5)))
     }))
+}
+
+fn replayed(scenario: &dyn Scenario, text: &str) -> Replayed {
+    let watchdog = Watchdog::new(millis(60_000)).with_separation(Separation::Thread);
+    replay_stored(scenario, &StoredRun::parse(text).unwrap(), watchdog).unwrap()
+}
+
+fn warnings(scenario: &dyn Scenario, text: &str) -> String {
+    let Replayed::Passed { warnings, .. } = replayed(scenario, text) else {
+        panic!("the replay has failed");
+    };
+    warnings.concat()
 }
 
 /// Converts a capsule to format 1, which has no origin.
@@ -79,26 +104,19 @@ fn kept_failure_finds_its_bug_after_the_timing_changes() {
     // The capsule of the new failure still holds the first plan.
     let test = test("kept").nodes(1).seeds(0..1).replay(&capsule);
     let text = failure(|| test.run(|world| loses_its_value(world, millis(30))));
-    let origin = |text: &str| stored_plan::parse(text).unwrap().origin.unwrap().plan;
+    let origin = |text: &str| StoredRun::parse(text).unwrap().origin.unwrap().plan;
     assert_eq!(origin(&capsule_of(&text)), origin(&capsule));
 }
 
 #[test]
 fn kept_failure_warns_only_if_its_events_no_longer_occur() {
-    let stored = stored_plan::parse(&shrunk_capsule()).unwrap();
-    let warning = |scenario: Arc<dyn Scenario>| {
-        let watchdog = Watchdog::new(millis(60_000)).with_separation(Separation::Thread);
-        match run_kept(&*scenario, &stored, watchdog).unwrap() {
-            Kept::Passed { warning, .. } => warning,
-            Kept::Failed { planned, .. } => panic!("{:?}", planned.run.report.outcome),
-        }
-    };
+    let capsule = shrunk_capsule();
     let fixed = ScenarioBuilder::new("kept", "keeps a value").drive(|world| async move {
         world.note("the value is stored");
         Ok(())
     });
-    assert_eq!(warning(fixed.build()), None);
-    let text = warning(scenario(millis(2_000))).unwrap();
+    assert_eq!(warnings(&*fixed.build(), &capsule), "");
+    let text = warnings(&*scenario(millis(2_000)), &capsule);
     assert!(
         text.contains("note `the value is stored` before crash"),
         "{text}"
@@ -118,4 +136,91 @@ fn format_1_capsule_runs_under_its_model_and_is_rewritten_in_format_1() {
     let rewritten: Value = serde_json::from_str(&capsule_of(&text)).unwrap();
     assert_eq!(rewritten["format_version"], 1);
     assert_eq!(rewritten.get("origin"), None);
+}
+
+#[test]
+fn kept_fault_follows_its_event() {
+    // A crash between the two steps fails the next start.
+    let booking = |test: Test, warm_up| {
+        test.boot(move |node| async move {
+            let runtime = node.runtime();
+            let is_open = runtime.shared_state::<AtomicBool>();
+            assert!(!is_open.load(Ordering::Relaxed), "half a booking");
+            runtime.sleep(millis(warm_up)).await;
+            runtime.note("debited");
+            is_open.store(true, Ordering::Relaxed);
+            runtime.sleep(millis(2)).await;
+            is_open.store(false, Ordering::Relaxed);
+            Ok(())
+        })
+        .run_programs();
+    };
+    let capsule = capsule_of(&failure(|| booking(crashing(&[301, 900]), 300)));
+    for warm_up in [120, 777] {
+        let text = failure(|| booking(crashing(&[]).replay(&capsule), warm_up));
+        assert!(
+            text.contains("a fault moved to") && text.contains("debited`"),
+            "{text}"
+        );
+        assert!(!text.contains("shrunk"), "{text}");
+    }
+}
+
+#[test]
+fn kept_fault_follows_its_host() {
+    let run = |test: Test, hosts: [&'static str; 2], database| {
+        let test = hosts.into_iter().fold(test, |test, name| {
+            test.host(name, std::future::pending::<()>)
+        });
+        test.run(move |world| async move {
+            world.sleep_until(millis(12)).await;
+            assert!(world.is_up(NodeId(database)), "the database is down");
+            Ok(())
+        });
+    };
+    let capsule = capsule_of(&failure(|| run(crashing(&[10]), ["db", "web"], 1)));
+    for hosts in [["web", "db"], ["web", "renamed"]] {
+        let text = failure(|| run(crashing(&[]).replay(&capsule), hosts, 2));
+        assert!(text.contains("the database is down"), "{text}");
+    }
+}
+
+#[test]
+fn kept_race_is_found_with_other_decisions_or_is_reported_as_too_rare() {
+    let racy = |period: u64, unlucky: u64| {
+        test("kept")
+            .nodes(1)
+            .seeds(0..1)
+            .boot(move |node| async move {
+                assert_ne!(node.runtime().0.shared.plan.seed % period, unlucky);
+                Ok(())
+            })
+    };
+    let frequent = capsule_of(&failure(|| racy(10, 0).run_programs()));
+    let text = failure(|| racy(10, 7).replay(&frequent).run_programs());
+    assert!(text.contains("but a nearby run"), "{text}");
+
+    let fixed = racy(1, 1).into_program_scenario();
+    assert_eq!(warnings(&*fixed, &frequent), "");
+    let rare = capsule_of(&failure(|| racy(1_000, 0).run_programs()));
+    assert!(warnings(&*fixed, &rare).contains("only 0 of 100 nearby runs"));
+}
+
+#[test]
+fn stored_run_must_reach_its_assertions() {
+    let scenario = ScenarioBuilder::new("kept", "retries").boot(|node, _| async move {
+        node.runtime().sometimes("held", true);
+        node.runtime().sometimes("evaluated", false);
+        Ok(())
+    });
+    let scenario = scenario.build();
+    for assertion in ["held", "evaluated", "removed"] {
+        let mut plan = serde_json::to_value(scenario.plan(0)).unwrap();
+        plan["reaches"] = vec![assertion].into();
+        let is_unreached = matches!(
+            replayed(&*scenario, &plan.to_string()),
+            Replayed::Unreached(_)
+        );
+        assert_eq!(is_unreached, assertion != "held");
+    }
 }

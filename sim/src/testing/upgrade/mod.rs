@@ -41,7 +41,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The deployments that a test has requested.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Upgrade {
-    is_requested: bool,
+    pub(super) is_requested: bool,
     is_final: bool,
 }
 
@@ -237,7 +237,7 @@ impl Test {
         old: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
         new: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
-        self.duration.get_or_insert(DURATION);
+        self.settings.duration.get_or_insert(DURATION);
         self = self.system_per_node(move |node, builder| {
             // Even a single node needs a store that survives its restart.
             let nodes = SimRuntime::current().map(|runtime| runtime.0.shared.plan.topology.nodes);
@@ -253,14 +253,14 @@ impl Test {
             }
             builder
         });
-        self.upgrade.is_requested = true;
+        self.settings.upgrade.is_requested = true;
         self
     }
 
     /// Makes every seed of a [rolling upgrade](Self::rolling_upgrade) complete it, for a release
     /// that cannot be rolled back.
     pub const fn without_rollback(mut self) -> Self {
-        self.upgrade.is_final = true;
+        self.settings.upgrade.is_final = true;
         self
     }
 }

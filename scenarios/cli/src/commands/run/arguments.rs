@@ -23,9 +23,6 @@ use crate::test_file::is_test_file;
 /// Default directory for capsules.
 const OUT: &str = "capsules";
 
-/// Default timeout for shrinking each distinct failure.
-const SHRINK: Duration = Duration::from_secs(10);
-
 /// Default number of seeds per scenario with `--quick`.
 const SEEDS_QUICK: u64 = 3;
 
@@ -72,10 +69,10 @@ pub(crate) struct RunArguments {
     #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable", "world"])]
     pub(crate) require_assertions: bool,
     /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
-    /// [default: 10s]. With --specimens: also shrink one run of each specimen and report
+    /// [default: a budget of simulated work]. With --specimens: also shrink one run of each specimen and report
     /// its plan size before and after.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    shrink: Option<Duration>,
+    pub(crate) shrink: Option<Duration>,
     /// Append results to this file as they arrive. If it already has results of the same
     /// sweep, resume that sweep.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
@@ -194,16 +191,6 @@ impl RunArguments {
     /// Returns the timeout for shrinking one run of each specimen, if requested.
     pub(crate) fn shrink_specimens(&self) -> Option<Duration> {
         self.shrink.filter(|time| self.specimens && !time.is_zero())
-    }
-
-    /// Returns the timeout for shrinking each distinct failure.
-    pub(crate) fn shrink(&self) -> Duration {
-        let default = if self.has_test_file() {
-            test::SHRINK
-        } else {
-            SHRINK
-        };
-        self.shrink.unwrap_or(default)
     }
 
     /// Returns whether a test file is among the scenarios.

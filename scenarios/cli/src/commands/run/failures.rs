@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use steadfast_sim::__private::host::printable;
-use steadfast_sim::shrink::{ShrinkLimits, shrink};
+use steadfast_sim::__private::write_with_hosts;
+use steadfast_sim::shrink::shrink;
 use steadfast_sim::sweep::{PlannedRun, SeedResult};
 use steadfast_sim::{
     Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Plan, Scenario,
@@ -16,7 +17,7 @@ use crate::capsules::{capsule_error, current_build, open_folder, write_test};
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
-use crate::options::Format;
+use crate::options::{Format, shrink_limits};
 use crate::output::{Output, describe_outcome, progress};
 use crate::sweep::failure_groups::{FailedRun, FailureGroup, FailureGroups, ShrunkRun};
 use crate::sweep::summary::REPORTS_MAX;
@@ -52,6 +53,7 @@ impl Overtaking {
 pub(super) struct FailureHandler<'a> {
     arguments: &'a RunArguments,
     builtins: &'a Builtins,
+    scenarios: &'a [Arc<dyn Scenario>],
     folder: CapsuleFolder,
     build: Option<Build>,
     /// Number of capsules written.
@@ -65,16 +67,25 @@ impl<'a> FailureHandler<'a> {
     pub(super) fn open(
         arguments: &'a RunArguments,
         builtins: &'a Builtins,
+        scenarios: &'a [Arc<dyn Scenario>],
     ) -> Result<Self, CommandError> {
         let folder = open_folder(arguments.out())?;
         Ok(Self {
             arguments,
             builtins,
+            scenarios,
             folder,
             build: None,
             written: 0,
             unwritten: 0,
         })
+    }
+
+    fn scenario(&self, name: &str) -> Option<&'a dyn Scenario> {
+        self.scenarios
+            .iter()
+            .map(|it| &**it)
+            .find(|it| it.name() == name)
     }
 
     /// Writes the capsule of a failed run and returns the entry to add to `groups`, or
@@ -95,8 +106,12 @@ impl<'a> FailureHandler<'a> {
             failed.planned = Some(Box::new(planned.clone()));
         }
         if is_kept || self.written < CAPSULES_MAX {
+            let scenario = self.scenario(&planned.plan.scenario);
             self.written += 1;
-            failed.capsule = self.write(planned, CapsuleFolder::write);
+            failed.capsule = self.write(planned, |folder, capsule| match scenario {
+                Some(scenario) => write_with_hosts(folder, capsule, scenario),
+                None => folder.write(capsule),
+            });
         }
         Some(failed)
     }
@@ -119,23 +134,21 @@ impl<'a> FailureHandler<'a> {
     pub(super) fn shrink(
         &mut self,
         groups: &mut FailureGroups,
-        scenarios: &[Arc<dyn Scenario>],
         interruption: &Interruption,
         mut on_shrunk: impl FnMut(&ShrunkRun) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         let count = groups.len().min(REPORTS_MAX);
-        if self.arguments.shrink().is_zero() || count == 0 {
+        if self.arguments.shrink.is_some_and(|it| it.is_zero()) || count == 0 {
             return Ok(());
         }
         let bar = progress::bar(count as u64, "shrinking {msg}, {pos} of {len} done");
         for group in groups.iter_mut().take(count) {
-            let mut scenarios = scenarios.iter();
-            let scenario = scenarios.find(|scenario| scenario.name() == group.scenario);
+            let scenario = self.scenario(&group.scenario);
             if let (Some(scenario), None) = (scenario, &group.shrunk)
                 && !interruption.is_requested()
             {
                 bar.set_message(group.scenario.clone());
-                if let Some(shrunk) = self.shrink_group(&**scenario, group, interruption)? {
+                if let Some(shrunk) = self.shrink_group(scenario, group, interruption)? {
                     // Do not record an interrupted shrink: a resumed sweep may get further.
                     if !interruption.is_requested() {
                         on_shrunk(&shrunk)?;
@@ -181,9 +194,7 @@ impl<'a> FailureHandler<'a> {
         if report.known_digest().is_none() || matches!(report.outcome, Outcome::Diverged { .. }) {
             return Ok(None);
         }
-        let limits = ShrinkLimits::default()
-            .time(self.arguments.shrink())
-            .stopped_by(interruption.flag());
+        let limits = shrink_limits(self.arguments.shrink).stopped_by(interruption.flag());
         let watchdog = self.arguments.watchdog.build();
         let shrunk = shrink(scenario, planned, limits, watchdog)
             .map_err(|error| CommandError::internal("cannot shrink a failure", &error))?;

@@ -44,7 +44,7 @@ pub(super) fn run_guided(
     let builtins = &catalogue.builtins;
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
-    let mut failures = FailureHandler::open(arguments, builtins)?;
+    let mut failures = FailureHandler::open(arguments, builtins, &scenarios)?;
     let junit = arguments.junit.as_deref().map(JunitFile::create);
     let junit = junit.transpose()?;
     let interruption = Interruption::install()?;
@@ -70,7 +70,7 @@ pub(super) fn run_guided(
     let first = seeds.range().start;
     let wall = since.elapsed();
     let never_held = reachability.never_held();
-    let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
+    let shrunk = failures.shrink(&mut groups, &interruption, |_| Ok(()));
     failures.report_unwritten();
     let (explored, error) = match explored {
         Ok(explored) => (explored, shrunk.err()),

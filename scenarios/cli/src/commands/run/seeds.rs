@@ -96,7 +96,7 @@ pub(super) fn run_seeds(
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let test_file = scenarios.first().filter(|_| arguments.has_test_file());
     let runs = select_runs(arguments, &names, builtins)?;
-    let failures = FailureHandler::open(arguments, builtins)?;
+    let failures = FailureHandler::open(arguments, builtins, &scenarios)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
@@ -111,7 +111,7 @@ pub(super) fn run_seeds(
         journal,
         ..
     } = &mut sweep;
-    let shrunk = failures.shrink(&mut results.groups, &scenarios, &interruption, |shrunk| {
+    let shrunk = failures.shrink(&mut results.groups, &interruption, |shrunk| {
         journal
             .as_mut()
             .map_or(Ok(()), |journal| journal.add_shrunk(shrunk))

@@ -17,9 +17,8 @@ use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::Totals;
 use crate::test_file::{describe_undecided, is_test_file, is_undecided, kind_of};
 
-/// The defaults for test files, whose runs take seconds.
+/// The default for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
-pub(super) const SHRINK: Duration = Duration::from_secs(60);
 
 /// The arguments of `run` that apply only to scenarios.
 const UNSUPPORTED: [&str; 9] = [
@@ -47,7 +46,7 @@ pub(crate) fn adapt(argument: Arg) -> Arg {
             .help("Seeds to run: A..B (excluding B), A..=B, or a single number [default: 0..20]"),
         "time" => argument.help("Keep running new seeds for this long, such as 10m or 8h"),
         "shrink" => argument.help(
-            "Time limit for shrinking each distinct failure; 0 disables shrinking [default: 60s]",
+            "Time limit for shrinking each distinct failure; 0 disables shrinking [default: up to 50 runs]",
         ),
         id if UNSUPPORTED.contains(&id) => argument.hide(true),
         _ => argument,

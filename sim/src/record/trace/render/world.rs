@@ -44,6 +44,7 @@ pub(super) fn task(
         TaskEvent::Spawned { task, owner: Some(owner), place, .. } =>
             "task {} spawned by {}{}", name(*task), name(*owner), location(place);
         TaskEvent::Ended { task, end } => "task {} ended: {}", name(*task), OneLine(end);
+        TaskEvent::Foreign { count: 0 } => "no tasks yet";
         TaskEvent::Foreign { count } => "task found that the runtime did not start, {count} in all";
     }
 }

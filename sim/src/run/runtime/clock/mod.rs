@@ -10,4 +10,6 @@ mod std_clocks;
 
 pub(crate) use node_clock::NodeClock;
 pub(crate) use sleep::{NodeSleep, SimulatedSleep, now, unix_time};
+#[cfg(not(steadfast_minimal))]
+pub(crate) use std_clocks::supports_clock_faults;
 pub(crate) use std_clocks::{check_std_clocks, std_clock_reads};

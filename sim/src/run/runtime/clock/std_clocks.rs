@@ -83,12 +83,16 @@ fn read_on_node(clock: StdClock) -> Option<Duration> {
 /// Fails if a plan has a clock fault that cannot reach the standard clocks in this build. Call
 /// it outside a simulation.
 pub(crate) fn check_std_clocks(plans: impl Iterator<Item = Plan>) -> Result<(), String> {
-    std::hint::black_box(Instant::now());
-    let is_waived = option_env!("STEADFAST_STD_CLOCKS") == Some("off");
-    if is_waived || IS_LINKED.load(Ordering::Relaxed) {
+    if supports_clock_faults() {
         return Ok(());
     }
     reject_clock_faults(plans)
+}
+
+/// Returns `true` if this build can run clock faults. Call it outside a simulation.
+pub(crate) fn supports_clock_faults() -> bool {
+    std::hint::black_box(Instant::now());
+    option_env!("STEADFAST_STD_CLOCKS") == Some("off") || IS_LINKED.load(Ordering::Relaxed)
 }
 
 fn reject_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {

@@ -2,7 +2,7 @@
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::Key;
+use crate::plan::{Key, SimulationModel};
 use crate::run::injector::FaultPoints;
 use crate::run::runtime::State;
 use crate::trace::{RunEvent, TraceEvent};
@@ -19,9 +19,16 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
         return false;
     }
     let seed = state.seed;
+    // Under the earlier models, all points share one counter.
+    let counter = if state.model >= SimulationModel::V4 {
+        name
+    } else {
+        ""
+    };
     let node_state = state.node_mut(node);
-    node_state.points_reached += 1;
-    let visit = node_state.points_reached;
+    let visits = node_state.points_reached.entry(counter).or_default();
+    *visits += 1;
+    let visit = *visits;
     let fires = |points: &&FaultPoints| {
         let key = Key::new(seed, "fault point")
             .with(points.key)

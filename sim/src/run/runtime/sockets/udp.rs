@@ -327,7 +327,9 @@ impl Kernel<'_> {
         // A node could not reply to the workload at a loopback address.
         let is_loopback = match self.state.model {
             SimulationModel::V1 => to.ip().is_loopback(),
-            SimulationModel::V2 | SimulationModel::V3 => to.ip().to_canonical().is_loopback(),
+            SimulationModel::V2 | SimulationModel::V3 | SimulationModel::V4 => {
+                to.ip().to_canonical().is_loopback()
+            }
         };
         if host == peer_host && is_loopback {
             to.ip()

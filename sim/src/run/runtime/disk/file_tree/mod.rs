@@ -395,7 +395,7 @@ impl FileTree {
             log_position: match self.model {
                 SimulationModel::V1 => self.log.end_of(path, entry),
                 _ if is_journaled_file => self.log.end_of(path, entry),
-                SimulationModel::V2 | SimulationModel::V3 => self.log.end(),
+                SimulationModel::V2 | SimulationModel::V3 | SimulationModel::V4 => self.log.end(),
             },
             journal_position: self.journal.end_for_sync(entry),
             content: entry.content().ok().map(|content| content.begin_sync()),

@@ -1,0 +1,78 @@
+//! The parts of a plan that the author of a test has specified.
+
+use super::definition::{Operation, Plan};
+use super::fault::{Aim, Episode};
+
+/// The number of faults of one kind above which random ones count as generated, not as a schedule.
+const JITTERED_MAX: usize = 3;
+
+/// The premises of a test for one seed. Its assertions may rely on them, as on its nodes and its
+/// duration, so a correct program can fail a plan that lacks one.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Premises {
+    /// The names of the first nodes.
+    pub(crate) hosts: Vec<&'static str>,
+    /// Whether any program is an operating-system process.
+    pub(crate) has_processes: bool,
+    pub(crate) episodes: Vec<Episode>,
+    pub(crate) operations: Vec<Operation>,
+}
+
+impl Premises {
+    /// Returns what a plan has in common with those of `others` seeds. That includes a kind of fault
+    /// that each has equally often, such as one crash at a random time.
+    pub(crate) fn common(plan: &Plan, others: &[Plan]) -> Self {
+        let is_fixed = |episode: &&Episode| {
+            let is_alike = |it: &&Episode| it.fault.word() == episode.fault.word();
+            let count = |plan: &Plan| plan.episodes.iter().filter(is_alike).count();
+            others.iter().all(|it| it.episodes.contains(episode))
+                || count(plan) <= JITTERED_MAX && others.iter().all(|it| count(it) == count(plan))
+        };
+        let is_shared =
+            |operation: &&Operation| others.iter().all(|it| it.operations.contains(operation));
+        Self {
+            episodes: plan.episodes.iter().filter(is_fixed).cloned().collect(),
+            operations: plan.operations.iter().filter(is_shared).cloned().collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn has(&self, episode: &Episode) -> bool {
+        self.episodes
+            .iter()
+            .any(|premise| is_same(premise, episode))
+    }
+
+    /// Returns `true` if `plan` has all scheduled faults.
+    pub(crate) fn hold_in(&self, plan: &Plan) -> bool {
+        let is_planned = |premise| plan.episodes.iter().any(|it| is_same(premise, it));
+        self.episodes.iter().all(is_planned)
+    }
+
+    /// Puts back the premises that were deleted from `whole` to make `part`.
+    pub(crate) fn restore(&self, whole: &Plan, part: &mut Plan) {
+        part.episodes = merge(&whole.episodes, &part.episodes, |it| self.has(it));
+        part.operations = merge(&whole.operations, &part.operations, |it| {
+            self.operations.contains(it)
+        });
+    }
+}
+
+fn is_same(premise: &Episode, episode: &Episode) -> bool {
+    // A run replaces an aim with the moment that it has hit.
+    let window = |it: &Episode| Aim::of(&it.start).map(|aim| aim.window);
+    (premise.fault, &premise.target, premise.duration)
+        == (episode.fault, &episode.target, episode.duration)
+        && (premise.start == episode.start
+            || window(premise).is_some_and(|it| Some(it) == window(episode)))
+}
+
+/// Returns the items of `whole` that are in its subsequence `part`, or are premises.
+fn merge<T: Clone + PartialEq>(whole: &[T], part: &[T], is_premise: impl Fn(&T) -> bool) -> Vec<T> {
+    let mut part = part.iter().peekable();
+    let kept = whole
+        .iter()
+        .filter(|item| part.next_if_eq(item).is_some() || is_premise(item));
+    kept.cloned().collect()
+}

@@ -1,0 +1,30 @@
+//! Source locations in texts, which change without a change of behaviour.
+
+/// The text between the file and the line of a location.
+const SEPARATOR: &str = ".rs:";
+
+/// Returns `true` if a text may contain a location.
+pub(super) fn may_have_location(text: &[u8]) -> bool {
+    text.len() > SEPARATOR.len()
+        && text.contains(&b':')
+        && text
+            .windows(SEPARATOR.len())
+            .any(|it| it == SEPARATOR.as_bytes())
+}
+
+/// Removes each `FILE.rs:LINE` and `FILE.rs:LINE:COLUMN` from a text.
+pub(crate) fn without_locations(text: &str) -> String {
+    let is_in_path = |char: char| char.is_alphanumeric() || "/\\._-+@~".contains(char);
+    let is_in_position = |char: char| char.is_ascii_digit() || char == ':';
+    let (mut kept, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once(SEPARATOR) {
+        if after.starts_with(|char: char| char.is_ascii_digit()) {
+            kept.push_str(before.trim_end_matches(is_in_path));
+            rest = after.trim_start_matches(is_in_position);
+        } else {
+            kept.extend([before, SEPARATOR]);
+            rest = after;
+        }
+    }
+    kept + rest
+}

@@ -1,0 +1,48 @@
+//! The inputs of a kept failure that have changed since it was recorded.
+
+use super::neighbourhood::plan_of_seed;
+use crate::record::Build;
+use crate::run::Scenario;
+use crate::search::capsule::StoredRun;
+
+/// Returns a phrase for each changed input.
+pub(super) fn changed_inputs(scenario: &dyn Scenario, stored: &StoredRun) -> Vec<&'static str> {
+    let mut changed = Vec::new();
+    if let (Some(capsule), Ok(build)) = (&stored.capsule, Build::current()) {
+        if capsule.build.version != build.version {
+            changed.push("the version of Steadfast");
+        }
+        changed.extend((capsule.build.executable != build.executable).then_some("the executable"));
+    }
+    changed.extend(stored.changed_files().map(|_| "the programs' files"));
+    if let (Some(origin), Some(premises)) = (&stored.origin, scenario.premises(stored.plan.seed))
+        && !origin.hosts.is_empty()
+        && origin.hosts != premises.hosts
+    {
+        changed.push("the hosts");
+    }
+    if let Some(original) = stored.original()
+        && plan_of_seed(scenario, original.seed).is_some_and(|now| now.limits != original.limits)
+    {
+        changed.push("the duration or another limit");
+    }
+    changed
+}
+
+/// Returns a remark if the stored plan is not one that the test could generate today.
+pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> {
+    stored.failure()?;
+    let plan = &stored.plan;
+    let premises = scenario.premises(plan.seed)?;
+    let nodes = plan_of_seed(scenario, plan.seed)?.topology.nodes;
+    let missing = if nodes != plan.topology.nodes {
+        "another number of nodes"
+    } else if !premises.hold_in(plan) {
+        "other scheduled faults"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the capsule has {missing} than the test: if the test relies on them, record it again"
+    ))
+}

@@ -1,0 +1,170 @@
+//! The plans near a failing one: with another task schedule, other random decisions, or with their
+//! generated faults at other times.
+
+use std::time::Duration;
+
+use crate::fault::Start;
+use crate::plan::{Key, Plan, Premises};
+use crate::record::PlannedRun;
+use crate::run::isolation::IsolationError;
+use crate::run::{Keep, Quiet, Scenario, Source, Watchdog, catch, run_isolated};
+use crate::search::capsule::Anchor;
+use crate::search::work::Work;
+
+/// The delays of the faults in nearby schedules, in milliseconds.
+pub(super) const DELAYS: [u64; 5] = [1, 3, 10, 30, 100];
+
+/// The occurrences of an anchor's event to try, relative to the recorded one.
+const SKIPS: [isize; 3] = [0, 1, -1];
+
+/// A start that no run reaches.
+const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);
+
+/// A plan, and its description as the subject of a sentence.
+pub(super) type Neighbour = (Plan, String);
+
+pub(super) struct Neighbourhood<'a> {
+    scenario: &'a dyn Scenario,
+    watchdog: Watchdog,
+    plan: &'a Plan,
+    anchors: &'a [Anchor],
+    premises: Option<Premises>,
+    pub(super) work: Work,
+}
+
+impl<'a> Neighbourhood<'a> {
+    pub(super) fn new(
+        scenario: &'a dyn Scenario,
+        plan: &'a Plan,
+        anchors: &'a [Anchor],
+        watchdog: Watchdog,
+    ) -> Self {
+        let premises = scenario.premises(plan.seed);
+        let work = Work::new(premises.as_ref());
+        Self {
+            scenario,
+            watchdog: watchdog.silent(),
+            plan,
+            anchors,
+            premises,
+            work,
+        }
+    }
+
+    pub(super) fn run(&mut self, plan: &Plan, keep: Keep) -> Result<PlannedRun, IsolationError> {
+        let planned = run_isolated(self.scenario, Source::Plan(plan), keep, self.watchdog)?;
+        self.work.add(&planned.run.report);
+        Ok(planned)
+    }
+
+    /// Returns the plan with another task schedule, and its faults `millis` later.
+    pub(super) fn delayed(&self, millis: u64) -> Neighbour {
+        let delay = Duration::from_millis(millis);
+        let mut plan = self.moved(self.plan, Duration::ZERO, delay);
+        plan.scheduler_seed = Key::new(plan.scheduler_seed, "nearby").with(millis).bits();
+        if plan.episodes == self.plan.episodes {
+            return (plan, "a different task schedule".to_owned());
+        }
+        plan.limits.safety = plan.limits.safety.saturating_add(delay);
+        (
+            plan,
+            format!("a nearby schedule (faults up to {millis}ms later)"),
+        )
+    }
+
+    /// Returns the plans in which a fault follows the same event as in the recorded run.
+    pub(super) fn anchored(&mut self) -> Vec<Neighbour> {
+        let mut neighbours = Vec::<Neighbour>::new();
+        for anchors in self
+            .anchors
+            .chunk_by(|one, other| one.fault_at == other.fault_at)
+        {
+            for neighbour in self.following(self.plan, anchors, &SKIPS) {
+                if neighbour.0 != *self.plan && neighbours.iter().all(|it| it.0 != neighbour.0) {
+                    neighbours.push(neighbour);
+                }
+            }
+        }
+        neighbours
+    }
+
+    /// Returns a random neighbour. It shares no exact time with the recorded run, so its chance to
+    /// fail hardly depends on unrelated changes to the program.
+    pub(super) fn sample(&mut self, number: u32) -> Neighbour {
+        let key = Key::new(self.plan.seed, "neighbour").with(number.into());
+        let choose = |what, len: usize| key.with_text(what).below(len as u64) as usize;
+        let mut plan = self.plan.clone();
+        plan.scheduler_seed = key.bits();
+        // Only a test states which parts of a plan belong to its seed.
+        if self.premises.is_some() {
+            plan.seed = plan.seed.wrapping_add(1 + u64::from(number));
+            if self.scenario.premises(plan.seed) != self.premises {
+                let own = Plan {
+                    seed: self.plan.seed,
+                    ..plan.clone()
+                };
+                let plan = plan_of_seed(self.scenario, plan.seed).unwrap_or(own);
+                return (plan, "a nearby run".to_owned());
+            }
+        }
+        let mut anchored = None;
+        if number.is_multiple_of(2) && !self.anchors.is_empty() {
+            let anchor = &self.anchors[choose("anchor", self.anchors.len())];
+            let skip = SKIPS[choose("skip", SKIPS.len())];
+            anchored = self
+                .following(&plan, std::slice::from_ref(anchor), &[skip])
+                .pop();
+        }
+        let delay = Duration::from_millis(DELAYS[DELAYS.len() - 1]).mul_f64(key.unit());
+        let plan = anchored.map_or_else(|| self.moved(&plan, Duration::ZERO, delay), |it| it.0);
+        (
+            plan,
+            "a nearby run (with other random decisions)".to_owned(),
+        )
+    }
+
+    /// Runs `plan` without the fault of the `anchors`, to find the times of their events.
+    fn following(&mut self, plan: &Plan, anchors: &[Anchor], skips: &[isize]) -> Vec<Neighbour> {
+        let from = anchors[0].fault_at;
+        // A trace can be too large to transfer. Any other error recurs in the next run.
+        let Ok(probe) = self.run(&self.moved(plan, from, NEVER), Keep::Trace) else {
+            return Vec::new();
+        };
+        let mut neighbours = Vec::new();
+        for skip in skips {
+            for anchor in anchors {
+                if let Some(to) = anchor
+                    .start_in(&probe.run.trace, *skip)
+                    .filter(|it| *it < plan.limits.safety)
+                {
+                    let name = format!(
+                        "a nearby schedule (a fault moved to {to:?}, after `{}`)",
+                        anchor.event
+                    );
+                    neighbours.push((self.moved(plan, from, to), name));
+                }
+            }
+        }
+        neighbours
+    }
+
+    /// Moves the generated faults that start at `from` to `to`, and the later ones with them.
+    fn moved(&self, plan: &Plan, from: Duration, to: Duration) -> Plan {
+        let mut plan = plan.clone();
+        for episode in &mut plan.episodes {
+            if !self.premises.as_ref().is_some_and(|it| it.has(episode))
+                && let Start::At(at) = &mut episode.start
+                && let Some(distance) = at.checked_sub(from)
+            {
+                *at = to.saturating_add(distance);
+            }
+        }
+        plan
+    }
+}
+
+/// Returns the plan that the scenario now generates for a seed, unless that panics.
+pub(super) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
+    let _quiet = Quiet::new();
+    catch(|| scenario.plan(seed)).ok()
+}

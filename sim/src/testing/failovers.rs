@@ -1,0 +1,156 @@
+//! Detects a crash test that ends before any failover, and so cannot observe a lost state.
+
+use std::cell::Cell;
+
+use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
+use steadfast::__private::collections::SortedMap;
+use steadfast::Label;
+use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
+use steadfast::runtime::NodeId;
+
+use crate::check::framework::checker_metadata;
+use crate::check::{Checker, Findings};
+use crate::run::os::record_assertion;
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+thread_local! {
+    /// Whether the body, the clients or the liveness check of the run on this thread are running.
+    static HAS_WORKLOAD: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a part of the test that can observe a failover.
+pub(super) async fn as_workload<T>(work: impl Future<Output = T>) -> T {
+    HAS_WORKLOAD.set(true);
+    let result = work.await;
+    HAS_WORKLOAD.set(false);
+    result
+}
+
+/// Something that a node holds under a session.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Resource {
+    Actor(&'static str, Label),
+    Lock(Label),
+    Leadership(Label),
+}
+
+const ACTOR: &str = "steadfast.failover.actor";
+const LOCK: &str = "steadfast.failover.lock";
+const LEADERSHIP: &str = "steadfast.failover.leadership";
+
+impl Resource {
+    /// Returns the reachability assertion that holds after a failover.
+    const fn assertion(&self) -> &'static str {
+        match self {
+            Self::Actor(..) => ACTOR,
+            Self::Lock(_) => LOCK,
+            Self::Leadership(_) => LEADERSHIP,
+        }
+    }
+}
+
+/// Returns the warning for an assertion of this module that has held in no run.
+pub(super) fn warning(assertion: &str) -> Option<String> {
+    let missing = match assertion {
+        ACTOR => "no actor handled a message after its node had crashed",
+        LOCK => "no lock was granted again after its holder had crashed",
+        LEADERSHIP => "no leader was elected after its predecessor had crashed",
+        _ => return None,
+    };
+    Some(format!(
+        "the workload never met a failover: {missing}\n  a failover takes up to twice the \
+         `session_ttl` (10 s by default): raise `.duration(…)`, and keep the workload running that \
+         long after a crash"
+    ))
+}
+
+/// Evaluates those assertions. It reports no violation.
+#[derive(Default)]
+pub(super) struct Failovers {
+    holders: SortedMap<Resource, NodeId>,
+    /// The resources of crashed nodes, and whether the workload was running at the crash.
+    interrupted: SortedMap<Resource, bool>,
+    is_healed: bool,
+}
+
+impl Failovers {
+    fn acquire(&mut self, resource: Resource, node: NodeId) {
+        if let Some(had_workload) = self.interrupted.get(&resource) {
+            // Without a workload, the nodes and the checkers make the test's assertions.
+            let is_observed = HAS_WORKLOAD.get() || !had_workload && !self.is_healed;
+            record_assertion(resource.assertion(), is_observed);
+        }
+        self.holders.insert(resource, node);
+    }
+
+    fn release(&mut self, resource: &Resource, node: NodeId) {
+        if self.holders.get(resource) == Some(&node) {
+            self.holders.remove(resource);
+        }
+    }
+
+    fn crash(&mut self, node: NodeId) {
+        for (resource, _) in self.holders.iter().filter(|(_, holder)| **holder == node) {
+            record_assertion(resource.assertion(), false);
+            self.interrupted
+                .entry(resource.clone())
+                .or_insert(HAS_WORKLOAD.get());
+        }
+    }
+
+    fn coordinate(&mut self, event: &CoordinationEvent, node: NodeId) {
+        use CoordinationEvent::{Election, Lock};
+        if let Lock(LockEvent::Granted { lock, .. }) = event {
+            self.acquire(Resource::Lock(lock.clone()), node);
+        } else if let Lock(LockEvent::Released { lock, .. } | LockEvent::Lost { lock, .. }) = event
+        {
+            self.release(&Resource::Lock(lock.clone()), node);
+        } else if let Election(ElectionEvent::Elected { election, .. }) = event {
+            self.acquire(Resource::Leadership(election.clone()), node);
+        } else if let Election(
+            ElectionEvent::Resigned { election, .. } | ElectionEvent::Lost { election, .. },
+        ) = event
+        {
+            self.release(&Resource::Leadership(election.clone()), node);
+        }
+    }
+}
+
+impl Checker for Failovers {
+    checker_metadata!(name: "failovers", reads_traffic: false);
+
+    fn observe(&mut self, record: &Record, _: &mut Findings) {
+        match (&record.event, record.node) {
+            (TraceEvent::Core(Event::Coordination(event)), Some(node)) => {
+                self.coordinate(event, node)
+            }
+            (TraceEvent::Node(NodeEvent::Crashed { .. }), Some(node)) if !self.is_healed => {
+                self.crash(node)
+            }
+            (
+                TraceEvent::Run(RunEvent::PhaseStarted {
+                    phase: Phase::Liveness,
+                }),
+                _,
+            ) => {
+                self.is_healed = true;
+                // An endless workload has been dropped.
+                HAS_WORKLOAD.set(false);
+            }
+            _ => {}
+        }
+    }
+
+    fn audit_extended(&mut self, _: u64, evidence: &ExtendedEvidence) {
+        if let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+            node,
+            actor_type,
+            key,
+            fact: ActorFact::Handled,
+            ..
+        }) = evidence
+        {
+            self.acquire(Resource::Actor(actor_type, key.clone()), *node);
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! A test keeps its settings, in its plans and when it is shrunk.
+
+use std::time::Duration;
+
+use steadfast::runtime::{NodeId, Observer as _};
+
+use super::kept::capsule_of;
+use super::{SECOND, failure};
+use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm, Target};
+use crate::plan::Plan;
+use crate::search::capsule::StoredRun;
+use crate::testing::actors::default_faults;
+use crate::testing::{Test, test};
+
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// Returns the shrunk plan of a test that fails regardless of its plan.
+fn shrunk(test: Test) -> Plan {
+    let test = test.seeds(0..1).swarm(Swarm::of(&[FaultKind::Crash]));
+    let report = failure(|| test.run(|_| async { Err("no standby took over".into()) }));
+    StoredRun::parse(&capsule_of(&report)).unwrap().plan
+}
+
+/// Returns the kinds of the faults of the first seeds.
+fn kinds(test: Test) -> Vec<&'static str> {
+    let scenario = test.into_program_scenario();
+    let episodes = (0..10).flat_map(|seed| scenario.plan(seed).episodes);
+    episodes.map(|it| it.fault.word()).collect()
+}
+
+#[test]
+fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
+    let crash = |seed| {
+        Episode::during(
+            CRASH,
+            Target::Node(NodeId(2)),
+            SECOND + Duration::from_millis(seed)..SECOND * 2,
+        )
+    };
+    for test in [
+        test("scheduled").crash("n2", SECOND..SECOND * 2),
+        test("jittered").faults(move |seed| vec![crash(seed)]),
+        test("planned").plan(move |plan| plan.episodes.push(crash(0))),
+    ] {
+        let plan = shrunk(test);
+        assert_eq!(plan.episodes, [crash(0)]);
+        assert_eq!((plan.topology.nodes, plan.limits.safety), (3, SECOND * 10));
+    }
+}
+
+#[test]
+fn shrinking_keeps_a_generated_fault_inside_its_swarm() {
+    let swarm = Swarm::of(&[FaultKind::Crash])
+        .nodes([NodeId(3)])
+        .between(SECOND * 4, SECOND * 5);
+    let report = failure(|| {
+        test("window").swarm(swarm).run(|world| async move {
+            let is_down = || (1..=3).any(|node| !world.is_up(NodeId(node)));
+            assert!(!world.until(SECOND * 8, is_down).await);
+            Ok(())
+        });
+    });
+    let stored = StoredRun::parse(&capsule_of(&report)).unwrap();
+    assert_eq!(stored.plan.episodes.len(), 1, "{report}");
+    assert!(
+        stored
+            .original()
+            .unwrap()
+            .episodes
+            .contains(&stored.plan.episodes[0]),
+        "{report}"
+    );
+}
+
+#[test]
+fn second_swarm_adds_to_the_first() {
+    let [crashes, pauses] = [FaultKind::Crash, FaultKind::Pause].map(|it| Swarm::of(&[it]));
+    let kinds = kinds(test("swarms").swarm(crashes).swarm(pauses));
+    assert!(kinds.contains(&"crash") && kinds.contains(&"pause"));
+}
+
+#[test]
+fn scheduled_fault_adds_to_the_defaults() {
+    let mut test = test("defaults").partition("n1", SECOND..SECOND * 2);
+    test.settings.has_default_faults = true;
+    assert!(kinds(test).contains(&"crash"));
+}
+
+#[test]
+fn defaults_have_clock_faults_only_if_the_build_supports_them() {
+    for with_clocks in [false, true] {
+        let mut episodes =
+            (0..20).flat_map(|seed| default_faults(&Plan::new("any", seed, 3), with_clocks));
+        let is_clock = |it: Episode| {
+            matches!(
+                it.fault,
+                Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
+            )
+        };
+        assert_eq!(episodes.any(is_clock), with_clocks);
+    }
+}
+
+#[test]
+fn fault_point_does_not_shift_the_decisions_of_another() {
+    let decisions = |with_other: bool| {
+        let test = test("points").nodes(1).inject(
+            ExtendedFault::FaultPoints,
+            "n1",
+            Duration::ZERO..SECOND * 5,
+        );
+        let report = failure(|| {
+            test.boot(move |node| async move {
+                let runtime = node.runtime();
+                let fired = (0..40).filter(|_| {
+                    let _fired = with_other && runtime.fault_point("other");
+                    runtime.fault_point("own")
+                });
+                match Vec::from_iter(fired) {
+                    fired if (1..40).contains(&fired.len()) => {
+                        Err(format!("fired at {fired:?}").into())
+                    }
+                    _ => Ok(()),
+                }
+            })
+            .run_programs();
+        });
+        report
+            .lines()
+            .find(|it| it.contains("fired at"))
+            .unwrap()
+            .to_owned()
+    };
+    assert_eq!(decisions(false), decisions(true));
+}
+
+#[test]
+fn digest_ignores_source_locations() {
+    let digests = |text: &'static str| {
+        test("digest").seeds(0..1).digests(move |world| async move {
+            world.note(text);
+            Ok(())
+        })
+    };
+    let first = digests("failed at src/a.rs:9:1 with 1");
+    assert_eq!(
+        first,
+        digests("failed at /srv/shop-0.1/src/moved.rs:120:14 with 1")
+    );
+    assert_ne!(first, digests("failed at src/a.rs:9:1 with 2"));
+}

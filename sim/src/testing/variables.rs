@@ -1,0 +1,56 @@
+//! The environment variables that select one run of a test.
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+
+use crate::search::capsule::StoredRun;
+
+/// The environment variable that makes every simulated test run only the given seed.
+pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
+
+/// The environment variable that holds the path of a capsule. The test that wrote the
+/// capsule [replays](crate::Test::replay) it instead of running its seeds.
+pub const CAPSULE_VARIABLE: &str = "STEADFAST_CAPSULE";
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a test has no command line, so it is configured through the environment"
+)]
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+pub(super) fn named_seed() -> Option<u64> {
+    let text = variable(SEED_VARIABLE)?;
+    match text.parse() {
+        Ok(seed) if seed < u64::MAX => Some(seed),
+        Ok(_) | Err(_) => panic!("{SEED_VARIABLE} is {text:?}, which is not a seed"),
+    }
+}
+
+/// Returns the capsule named in the environment, if it belongs to this test.
+///
+/// # Panics
+///
+/// Panics if the capsule cannot be read.
+pub(super) fn named_capsule(test: &str) -> Option<StoredRun> {
+    let name = variable(CAPSULE_VARIABLE)?;
+    // Cargo runs tests in the package directory, but the path may be relative to the user's
+    // shell.
+    let relative = variable("PWD").map(|directory| PathBuf::from(directory).join(&name));
+    let path = relative
+        .filter(|path| path.is_file())
+        .unwrap_or_else(|| PathBuf::from(&name));
+    let stored =
+        StoredRun::read(&path).unwrap_or_else(|error| panic!("{CAPSULE_VARIABLE}: {error}"));
+    if stored.plan.scenario == test {
+        return Some(stored);
+    }
+    // A failed write does not affect the test.
+    drop(writeln!(
+        io::stderr(),
+        "note: {CAPSULE_VARIABLE} names a run of {:?}, so {test:?} runs its seeds",
+        stored.plan.scenario.as_str()
+    ));
+    None
+}
