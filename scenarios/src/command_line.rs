@@ -9,6 +9,7 @@ use steadfast_sim::Scenario;
 use steadfast_sim::check::Checker as _;
 use steadfast_sim::check::builtin::{ErrorAccounting, Orphans};
 
+use crate::assertions::ASSERTIONS;
 use crate::catalogue;
 use crate::common::Uniform;
 use crate::specimens::specimens;
@@ -80,9 +81,24 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
         favoured: Some("whole_system"),
         is_quick: |name| QUICK.contains(&name) || !is_in_catalogue(name),
         checks_guarantees,
+        assertions_of,
         is_slow_build: !matches!(env!("STEADFAST_OPT_LEVEL"), "2" | "3"),
     };
     command_line_with(scenarios, specimens, builtins)
+}
+
+/// Only the whole catalogue is expected to evaluate every assertion.
+fn assertions_of(names: &[&str]) -> Option<&'static [&'static str]> {
+    if catalogue()
+        .iter()
+        .all(|scenario| names.contains(&scenario.name()))
+    {
+        Some(ASSERTIONS)
+    } else if names.iter().copied().all(is_in_catalogue) {
+        Some(&[])
+    } else {
+        None
+    }
 }
 
 /// Returns the domain of a scenario or specimen. A specimen's checker takes precedence over

@@ -12,6 +12,7 @@ mod store;
 mod supervision;
 mod system;
 
+mod assertions;
 mod catalogue;
 mod command_line;
 mod common;

@@ -36,6 +36,9 @@ pub struct Builtins {
     pub is_quick: fn(&str) -> bool,
     /// Returns whether a scenario is known to check all its tasks for orphans, and all its errors.
     pub checks_guarantees: fn(&dyn Scenario) -> bool,
+    /// Returns the reachability assertions that a sweep of these scenarios must evaluate, or `None` if
+    /// they are unknown.
+    pub assertions_of: fn(&[&str]) -> Option<&'static [&'static str]>,
     /// Whether the scenarios were built without the optimizations of the profile `dist`.
     pub is_slow_build: bool,
 }
@@ -51,6 +54,7 @@ impl Default for Builtins {
             favoured: None,
             is_quick: |_| true,
             checks_guarantees: |_| false,
+            assertions_of: |_| None,
             is_slow_build: false,
         }
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use nix::unistd::getpid;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::low_level;
 use steadfast_sim::__private::isolation::Stopwatch;
@@ -25,6 +26,7 @@ impl Interruption {
         let requested = Arc::new(AtomicBool::new(false));
         let first_ms = Arc::new(AtomicU64::new(u64::MAX));
         let clock = Stopwatch::start();
+        let command = getpid();
         for signal in [SIGINT, SIGTERM] {
             let requested = requested.clone();
             let first_ms = first_ms.clone();
@@ -32,12 +34,17 @@ impl Interruption {
                 let now_ms = clock.elapsed().as_millis() as u64;
                 let first_ms = first_ms.fetch_min(now_ms, Ordering::Relaxed);
                 if Duration::from_millis(now_ms.saturating_sub(first_ms)) >= SAME_REQUEST {
+                    // A forked run inherits the handler, and its exit would count as a panic.
+                    if getpid() != command {
+                        drop(low_level::emulate_default_handler(signal));
+                    }
                     low_level::exit(ExitCode::Interrupted.number().into());
                 }
                 requested.store(true, Ordering::Relaxed);
             };
-            // SAFETY: the handler only uses atomics, `clock_gettime` and `_exit`, which are
-            // async-signal-safe. Starting the stopwatch has resolved the clock's symbol.
+            // SAFETY: the handler only uses atomics, `clock_gettime`, `getpid`, `_exit` and the
+            // emulated default action, which are async-signal-safe. Starting the stopwatch has
+            // resolved the clock's symbol.
             #[expect(unsafe_code, reason = "the safe handlers cannot read the time")]
             unsafe { low_level::register(signal, handler) }.map_err(|error| {
                 CommandError::internal("cannot install the signal handlers", &error)

@@ -17,6 +17,11 @@ pub fn is_system_call(name: &str) -> bool {
     crate::platform::is_system_call(name)
 }
 
+/// Returns a warning if the system refuses to turn off address randomization.
+pub fn randomization_warning() -> Option<String> {
+    crate::platform::randomization_warning()
+}
+
 // Each of these calls the method of the same name, which documents it.
 
 pub const fn for_test_file(process: Process, search_path: &'static str) -> Process {

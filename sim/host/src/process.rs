@@ -32,6 +32,20 @@ pub(crate) enum Source {
     Command(PathBuf),
 }
 
+/// The cached output of a preparation, and its inputs.
+#[derive(Debug, Clone)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
+    allow(dead_code, reason = "only the simulated kernel uses it")
+)]
+pub(crate) struct Prepared {
+    pub(crate) directory: PathBuf,
+    /// The real files that it has read.
+    pub(crate) files: Vec<PathBuf>,
+    /// The real paths that it has listed or found missing.
+    pub(crate) searched: Vec<PathBuf>,
+}
+
 /// A program to run as an operating-system process on a simulated machine. Pass it to a
 /// method of [`ProcessHosts`](crate::ProcessHosts).
 #[derive(Debug, Clone)]
@@ -49,6 +63,7 @@ pub struct Process {
     pub(crate) copies: Vec<(PathBuf, PathBuf)>,
     /// The simulated directories to prepare, each with the process that creates it.
     preparations: Vec<(PathBuf, Self)>,
+    pub(crate) prepared: Vec<Prepared>,
     pub(crate) visible: Vec<PathBuf>,
     pub(crate) current_dir: PathBuf,
     pub(crate) file_system: Option<FileSystem>,
@@ -96,6 +111,7 @@ impl Process {
             files: BTreeMap::from([("/tmp".into(), None)]),
             copies: Vec::new(),
             preparations: Vec::new(),
+            prepared: Vec::new(),
             visible: Vec::new(),
             current_dir: "/".into(),
             file_system: None,
@@ -262,12 +278,27 @@ impl Process {
         for (path, preparation) in std::mem::take(&mut self.preparations) {
             let prepared = prepared_directory(preparation.complete(name)?, &path)
                 .map_err(|error| format!("its preparation failed: {error}"))?;
-            self.copies.insert(0, (prepared, path));
+            self.add_prepared(prepared, path);
         }
         if let Some(server) = self.server.take() {
             server.complete(name, &mut self)?;
         }
         Ok(self)
+    }
+
+    pub(crate) fn add_prepared(&mut self, prepared: Prepared, path: PathBuf) {
+        self.copies.insert(0, (prepared.directory.clone(), path));
+        self.prepared.push(prepared);
+    }
+
+    /// Returns whether a real path is below the directory of the process's test file. That directory
+    /// itself is excluded, because it receives journals, capsules and logs.
+    #[cfg_attr(
+        not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
+        allow(dead_code, reason = "only the simulated kernel uses it")
+    )]
+    pub(crate) fn is_beside_test_file(&self, path: &Path) -> bool {
+        self.is_from_test_file && path.starts_with(&self.current_dir) && path != self.current_dir
     }
 }
 

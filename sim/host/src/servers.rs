@@ -127,7 +127,7 @@ impl Server {
                     .args(["--no-locale", "--no-sync", "--wal-segsize", "1"]);
                 let data = prepared_directory(initdb, DATA.as_ref())
                     .map_err(|error| format!("`initdb` failed: {error}"))?;
-                process.copies.insert(0, (data, DATA.into()));
+                process.add_prepared(data, DATA.into());
             }
             (Self::Redis, Source::Command(redis)) => {
                 let directory = redis.parent().unwrap_or(redis);

@@ -2,13 +2,14 @@
 
 use std::env::consts::{ARCH, OS};
 use std::future::{Ready, ready};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Termination;
 use std::sync::Arc;
 
 use steadfast_sim::TestError;
 
 use crate::Process;
+use crate::process::Prepared;
 
 /// The `main` function of a program.
 #[derive(Debug, Clone, Copy)]
@@ -39,6 +40,10 @@ pub(crate) const fn is_system_call(_name: &str) -> bool {
     true
 }
 
-pub(crate) fn prepared_directory(_process: Process, _output: &Path) -> Result<PathBuf, TestError> {
+pub(crate) fn prepared_directory(_process: Process, _output: &Path) -> Result<Prepared, TestError> {
     Err(reason().into())
+}
+
+pub(crate) const fn randomization_warning() -> Option<String> {
+    None
 }

@@ -71,7 +71,8 @@ pub enum SimulationModel {
     /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`. An idle tokio runtime
     /// without timers is rarely polled.
     V3,
-    /// Each fault point counts its own visits, and the digest omits source locations.
+    /// Each fault point counts its own visits, and the digest omits source locations. On process
+    /// hosts, the calls that containers refuse fail without ending a thread's turn.
     #[default]
     V4,
 }

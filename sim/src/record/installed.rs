@@ -18,7 +18,7 @@ impl InstalledFiles {
     pub(crate) fn read(paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let hashes = paths
             .into_iter()
-            .filter_map(|path| Some((path.to_str()?.to_owned(), hash(&path)?)));
+            .filter_map(|path| Some((path.to_str()?.to_owned(), file_hash(&path)?)));
         Self(hashes.collect())
     }
 
@@ -31,7 +31,7 @@ impl InstalledFiles {
         let mut changed: Vec<String> = self
             .0
             .iter()
-            .filter(|(path, known)| hash(Path::new(path)).as_ref() != Some(known))
+            .filter(|(path, known)| file_hash(Path::new(path)).as_ref() != Some(known))
             .map(|(path, _)| path.clone())
             .collect();
         if changed.is_empty() {
@@ -50,7 +50,7 @@ impl InstalledFiles {
 }
 
 /// Returns the hash of a regular file. A capsule can name any path, such as a device.
-fn hash(path: &Path) -> Option<String> {
+pub(crate) fn file_hash(path: &Path) -> Option<String> {
     if !path.is_file() {
         return None;
     }

@@ -22,7 +22,7 @@ pub mod trace;
 
 pub use build::Build;
 pub use decode::DecodedText;
-pub(crate) use installed::{InstalledFiles, target_directory};
+pub(crate) use installed::{InstalledFiles, file_hash, target_directory};
 pub(crate) use outcome::{Origin, StallBound, TaskLine};
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
 pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};

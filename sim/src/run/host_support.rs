@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use send_wrapper::SendWrapper;
+use steadfast::Label;
 use steadfast::runtime::TaskEnd;
 
 use super::driver::IS_PROCESS_RUNNING;
@@ -22,7 +23,10 @@ use crate::trace::annotation::ProgramEvent;
 
 pub use super::driver::publish_workload_phase;
 pub use super::injector::Moment;
-pub use super::os::{MomentCounts, OperationCounts, OperationLog, RunCounts, set_operation_counts};
+pub use super::os::{
+    InputLog, InputState, MomentCounts, OperationCounts, OperationLog, RunCounts,
+    set_operation_counts,
+};
 pub use super::phases::{
     awaits_selection, disable_stop_timeout, fail, has_effective_fault, heal_faults, host_outage,
     is_effective, last_fault_end, node, restart, restarts_on_failure, running_incarnation, select,
@@ -30,7 +34,7 @@ pub use super::phases::{
 };
 pub use super::runtime::is_normal;
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
-pub use crate::run::isolation::{call_site, warn_once};
+pub use crate::run::isolation::{call_site, record_external_kill, warn_once};
 pub use crate::trace::render::text::{printable, without_controls};
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at
@@ -135,6 +139,21 @@ pub fn unmonitored<T>(work: impl FnOnce() -> T) -> T {
 /// Records that the running test depends on these files of the real machine.
 pub fn depend_on(paths: &BTreeSet<PathBuf>) {
     crate::run::isolation::depend_on(paths);
+}
+
+/// Records real paths for the [`InputLog`] of the sweep, if it has one.
+pub fn log_inputs(paths: BTreeSet<PathBuf>) {
+    if let Err(error) = unmonitored(|| super::os::log_inputs(paths)) {
+        super::isolation::print_note(&format!(
+            "cannot record the files that a run has read, so the journal may not detect their changes: {error}"
+        ));
+    }
+}
+
+/// Returns the name of the running scenario, which for a test file is its path.
+#[must_use]
+pub fn scenario_name(runtime: &SimRuntime) -> &Label {
+    &runtime.0.shared.plan.scenario
 }
 
 /// Adds `items` to a list in the report, in case the run fails. The list replaces `{}` in

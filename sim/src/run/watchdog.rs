@@ -10,7 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::driver::{Watcher, run_plan_reseeded};
-use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
+use super::isolation::{
+    Ending, IsolationError, Separation, is_external_signal, isolate, on_fresh_thread,
+    take_external_kill,
+};
 use super::os::{Budget, SharedList, held_assertions, publish_counts};
 use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
@@ -134,8 +137,8 @@ impl Watchdog {
 ///
 /// # Errors
 ///
-/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
-/// received.
+/// Returns an [`IsolationError`] if the run cannot be started, is killed from outside, or its
+/// result cannot be received.
 pub fn run_isolated(
     scenario: &dyn Scenario,
     source: Source<'_>,
@@ -216,6 +219,12 @@ pub(crate) fn run_watched<T: Serialize + DeserializeOwned + Send>(
 ) -> Result<Result<T, Box<PlannedRun>>, IsolationError> {
     let budget = Budget::new(watchdog.limit, watchdog.is_extensible);
     let mut watcher = Watcher::new(scenario.name(), source.seed(), budget);
+    let killed = |process| IsolationError::Killed {
+        scenario: scenario.name().to_owned(),
+        seed: source.seed(),
+        process,
+    };
+    let work = || (work(), take_external_kill());
     let ending = match watchdog.separation {
         Separation::Process => watcher.run(|| {
             if watchdog.is_silent {
@@ -227,7 +236,11 @@ pub(crate) fn run_watched<T: Serialize + DeserializeOwned + Send>(
         Separation::Thread => on_fresh_thread(work)?,
     };
     let outcome = match ending {
-        Ending::Returned(result) => return Ok(Ok(result)),
+        Ending::Returned((result, None)) => return Ok(Ok(result)),
+        Ending::Returned((_, Some(program))) => return Err(killed(program)),
+        Ending::Signalled { signal, .. } if is_external_signal(&signal) => {
+            return Err(killed(format!("its process, which received {signal},")));
+        }
         Ending::Panicked(text) => Outcome::Panicked { text, place: None },
         Ending::TimedOut => {
             // A sweep delays the result until its earlier seeds have ended.

@@ -10,12 +10,13 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
 use crate::output::{Output, note};
+use crate::sweep::inputs::Inputs;
 use crate::sweep::journal::JournalContents;
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{Results, Totals};
 use crate::sweep::runs::RunSet;
 use crate::sweep::summary::{Summary, SummaryOptions};
-use crate::sweep::{missed_assertions, write_summary};
+use crate::sweep::{require_assertions, write_summary};
 use crate::test_file::is_test_file;
 
 #[derive(Debug, Args)]
@@ -48,6 +49,7 @@ pub(super) fn merge(
         parts.push((path, JournalContents::read(path)?));
     }
     let (first_path, first) = &parts[0];
+    let mut inputs = Inputs::default();
     for (path, part) in &parts {
         let names = [first_path, path].map(|path| format!("in {}", path.display()));
         let names = [&*names[0], &*names[1]];
@@ -56,6 +58,16 @@ pub(super) fn merge(
                 "the journals belong to different sweeps: {difference}"
             )));
         }
+        if let Some(file) = inputs.first_conflict(&part.results.inputs) {
+            return Err(CommandError::usage(
+                format!(
+                    "the journals belong to different sweeps: {file:?} differs {}",
+                    names[1]
+                ),
+                "run all shards with the same scripts and installed programs",
+            ));
+        }
+        inputs.absorb(part.results.inputs.clone());
         if arguments.require_assertions && !part.header.has_assertions {
             return Err(CommandError::usage(
                 format!(
@@ -80,12 +92,15 @@ pub(super) fn merge(
     let junit = arguments.junit.as_deref().map(JunitFile::create);
     let junit = junit.transpose()?;
     let results = parts.into_iter().map(|(_, part)| part.results);
-    let totals = Totals::of(results.collect());
+    let mut totals = Totals::of(results.collect());
     let has_test_file = totals
         .scenarios
         .iter()
         .any(|scenario| is_test_file(&scenario.name));
-    let missed = missed_assertions(&totals).filter(|_| arguments.require_assertions);
+    let missed = arguments
+        .require_assertions
+        .then(|| require_assertions(&mut totals, &catalogue.builtins))
+        .flatten();
     let error = if has_test_file {
         inconclusive(&totals).or(missed)
     } else {

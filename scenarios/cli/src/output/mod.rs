@@ -35,6 +35,12 @@ pub(crate) fn note(text: &str) {
     drop(writeln!(io::stderr(), "note: {text}"));
 }
 
+/// Prints a warning to standard error.
+pub(crate) fn warn(text: &str) {
+    // Ignore write errors: the warning is optional.
+    drop(writeln!(io::stderr(), "warning: {text}"));
+}
+
 /// The writer for command results. Uses colour only on a terminal, and only if `NO_COLOR`
 /// is unset. After the reader closes the pipe, output is discarded, so `steadfast … | head`
 /// exits quietly with the exit code of its result. Other write errors, such as a full disk,

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use serde::{Deserialize, Serialize};
+use steadfast_sim::__private::host::InputLog;
 use steadfast_sim::Build;
 use steadfast_sim::sweep::Seeds;
 use steadfast_sim::trace::Digest;
@@ -77,6 +78,7 @@ pub(crate) struct JournalContents {
 pub(crate) struct Journal {
     path: PathBuf,
     file: File,
+    inputs: Option<InputLog>,
 }
 
 impl Header {
@@ -181,7 +183,13 @@ impl Journal {
             .and_then(|()| file.seek(SeekFrom::Start(bytes)))
             .map_err(unusable)?;
         let path = path.to_owned();
-        let mut journal = Self { path, file };
+        let inputs = match InputLog::collect() {
+            Ok(log) => Some(log),
+            // A sweep of scenarios needs no temporary directory.
+            Err(_) if header.test_file.is_none() => None,
+            Err(error) => return Err(inputs_error(&error)),
+        };
+        let mut journal = Self { path, file, inputs };
         let results = match contents {
             Some(contents) => contents.results,
             None => {
@@ -197,7 +205,13 @@ impl Journal {
     }
 
     pub(crate) fn add(&mut self, batch: &Batch) -> Result<(), CommandError> {
-        self.write(&Line::Batch(batch.clone()))
+        let mut batch = batch.clone();
+        if let Some(log) = &mut self.inputs {
+            batch
+                .inputs
+                .add(log.take().map_err(|error| inputs_error(&error))?);
+        }
+        self.write(&Line::Batch(batch))
     }
 
     pub(crate) fn add_shrunk(&mut self, shrunk: &ShrunkRun) -> Result<(), CommandError> {
@@ -248,6 +262,12 @@ impl JournalContents {
             let differ = existing.shard != current.shard;
             differ.then(|| describe_mismatch("the shard", names, &existing.shard, &current.shard))
         });
+        let difference = difference.or_else(|| {
+            let changed = self.results.inputs.first_changed()?;
+            Some(format!(
+                "{changed:?}, which its runs have used, has changed"
+            ))
+        });
         match difference {
             None => Ok(()),
             Some(difference) => Err(CommandError::usage(
@@ -255,7 +275,7 @@ impl JournalContents {
                     "journal {} belongs to a different sweep: {difference}",
                     path.display()
                 ),
-                "resume with the original command and build, or choose a new file",
+                "resume with the original command, build and files, or choose a new file",
             )),
         }
     }
@@ -333,6 +353,10 @@ fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), Strin
 
 fn io_error(path: &Path, error: &io::Error, hint: &str) -> CommandError {
     CommandError::usage(format!("journal {}: {error}", path.display()), hint)
+}
+
+fn inputs_error(error: &io::Error) -> CommandError {
+    CommandError::internal("cannot record the files that the runs read", error)
 }
 
 fn damaged(path: &Path, line: u64, reason: &str) -> CommandError {

@@ -1,11 +1,12 @@
 //! The results of a sweep, which `run` produces and `merge` combines.
 //!
 //! [`runs`] and [`shard`] define the runs of a sweep and their order. [`results`] and
-//! [`failure_groups`] accumulate the outcomes, and [`journal`] stores them. [`summary`],
-//! [`junit`] and [`annotations`] report them.
+//! [`failure_groups`] accumulate the outcomes, and [`journal`] stores them with their [`inputs`].
+//! [`summary`], [`junit`] and [`annotations`] report them.
 
 mod annotations;
 pub(crate) mod failure_groups;
+pub(crate) mod inputs;
 pub(crate) mod journal;
 pub(crate) mod junit;
 pub(crate) mod results;
@@ -20,7 +21,7 @@ use std::thread;
 use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{PoolError, Sweep, Watchdog};
 
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Builtins, Catalogue};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
@@ -64,13 +65,23 @@ pub(crate) fn write_summary(
 }
 
 /// Returns the error of `--require-assertions`, if no run failed and an assertion never held, or there
-/// was no run.
-pub(crate) fn missed_assertions(totals: &Totals) -> Option<CommandError> {
+/// was no run. Adds the built-in assertions that no run has evaluated to `totals`.
+pub(crate) fn require_assertions(totals: &mut Totals, builtins: &Builtins) -> Option<CommandError> {
+    let names: Vec<&str> = totals.scenarios.iter().map(|it| it.name.as_str()).collect();
+    let declared = (builtins.assertions_of)(&names);
+    for name in declared.into_iter().flatten() {
+        totals.assertions.entry((*name).to_owned()).or_default();
+    }
     // The user has not written these, and files from before they existed must keep their exit code.
     let is_required = |name: &String| !crate::test_file::is_advisory(name);
     let mut error = if totals.sum().runs == 0 {
         let (message, hint) = EMPTY_SHARD;
         CommandError::usage(message, hint)
+    } else if declared.is_none() && totals.assertions.is_empty() {
+        CommandError::usage(
+            "no run evaluated a reachability assertion",
+            "run more seeds, or omit --require-assertions if the scenarios have none",
+        )
     } else {
         let first = totals.never_held().into_iter().find(is_required)?;
         CommandError::usage(
@@ -80,4 +91,32 @@ pub(crate) fn missed_assertions(totals: &Totals) -> Option<CommandError> {
     };
     error.code = ExitCode::Unknown;
     (totals.groups.len() == 0).then_some(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_satisfied(held: &[&str], builtins: &Builtins) -> bool {
+        let runs = runs::RunSet {
+            scenarios: 1,
+            seeds: "0..1".parse().unwrap(),
+            shard: shard::Shard::WHOLE,
+            weight: None,
+        };
+        let mut totals = Totals::of(vec![results::Results::new(runs, ["scenario"])]);
+        totals.scenarios[0].runs = 1;
+        totals.assertions = held.iter().map(|name| ((*name).to_owned(), true)).collect();
+        require_assertions(&mut totals, builtins).is_none()
+    }
+
+    #[test]
+    fn assertion_that_was_never_evaluated_is_not_satisfied() {
+        let mut builtins = Builtins::default();
+        assert!(!is_satisfied(&[], &builtins));
+        assert!(is_satisfied(&["common"], &builtins));
+        builtins.assertions_of = |_| Some(&["common", "rare"]);
+        assert!(!is_satisfied(&["common"], &builtins));
+        assert!(is_satisfied(&["common", "rare"], &builtins));
+    }
 }

@@ -17,6 +17,7 @@ use steadfast_sim::sweep::{
 use steadfast_sim::trace::Digest;
 
 use super::failure_groups::{FailedRun, FailureGroups};
+use super::inputs::Inputs;
 use super::runs::{RunId, RunSet};
 use super::shard::Shard;
 
@@ -42,6 +43,10 @@ pub(crate) struct Batch {
     /// The moments of a test file's hosts.
     #[serde(default, skip_serializing_if = "MomentCounts::is_empty")]
     moments: MomentCounts,
+    /// The real paths that the runs have used since the previous batch. They share its line, so that a
+    /// crash cannot keep the results without them.
+    #[serde(default, skip_serializing_if = "Inputs::is_empty")]
+    pub(crate) inputs: Inputs,
     /// Wall-clock time of the batch.
     wall: Duration,
 }
@@ -74,6 +79,7 @@ pub(crate) struct Results {
     pub(crate) assertions: Assertions,
     operations: Option<OperationCounts>,
     moments: MomentCounts,
+    pub(crate) inputs: Inputs,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
@@ -138,6 +144,7 @@ impl BatchBuilder {
             assertions: Assertions::new(),
             operations: self.operations.take(),
             moments: mem::take(&mut self.moments),
+            inputs: Inputs::default(),
             wall,
         }
     }
@@ -158,6 +165,7 @@ impl Results {
             assertions: Assertions::new(),
             operations: None,
             moments: MomentCounts::default(),
+            inputs: Inputs::default(),
             groups: FailureGroups::default(),
             wall: Duration::ZERO,
             outcomes: BTreeMap::new(),
@@ -241,6 +249,7 @@ impl Results {
         accumulate_assertions(&mut self.assertions, batch.assertions);
         accumulate_operations(&mut self.operations, batch.operations);
         self.moments.absorb(batch.moments);
+        self.inputs.absorb(batch.inputs);
         Ok(())
     }
 }

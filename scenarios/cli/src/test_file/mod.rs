@@ -15,7 +15,7 @@ mod source;
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_host::__private::check_platform;
+use steadfast_host::__private::{check_platform, randomization_warning};
 use steadfast_host::WorkloadError;
 use steadfast_sim::__private::into_program_scenario;
 use steadfast_sim::Scenario;
@@ -23,6 +23,7 @@ use steadfast_sim::trace::Digest;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::CommandError;
+use crate::output::warn;
 use faults::Faults;
 pub(crate) use faults::{is_advisory, kind_of};
 use format::TestFile;
@@ -69,7 +70,11 @@ pub(crate) fn load(path: &str) -> Result<Arc<dyn Scenario>, CommandError> {
     let name = format!("{prefix}{name}").leak();
     let file = source.parse();
     let scenario = file.and_then(|file| scenario(name, &file, &source.directory));
-    scenario.map_err(|mistake| source.error(mistake))
+    let scenario = scenario.map_err(|mistake| source.error(mistake))?;
+    if let Some(warning) = randomization_warning() {
+        warn(&warning);
+    }
+    Ok(scenario)
 }
 
 fn scenario(

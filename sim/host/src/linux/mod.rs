@@ -14,6 +14,7 @@ mod tracer;
 pub(crate) use kernel::run;
 pub(crate) use linked::Entry;
 pub(crate) use prepared::prepared_directory;
+pub(crate) use tracer::randomization_warning;
 
 /// Returns the reason why the platform has no process hosts, if it has none.
 pub(crate) const fn check() -> Result<(), String> {

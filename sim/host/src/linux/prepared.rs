@@ -23,7 +23,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::kernel::Dependencies;
 use crate::Process;
-use crate::process::Source;
+use crate::process::{Prepared, Source};
 
 /// The simulated time that the program may take.
 const DURATION_MAX: Duration = Duration::from_secs(600);
@@ -41,7 +41,7 @@ static PREPARING: Mutex<()> = Mutex::new(());
 
 /// Returns a real copy of the directory `output` that `process` creates. The copy is cached until
 /// the description of `process`, or a real path that it has used, changes.
-pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<PathBuf, TestError> {
+pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<Prepared, TestError> {
     let Source::Command(executable) = &process.source else {
         return Err("only a command can prepare a directory".into());
     };
@@ -53,7 +53,7 @@ pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<Path
         && let directory = version(&entry, &inputs)
         && directory.exists()
     {
-        return Ok(directory);
+        return Ok(with_inputs(directory, &inputs));
     }
     let output_name = output.display();
     // Ignore write errors: the note is optional.
@@ -107,16 +107,29 @@ fn create(
     output: &Path,
     entry: &Path,
     unfinished: &Path,
-) -> Result<PathBuf, TestError> {
+) -> Result<Prepared, TestError> {
     simulate(process, output.to_owned(), unfinished.to_owned())?;
-    let directory = version(entry, &fs::read(unfinished.join(INPUTS))?);
+    let inputs = fs::read(unfinished.join(INPUTS))?;
+    let directory = version(entry, &inputs);
     let moved = fs::rename(unfinished.join(OUTPUT), &directory);
     // Another executable may have finished first.
     if !directory.exists() {
         moved?;
     }
     fs::rename(unfinished.join(INPUTS), entry.join(INPUTS))?;
-    Ok(directory)
+    Ok(with_inputs(directory, &inputs))
+}
+
+fn with_inputs(directory: PathBuf, inputs: &[u8]) -> Prepared {
+    let paths = inputs
+        .split(|byte| *byte == 0)
+        .map(|path| PathBuf::from(OsStr::from_bytes(path)));
+    let (files, searched) = paths.partition(|path| path.is_file());
+    Prepared {
+        directory,
+        files,
+        searched,
+    }
 }
 
 fn simulate(process: Process, output: PathBuf, real: PathBuf) -> Result<(), TestError> {

@@ -9,7 +9,7 @@ use nix::libc;
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::__private::isolation::relay;
 
-use super::calls::raw::{forbid, hidden_inputs};
+use super::calls::raw::{forbid, forbid_with, hidden_inputs};
 use super::spinning::measure_own_speed;
 use super::{Checked, MILLISECOND, SECOND, has_random_addresses, of_test_file, seeds, test};
 
@@ -82,6 +82,33 @@ fn only_a_test_file_listens_and_only_where_that_is_permitted() {
         }
         forbid(libc::SYS_pidfd_getfd);
         assert_listeners(of_test_file(sleeper()), 0);
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn calls_that_a_container_refuses_do_not_change_the_trace() {
+    if has_random_addresses() {
+        return;
+    }
+    let digests = || {
+        let main = || {
+            thread::spawn(|| println!("{:?}", Instant::now()))
+                .join()
+                .unwrap()
+        };
+        let test = test()
+            .seeds(seeds(2))
+            .process_client("client", Process::new(main));
+        test.digests(|world| async move {
+            world.sleep(SECOND).await;
+            Ok(())
+        })
+    };
+    let checked = relay(|_| {
+        let outside = digests();
+        forbid_with(libc::SYS_clone3, libc::ENOSYS);
+        assert_eq!(digests(), outside);
     });
     checked.unwrap();
 }

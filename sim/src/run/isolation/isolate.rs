@@ -72,6 +72,20 @@ pub enum IsolationError {
         /// The codec's error message.
         reason: String,
     },
+    /// A process of a run was killed from outside, so the run has no outcome. A retry may succeed.
+    #[error(
+        "{scenario} seed {seed} has no result: {process} was killed from outside the simulation; \
+         if the machine ran out of memory, run fewer jobs"
+    )]
+    #[non_exhaustive]
+    Killed {
+        /// The name of the scenario.
+        scenario: String,
+        /// The seed of the run.
+        seed: u64,
+        /// A description of the process.
+        process: String,
+    },
 }
 
 /// The message that a child sends back.

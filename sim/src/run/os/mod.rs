@@ -2,6 +2,7 @@
 
 mod budget;
 mod frame;
+mod inputs;
 mod moment_counts;
 mod operations;
 mod panic_message;
@@ -15,6 +16,8 @@ pub(crate) use budget::{Budget, Expiry, Sample, Standstill};
 pub(crate) use frame::{
     FRAME_MAX, FrameError, FrameReader, read_frame, wait_readable, write_frame,
 };
+pub(crate) use inputs::log_inputs;
+pub use inputs::{InputLog, InputState};
 pub(crate) use moment_counts::MomentCount;
 pub use moment_counts::MomentCounts;
 pub(crate) use operations::publish_counts;

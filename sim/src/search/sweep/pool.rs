@@ -54,6 +54,9 @@ pub enum PoolError {
     Encoding(#[from] postcard::Error),
 }
 
+/// The result of a job, or the reason why it failed.
+type JobResult<T> = Result<T, String>;
+
 struct Worker {
     child: Child,
     jobs: PipeWriter,
@@ -137,7 +140,7 @@ where
         mut take: impl FnMut(T) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let mut jobs = (0_u64..).zip(jobs).fuse().peekable();
-        let mut waiting: SortedMap<u64, T> = SortedMap::new();
+        let mut waiting: SortedMap<u64, JobResult<T>> = SortedMap::new();
         let mut next = 0;
         let window = (self.workers.len() * WAITING_MAX) as u64;
         while !self.stop.load(Ordering::Relaxed) {
@@ -160,11 +163,15 @@ where
                 return Ok(());
             }
             for (number, result) in self.collect()? {
-                tick(&result);
+                if let Ok(result) = &result {
+                    tick(result);
+                }
                 waiting.insert(number, result);
             }
             while let Some(result) = waiting.remove(&next) {
                 next += 1;
+                // An error is delivered in order too, so that all earlier jobs keep their results.
+                let result = result.map_err(|reason| PoolError::Failed { reason })?;
                 if take(result).is_break() {
                     return Ok(());
                 }
@@ -174,7 +181,7 @@ where
     }
 
     /// Waits briefly for the workers and returns the available results.
-    fn collect(&mut self) -> Result<Vec<(u64, T)>, PoolError> {
+    fn collect(&mut self) -> Result<Vec<(u64, JobResult<T>)>, PoolError> {
         let pipes: Vec<_> = self
             .workers
             .iter()
@@ -216,7 +223,9 @@ impl Worker {
         }
     }
 
-    fn receive_result<T: DeserializeOwned>(&mut self) -> Result<Option<(u64, T)>, PoolError> {
+    fn receive_result<T: DeserializeOwned>(
+        &mut self,
+    ) -> Result<Option<(u64, JobResult<T>)>, PoolError> {
         let frame = match self.reader.read(&mut self.results) {
             Ok(None) => return Ok(None),
             Ok(Some(frame)) => frame,
@@ -229,12 +238,9 @@ impl Worker {
                 });
             }
         };
-        let result: Result<T, String> = postcard::from_bytes(&frame)?;
-        let number = self.outstanding.pop_front();
-        match (number, result) {
-            (Some(number), Ok(result)) => Ok(Some((number, result))),
-            (_, Err(reason)) => Err(PoolError::Failed { reason }),
-            (None, Ok(_)) => Err(PoolError::WorkerEnded {
+        match self.outstanding.pop_front() {
+            Some(number) => Ok(Some((number, postcard::from_bytes(&frame)?))),
+            None => Err(PoolError::WorkerEnded {
                 end: "it sent a result without a job".to_owned(),
             }),
         }

@@ -28,7 +28,7 @@ use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{BatchBuilder, Results, Totals};
 use crate::sweep::runs::{RunId, RunSet, Weight};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
-use crate::sweep::{missed_assertions, sweep_error, write_summary};
+use crate::sweep::{require_assertions, sweep_error, write_summary};
 
 /// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
@@ -125,11 +125,13 @@ pub(super) fn run_seeds(
         sweep.results.drop_unstarted_seeds();
     }
     let planned = (!is_complete).then(|| sweep.results.planned().count());
-    let totals = Totals::of(vec![sweep.results]);
+    let mut totals = Totals::of(vec![sweep.results]);
     if error.is_none() && !interruption.is_requested() {
         let inconclusive = test_file.and_then(|_| test::inconclusive(&totals));
-        let missed = missed_assertions(&totals).filter(|_| arguments.require_assertions);
-        error = inconclusive.or(missed);
+        let missed = arguments
+            .require_assertions
+            .then(|| require_assertions(&mut totals, builtins));
+        error = inconclusive.or(missed.flatten());
     }
     if let Some(error) = &error {
         // Still report the results collected before the error.
@@ -254,7 +256,9 @@ impl<'a> SeedSweep<'a> {
         );
         bar.finish_and_clear();
         let failure = failure.or_else(|| swept.err().map(|error| sweep_error(&error)));
-        let failure = failure.or_else(|| self.finish(&cutoff).err());
+        // The runs before an error keep their results.
+        let finished = self.finish(&cutoff);
+        let failure = failure.or(finished.err());
         // The result of `--fail-fast` must not depend on the number of jobs.
         if failure.is_some() || interruption.is_requested() {
             for (result, is_from_seed) in overtaking.into_undelivered() {

@@ -1,7 +1,6 @@
 //! `steadfast test`: a sweep of a test file.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
 use std::time::Duration;
 
 use clap::Arg;
@@ -12,7 +11,7 @@ use super::seeds::run_seeds;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
-use crate::output::Output;
+use crate::output::{Output, warn};
 use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::Totals;
 use crate::test_file::{describe_undecided, is_test_file, is_undecided, kind_of};
@@ -126,9 +125,4 @@ fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
         "no fault had an effect in any run",
         "run more seeds, or choose `kinds` and times at which the hosts are busy",
     ))
-}
-
-fn warn(text: &str) {
-    // Ignore write errors: the warning is optional.
-    drop(writeln!(io::stderr(), "warning: {text}"));
 }

@@ -11,7 +11,7 @@ use nix::libc;
 use super::call::{Call, Failure, Outcome, fail, unsupported};
 use super::image::ExecutableFile;
 use super::paths::{self, Follow, Place};
-use super::{Kernel, descriptor, mapping, metadata, program, signal};
+use super::{Kernel, descriptor, mapping, metadata, program, report, signal};
 use crate::invariants;
 use crate::platform::tracer::{ARGUMENT_MAX, memory_file};
 
@@ -206,6 +206,9 @@ pub(super) async fn execute(
     }
     execute_real(call, &target, arguments, environment)?;
     if let Err(error) = program::enter(kernel, &thread.tracee, target.file.path, name.as_ref()) {
+        if error.is_killed() {
+            return report::killed(call);
+        }
         kernel.fail(invariants::PROCESS_STARTS, &error.to_string());
         return Err(Failure::Ended);
     }

@@ -9,12 +9,11 @@ use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use nix::errno::Errno;
 use nix::libc;
-use steadfast_sim::__private::host::{build_directory, depend_on, unmonitored};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::__private::host::unmonitored;
 
 use super::call::{Outcome, fail};
 use super::identity::USER;
@@ -163,20 +162,6 @@ pub(super) struct ExecutableFile {
     pub(super) path: PathBuf,
 }
 
-/// The real paths that the ended programs of a run have opened, listed or found missing.
-#[derive(Default)]
-pub(in crate::platform) struct Dependencies(Mutex<BTreeMap<PathKey, PathBuf>>);
-
-impl Dependencies {
-    pub(in crate::platform) fn paths(&self) -> BTreeSet<PathBuf> {
-        self.lock().values().cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PathKey, PathBuf>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// The image of one program.
 pub(super) struct Image {
     lookups: Arc<Lookups>,
@@ -184,7 +169,7 @@ pub(super) struct Image {
     roots: RefCell<Vec<PathBuf>>,
     /// The directories in which the executed programs are installed, such as that of a JDK.
     prefixes: RefCell<BTreeSet<PathBuf>>,
-    /// The real directories that it has listed, and the real paths that it has found missing.
+    /// The real directories that it has listed, and the real paths that were missing or links.
     searched: RefCell<BTreeMap<PathKey, PathBuf>>,
     /// The executable that the program starts with, as it sees it.
     executable: PathBuf,
@@ -288,7 +273,12 @@ impl Image {
         }
         if self.contains(path) {
             let node = unmonitored(|| self.find_real(path, follow));
-            if node.is_none() {
+            // The target alone would not reveal that a link to a script has been replaced.
+            let is_own_link = match &node {
+                Some(Node::Real(real, _)) => real.as_os_str() != path.as_os_str(),
+                other => matches!(other, Some(Node::Link(_))),
+            } && kernel.program.process.is_beside_test_file(path);
+            if node.is_none() || is_own_link {
                 self.note_search(path);
             }
             return node;
@@ -298,7 +288,7 @@ impl Image {
         leads_on.then_some(Node::Directory)
     }
 
-    fn note_search(&self, path: &Path) {
+    pub(super) fn note_search(&self, path: &Path) {
         let mut searched = self.searched.borrow_mut();
         searched
             .entry(PathKey::of(path))
@@ -388,21 +378,12 @@ impl Image {
         self.dependencies.borrow_mut().insert(real.to_owned());
     }
 
-    /// Passes those files on for a capsule, except for cargo's output, which changes with every fix.
-    pub(super) fn report_dependencies(&self, runtime: &SimRuntime) {
-        let executable = std::env::current_exe().unwrap_or_default();
-        let output = unmonitored(|| build_directory(&executable));
-        let mut paths = self.dependencies.take();
-        let of_run = runtime.shared_state::<Dependencies>();
-        let opened = paths.iter().map(|path| (PathKey::of(path), path.clone()));
-        of_run.lock().extend(opened.chain(self.searched.take()));
-        paths.retain(|path| {
-            output
-                .as_ref()
-                .is_none_or(|output| !path.starts_with(output))
-        });
-        paths.remove(Path::new(OWN_EXECUTABLE));
-        depend_on(&paths);
+    pub(super) fn take_opened(&self) -> BTreeSet<PathBuf> {
+        self.dependencies.take()
+    }
+
+    pub(super) fn take_searched(&self) -> BTreeMap<PathKey, PathBuf> {
+        self.searched.take()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The differences from the kernel of release 0.1.4, under which its capsules replay.
+//! The differences from the kernels of earlier releases, under which their capsules replay.
 //!
 //! A program that found a later feature would take another path, and its run would change.
 
@@ -17,6 +17,8 @@ pub(super) enum Feature {
     DefaultPolicy,
     /// The trace has escapes for the characters that change the direction of a program's text.
     EscapedText,
+    /// The calls that containers refuse fail in the seccomp filter, and do not end a turn.
+    FilteredRefusals,
     /// `cpuid` denies that `rdrand` and `rdseed` exist.
     HiddenRandomness,
     /// The lock files of a ready-made server are removed before its start.
@@ -58,6 +60,7 @@ impl Feature {
             | Self::RenameTracking
             | Self::Reopening
             | Self::UnmixedValues => SimulationModel::V3,
+            Self::FilteredRefusals => SimulationModel::V4,
         }
     }
 }

@@ -12,7 +12,9 @@ mod aio;
 mod calibration;
 mod call;
 mod console;
+mod container;
 mod control;
+mod dependencies;
 mod descriptor;
 mod device;
 mod directory;
@@ -82,7 +84,7 @@ use self::thread::Thread;
 use self::time::Timer;
 use crate::workload::report_unrunnable;
 
-pub(super) use self::image::Dependencies;
+pub(super) use self::dependencies::Dependencies;
 pub(crate) use self::program::run;
 
 /// The way in which a process has ended.

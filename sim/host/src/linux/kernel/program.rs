@@ -17,7 +17,7 @@ use std::task::Poll;
 
 use nix::unistd::Pid;
 use steadfast::runtime::{Entropy as _, EntropyStream};
-use steadfast_sim::__private::host::{asked_to_end, unmonitored};
+use steadfast_sim::__private::host::{asked_to_end, record_external_kill, unmonitored, warn_once};
 use steadfast_sim::SimRuntime;
 
 use super::console::Console;
@@ -29,7 +29,7 @@ use super::machine::Machine;
 use super::signal::ThreadSignals;
 use super::stop::Stopping;
 use super::thread::Thread;
-use super::{Exit, Kernel, metadata, signal, space, stop, turn};
+use super::{Exit, Kernel, container, dependencies, metadata, signal, space, stop, turn};
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
 use crate::platform::tracer::{self, Pages, Startup, Tracee, mappings};
 use crate::process::Source;
@@ -144,7 +144,7 @@ impl Drop for Running {
             kernel.end(Exit::KILLED);
         }
         program.console.flush(&self.0);
-        program.image.report_dependencies(&program.machine.runtime);
+        dependencies::report(program);
         program.hints.report(program);
     }
 }
@@ -186,7 +186,8 @@ fn start(
         started_as,
     )?;
     let may_listen = shares_cpu && program.process.is_from_test_file;
-    tracer::confine(&mut tracee, &program.pages, may_listen)?;
+    let refused = container::refused_calls(&program);
+    tracer::confine(&mut tracee, &program.pages, &refused, may_listen)?;
     let thread = Thread::add(kernel, tracee, ThreadSignals::default());
     Ok((running, thread))
 }
@@ -277,6 +278,7 @@ fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
     let status = real.metadata().map_err(explain)?;
     if status.is_dir() {
         files.install(path, None)?;
+        kernel.program.image.note_search(real);
         let entries = real.read_dir().map_err(explain)?;
         let mut names = entries
             .map(|entry| Ok(entry?.file_name()))
@@ -311,8 +313,17 @@ async fn remove_lock_files(runtime: &SimRuntime, process: &Process) {
 pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(), String> {
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
     remove_lock_files(&runtime, &process).await;
+    // The command warns when it loads a test file.
+    if !process.is_from_test_file
+        && let Some(warning) = tracer::randomization_warning()
+    {
+        warn_once("addresses", || warning);
+    }
     let started = unmonitored(|| start(&runtime, name, process));
     let (running, thread) = started.map_err(|error| {
+        if matches!(&error, StartError::Process(error) if error.is_killed()) {
+            record_external_kill(name);
+        }
         let invariant = invariants::PROCESS_STARTS;
         report_unrunnable(&runtime, name, invariant, format!("{name}: {error}"));
         error.to_string()

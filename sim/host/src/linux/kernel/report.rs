@@ -8,7 +8,8 @@ use std::time::Duration;
 use nix::libc;
 use nix::sys::signal::Signal;
 use steadfast_sim::__private::host::{
-    call_site, fail_with_panic, ignores_lost_panics, seed, unmonitored, warn_once,
+    call_site, fail_with_panic, ignores_lost_panics, record_external_kill, seed, unmonitored,
+    warn_once,
 };
 
 use super::call::{Call, Failure, Outcome};
@@ -89,8 +90,9 @@ pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     Err(Failure::Ended)
 }
 
-/// Fails the run because a real signal has killed the thread.
+/// Ends the run without a result, because a real signal has killed the thread.
 pub(super) fn killed<T>(call: Call<'_>) -> Outcome<T> {
+    record_external_kill(call.kernel.program.name);
     let detail = "was killed from outside the simulation";
     call.kernel.fail(invariants::NO_PROCESS_DIES, detail);
     Err(Failure::Ended)

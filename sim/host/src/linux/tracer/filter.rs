@@ -29,11 +29,17 @@ const TRACED: [i64; 7] = [
     libc::SYS_vfork,
 ];
 
+/// A call that fails without a stop.
+pub(in crate::platform) struct Refusal {
+    pub(in crate::platform) number: i64,
+    pub(in crate::platform) error: i32,
+}
+
 /// Returns the instructions of a filter that stops the thread at every call, except for those
 /// that manage private memory and those made from the `len` bytes at `exempt`. The length is a
 /// power of two, and the address a multiple of it. `usual` is the `SECCOMP_RET_*` action for the
-/// calls that are unlikely to need the registers.
-pub(super) fn program(exempt: u64, len: u32, usual: u32) -> Vec<u8> {
+/// calls that are unlikely to need the registers, and are not `refused`.
+pub(super) fn program(exempt: u64, len: u32, refused: &[Refusal], usual: u32) -> Vec<u8> {
     let trace = finish(libc::SECCOMP_RET_TRACE);
     let allow = finish(libc::SECCOMP_RET_ALLOW);
     // BPF loads 32 bits at a time, so the instruction pointer is compared in halves.
@@ -50,6 +56,10 @@ pub(super) fn program(exempt: u64, len: u32, usual: u32) -> Vec<u8> {
     ];
     for number in ALLOWED {
         native.extend([if_equal(number as u32, 1), allow]);
+    }
+    for Refusal { number, error } in refused {
+        let action = libc::SECCOMP_RET_ERRNO | (*error as u32 & libc::SECCOMP_RET_DATA);
+        native.extend([if_equal(*number as u32, 1), finish(action)]);
     }
     for number in TRACED {
         native.extend([if_equal(number as u32, 1), trace]);

@@ -37,11 +37,13 @@ use steadfast_sim::__private::host::unmonitored;
 pub(super) use self::core_file::write_core_file;
 use self::cpuid::{CPUID, identify_cpu};
 pub(super) use self::cycle::Cycle;
+pub(super) use self::filter::Refusal;
 use self::listener::Listener;
 pub(super) use self::maps::{Mapping, mappings};
 pub(super) use self::pages::{
     ARGUMENT_MAX, Pages, READINGS_MAX, SIGNAL_RETURN, is_stub, memory_file,
 };
+pub(crate) use self::start::randomization_warning;
 pub(super) use self::start::{
     StartError, Startup, confine, prepare, share_cpu, spawn, start_ticks,
 };

@@ -11,11 +11,10 @@ use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
 use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
-use steadfast_sim::__private::host::warn_once;
 
 use super::listener::{Listener, copy_descriptor};
 use super::pages::{CODE, EXEMPT, EXEMPT_LEN, LEN, SCRATCH, VDSO};
-use super::{Pages, Tracee, filter, sys};
+use super::{Pages, Refusal, Tracee, filter, sys};
 
 /// The CPU time after which a running thread is interrupted, which it cannot observe.
 const TICK: Duration = Duration::from_millis(4);
@@ -29,6 +28,13 @@ const INJECTED_CALL: u64 = 0xcc_050f;
 pub(in crate::platform) struct StartError {
     step: &'static str,
     source: io::Error,
+}
+
+impl StartError {
+    /// Returns whether the process was killed during its setup.
+    pub(in crate::platform) fn is_killed(&self) -> bool {
+        self.source.raw_os_error() == Some(libc::ESRCH)
+    }
 }
 
 fn remedy(error: &io::Error) -> &'static str {
@@ -70,7 +76,8 @@ pub(in crate::platform) fn spawn(
         .stderr(Stdio::null())
         .current_dir("/")
         .process_group(0);
-    let spawned = without_address_randomization(|| sys::spawn_traced(&mut command));
+    // `randomization_warning` reports a refusal.
+    let (spawned, _) = without_address_randomization(|| sys::spawn_traced(&mut command));
     let id = step("execute and trace the program", spawned)?;
     let tracee = step("wait for the program", Tracee::adopt(id, None))?;
     let options = Options::PTRACE_O_TRACESECCOMP
@@ -152,6 +159,7 @@ fn poke(tracee: &Tracee, address: u64, word: u64) -> nix::Result<()> {
 pub(in crate::platform) fn confine(
     tracee: &mut Tracee,
     pages: &Pages,
+    refused: &[Refusal],
     may_listen: bool,
 ) -> Result<(), StartError> {
     let prctl = |option: i32, value: i32| {
@@ -166,11 +174,17 @@ pub(in crate::platform) fn confine(
     // The copy needs Linux 5.6. A container may forbid it, or have a listener itself.
     if may_listen
         && copy_descriptor(tracee.process, 0).is_ok()
-        && let Ok(descriptor) = install(tracee, pages, libc::SECCOMP_RET_USER_NOTIF, listening)
+        && let Ok(descriptor) = install(
+            tracee,
+            pages,
+            refused,
+            libc::SECCOMP_RET_USER_NOTIF,
+            listening,
+        )
     {
         step("listen to the filter", listen(tracee, descriptor))?;
     } else {
-        install(tracee, pages, libc::SECCOMP_RET_TRACE, 0)?;
+        install(tracee, pages, refused, libc::SECCOMP_RET_TRACE, 0)?;
     }
     start_ticks(tracee, pages)
 }
@@ -184,8 +198,14 @@ fn listen(tracee: &mut Tracee, descriptor: u64) -> nix::Result<()> {
 }
 
 /// Installs the filter with its usual `action`, and returns the result of `seccomp`.
-fn install(tracee: &Tracee, pages: &Pages, action: u32, flags: u64) -> Result<u64, StartError> {
-    let instructions = filter::program(EXEMPT, EXEMPT_LEN, action);
+fn install(
+    tracee: &Tracee,
+    pages: &Pages,
+    refused: &[Refusal],
+    action: u32,
+    flags: u64,
+) -> Result<u64, StartError> {
+    let instructions = filter::program(EXEMPT, EXEMPT_LEN, refused, action);
     // A `sock_fprog`: the number of instructions, and their address, which is just behind it.
     let header = [instructions.len() as u64 / 8, SCRATCH + 16].map(u64::to_ne_bytes);
     let program = pages.argument(&[header.as_flattened(), &instructions].concat());
@@ -225,18 +245,19 @@ pub(in crate::platform) fn share_cpu() -> bool {
 }
 
 /// Runs `spawn` such that the new process has the same addresses in every execution.
-fn without_address_randomization<T>(spawn: impl FnOnce() -> T) -> T {
+fn without_address_randomization<T>(spawn: impl FnOnce() -> T) -> (T, Option<nix::Error>) {
     let fixed = |flags| personality::set(flags | Persona::ADDR_NO_RANDOMIZE);
     let before = personality::get().and_then(fixed);
     let spawned = spawn();
-    if let Err(error) = before.and_then(personality::set) {
-        warn_once("addresses", || {
-            format!(
-                "cannot turn off address randomization ({error}), so a seed may not replay if a \
-                 process depends on addresses, as hashbrown's default hasher does; in a \
-                 container, allow the `personality` system call"
-            )
-        });
-    }
-    spawned
+    (spawned, before.and_then(personality::set).err())
+}
+
+/// Returns a warning if the system refuses to turn off address randomization.
+pub(crate) fn randomization_warning() -> Option<String> {
+    let error = without_address_randomization(|| ()).1?;
+    Some(format!(
+        "cannot turn off address randomization ({error}), so a seed may not replay if a process \
+         depends on addresses, as hashbrown's default hasher does; in a container, allow the \
+         `personality` system call"
+    ))
 }

@@ -128,6 +128,11 @@ pub(in crate::linux) fn increment(counter: &std::sync::atomic::AtomicU64) {
 
 /// Makes a system call fail in the calling thread and its descendants, as a container's filter does.
 pub(in crate::linux) fn forbid(number: i64) {
+    forbid_with(number, libc::EPERM);
+}
+
+/// Like [`forbid`], with another error number.
+pub(in crate::linux) fn forbid_with(number: i64, error: i32) {
     let instruction = |code: u32, k: u32, jf: u8| libc::sock_filter {
         code: code as u16,
         jt: 0,
@@ -137,11 +142,7 @@ pub(in crate::linux) fn forbid(number: i64) {
     let mut filter = [
         instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
         instruction(libc::BPF_JMP | libc::BPF_JEQ, number as u32, 1),
-        instruction(
-            libc::BPF_RET,
-            libc::SECCOMP_RET_ERRNO | libc::EPERM as u32,
-            0,
-        ),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO | error as u32, 0),
         instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
     ];
     let program = libc::sock_fprog {
