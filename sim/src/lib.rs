@@ -43,7 +43,7 @@
 //! - [`Clients`] generates a random workload and checks its history for linearizability.
 //! - [`ScenarioBuilder`] builds a reusable [`Scenario`], and [`run_plan`] runs it once.
 //! - [`replay()`] turns a stored failure into a regression test.
-//! - [`StableTrace`](trace::StableTrace) and [`assert_trace_snapshot!`] snapshot a protocol.
+//! - [`assert_behavior!`] and [`Snapshot`] snapshot a protocol.
 //!
 //! # Concepts
 //!
@@ -120,8 +120,8 @@ pub use search::{coverage, shrink, sweep};
 /// Re-exported for tests that do not otherwise depend on `steadfast`.
 pub use steadfast::runtime::NodeId;
 pub use testing::{
-    CAPSULE_VARIABLE, Client, ClientCall, Clients, NotDone, ProgramEnd, SEED_VARIABLE, Test,
-    assert_passes, replay, test, this_test,
+    CAPSULE_VARIABLE, Client, ClientCall, Clients, NotDone, ProgramEnd, SEED_VARIABLE, Snapshot,
+    Test, assert_passes, replay, test, this_test,
 };
 
 // The items of the following modules come from more than one layer, or from a private module.

@@ -1,5 +1,6 @@
 //! Steadfast's integration tests: one binary, with one module per subject.
 
+mod behavior_snapshots;
 mod conformance;
 mod coordination_traces;
 mod damaged_files;

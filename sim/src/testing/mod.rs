@@ -30,5 +30,6 @@ mod variables;
 pub use clients::{Client, ClientCall, Clients, NotDone};
 pub use programs::ProgramEnd;
 pub use replay::{assert_passes, replay};
+pub use snapshot::Snapshot;
 pub use test::{Test, test, this_test};
 pub use variables::{CAPSULE_VARIABLE, SEED_VARIABLE};

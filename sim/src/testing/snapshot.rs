@@ -1,19 +1,175 @@
 //! Snapshot testing of traces.
 
+use std::fmt;
+use std::ops::Range;
+
+use super::Test;
 use super::failure::failure_text;
 use super::findings::warnings;
 use super::runs::{Runs, plan_digest};
 use super::summary::warn;
+use super::test_id::TestId;
 use crate::fault::{Episode, Fault};
 use crate::plan::SimulationModel;
 use crate::record::Outcome;
 use crate::run::isolation::relay_with_digest;
-use crate::run::{Quiet, Scenario, catch};
+use crate::run::runtime::Verbosity;
+use crate::run::{BoxFuture, Quiet, Scenario, TestError, World, catch, run_annotated};
 use crate::search::AnnotatedRun;
-use crate::sweep::{Keep, Source, run_isolated};
+use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;
 use crate::trace::annotation::{Annotation, ProgramEvent};
+use crate::trace::behavior::{NodeNames, Selection};
 use crate::trace::render::{Options, render};
+
+type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync;
+
+/// A test together with the options of its snapshot, for [`assert_behavior!`](crate::assert_behavior).
+/// Created by [`Test::snapshot`].
+#[must_use = "a snapshot runs in `assert_behavior!` or `render`"]
+#[non_exhaustive]
+pub struct Snapshot {
+    test: Test,
+    selection: Selection,
+    seeds: Range<u64>,
+    workloads: Vec<Box<Drive>>,
+}
+
+impl Test {
+    /// Returns the default snapshot of this test, whose methods change its options. They replace
+    /// [`seeds`](Self::seeds), [`shows`](Self::shows) and [`stable`](Self::stable).
+    pub fn snapshot(self) -> Snapshot {
+        Snapshot {
+            test: self,
+            selection: Selection::default(),
+            seeds: 0..1,
+            workloads: Vec::new(),
+        }
+    }
+}
+
+impl From<Test> for Snapshot {
+    fn from(test: Test) -> Self {
+        test.snapshot()
+    }
+}
+
+impl Snapshot {
+    /// Keeps only the sections with this name, such as a lock, a registered name, an actor or a
+    /// worker. Whole segments also match: `Account` selects `Account/ada`. Repeat it to add more.
+    pub fn subject(mut self, name: impl Into<String>) -> Self {
+        self.selection.subjects.push(name.into());
+        self
+    }
+
+    /// Adds the program's `tracing` events whose target is `target` or a module within it.
+    /// Repeat it to add more.
+    pub fn logs(mut self, target: impl Into<String>) -> Self {
+        self.selection.log_targets.push(target.into());
+        self
+    }
+
+    /// Adds the node to each entry, as in `archiver on n2`. Use it if nodes have different roles.
+    pub const fn keep_node_names(mut self) -> Self {
+        self.selection.node_names = NodeNames::Kept;
+        self
+    }
+
+    /// Runs these seeds instead of seed 0, and requires the same text from all of them.
+    pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
+        self.seeds = seeds;
+        self
+    }
+
+    /// Adds a workload, like the closure of [`Test::run`]. Several run one after another.
+    pub fn drive<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.workloads
+            .push(Box::new(move |world| Box::pin(drive(world))));
+        self
+    }
+
+    /// Runs the test and returns the text of the snapshot.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a subject or target does not occur, if the text is empty or differs between the
+    /// seeds, and under the same conditions as [`Test::run`].
+    #[must_use]
+    #[track_caller]
+    pub fn render(self) -> String {
+        let Self {
+            test,
+            selection,
+            seeds,
+            workloads,
+        } = self;
+        assert!(!seeds.is_empty(), "the seed range {seeds:?} is empty");
+        let mut test = test.driven(move |world| {
+            let workloads = Vec::from_iter(workloads.iter().map(|drive| drive(world.clone())));
+            async move {
+                for workload in workloads {
+                    workload.await?;
+                }
+                Ok(())
+            }
+        });
+        test.services.is_snapshot = true;
+        let id = TestId::current(test.location);
+        let runs = test.into_runs(id, Vec::new(), None);
+        relayed(&runs, seeds.start, |watchdog| {
+            let first = seeds.start;
+            let (expected, warnings) = behavior(&runs, first, &selection, watchdog)?;
+            for seed in first + 1..seeds.end {
+                let (text, _) = behavior(&runs, seed, &selection, watchdog)?;
+                if text != expected {
+                    return Err(format!(
+                        "the snapshot depends on the seed: remove the race, or select other \
+                         subjects\n\nseed {first}:\n{expected}\nseed {seed}:\n{text}"
+                    ));
+                }
+            }
+            Ok((expected, warnings))
+        })
+    }
+}
+
+impl fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Snapshot")
+            .field("selection", &self.selection)
+            .field("seeds", &self.seeds)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Checks one seed, and renders a replay of it that has the annotations of a snapshot.
+fn behavior(
+    runs: &Runs,
+    seed: u64,
+    selection: &Selection,
+    watchdog: Watchdog,
+) -> Result<(String, Warnings), String> {
+    let (planned, warnings) = passing_run(runs, seed, watchdog)?;
+    let (replay, annotations) = run_annotated(
+        &*runs.scenario,
+        &planned.plan,
+        Verbosity::Behavior,
+        watchdog.silent(),
+    )
+    .map_err(|error| not_run(seed, &error))?;
+    if replay.run.report.outcome != Outcome::Passed {
+        return Err(format!(
+            "cannot snapshot seed {seed}: it fails when its `tracing` calls are evaluated"
+        ));
+    }
+    match selection.render(&replay.run.trace, &annotations) {
+        Ok(text) => Ok((text, warnings)),
+        Err(error) => Err(format!("cannot snapshot seed {seed}: {error}")),
+    }
+}
 
 /// Runs one seed and returns its event log, as described in [`Test::trace`](crate::Test::trace).
 #[track_caller]
@@ -24,31 +180,22 @@ pub(super) fn event_log(
     options: Options,
 ) -> String {
     let scenario = &*runs.scenario;
+    // Stored snapshots of these forms depend on the schedule, and therefore on the model.
     let model = match stable {
-        Some(_) => SimulationModel::default(),
+        Some(_) => SimulationModel::V3,
         None => exact_snapshot_model(scenario, seed),
     };
-    let not_run = |error| format!("seed {seed} could not be run: {error}");
-    let text = relay_with_digest(plan_digest(scenario, seed), |separation| {
-        let watchdog = runs.watchdog.with_separation(separation).with_model(model);
-        let planned =
-            run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog).map_err(not_run)?;
-        let replay = || AnnotatedRun::replay(scenario, &planned, watchdog);
-        if planned.run.report.outcome != Outcome::Passed {
-            let command = runs.id.command(Some(seed));
-            return Err(format!(
-                "\n{}\n",
-                failure_text(&planned, replay().ok().as_ref(), &[], &command)
-            ));
-        }
-        let warnings = [runs.monitor.warnings(), warnings(&runs.policy)?].concat();
+    relayed(runs, seed, |watchdog| {
+        let watchdog = watchdog.with_model(model);
+        let (planned, warnings) = passing_run(runs, seed, watchdog)?;
         let Some(stable) = stable else {
             return Ok((render(&planned.run.trace, options), warnings));
         };
         let text = if stable.log_targets().is_empty() {
             stable.render(&planned.run.trace)
         } else {
-            let replay = replay().map_err(not_run)?;
+            let replay = AnnotatedRun::replay(scenario, &planned, watchdog)
+                .map_err(|error| not_run(seed, &error))?;
             check_logs(stable, &replay)
                 .map_err(|error| format!("cannot select the logs of seed {seed}: {error}"))?;
             stable.render_annotated(&replay.planned.run.trace, &replay.annotations)
@@ -60,17 +207,56 @@ pub(super) fn event_log(
                 "cannot select the stable trace of seed {seed}: {error}"
             )),
         }
+    })
+}
+
+type Warnings = Vec<String>;
+
+/// Calls `render` in a process that can fork, prints its warnings and returns its text.
+#[track_caller]
+fn relayed(
+    runs: &Runs,
+    seed: u64,
+    render: impl Fn(Watchdog) -> Result<(String, Warnings), String> + Sync,
+) -> String {
+    let text = relay_with_digest(plan_digest(&*runs.scenario, seed), |separation| {
+        render(runs.watchdog.with_separation(separation))
     });
     match text {
         Ok(Ok((text, warnings))) => {
             for warning in warnings {
-                warn(&format!("{}: {warning}", scenario.name()));
+                warn(&format!("{}: {warning}", runs.scenario.name()));
             }
             text
         }
         Ok(Err(error)) => panic!("{error}"),
-        Err(error) => panic!("seed {seed} could not be run: {error}"),
+        Err(error) => panic!("{}", not_run(seed, &error)),
     }
+}
+
+/// Runs one seed. The error is the report of its failure.
+fn passing_run(
+    runs: &Runs,
+    seed: u64,
+    watchdog: Watchdog,
+) -> Result<(PlannedRun, Warnings), String> {
+    let scenario = &*runs.scenario;
+    let planned = run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog)
+        .map_err(|error| not_run(seed, &error))?;
+    if planned.run.report.outcome != Outcome::Passed {
+        let replay = AnnotatedRun::replay(scenario, &planned, watchdog).ok();
+        let command = runs.id.command(Some(seed));
+        let text = failure_text(&planned, replay.as_ref(), &[], &command);
+        return Err(format!("\n{text}\n"));
+    }
+    Ok((
+        planned,
+        [runs.monitor.warnings(), warnings(&runs.policy)?].concat(),
+    ))
+}
+
+fn not_run(seed: u64, error: &dyn fmt::Display) -> String {
+    format!("seed {seed} could not be run: {error}")
 }
 
 /// Fails if the logs are incomplete, or if a selected target has none.
@@ -106,14 +292,47 @@ fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
     // If the plan cannot be generated, the run reports why.
     match catch(|| scenario.plan(seed).episodes.iter().any(differs)) {
         Ok(false) => SimulationModel::V1,
-        Ok(true) | Err(_) => SimulationModel::default(),
+        Ok(true) | Err(_) => SimulationModel::V3,
     }
+}
+
+/// Asserts that a program's behavior matches a stored snapshot: its use of locks and other
+/// coordination, its registered names, its actors' messages, and its failures and restarts.
+/// Times and the library's internals are omitted.
+///
+/// Takes a [`Test`] or a [`Snapshot`]. The expected text follows `@`, or is a file as for
+/// [`assert_trace_snapshot!`](crate::assert_trace_snapshot), named by an optional first argument.
+///
+/// ```no_run
+/// # fn service(system: steadfast::SystemBuilder) -> steadfast::SystemBuilder { system }
+/// # fn in_a_test() {
+/// use steadfast_sim::{assert_behavior, this_test};
+///
+/// assert_behavior!(this_test().nodes(1).system(service), @r#"
+/// lock "schema"
+///   migration: requested, acquired, released
+///   export: requested, acquired, released
+/// "#);
+/// # }
+/// ```
+///
+/// # Panics
+///
+/// Panics if the snapshot is missing or differs, or if [`Snapshot::render`] panics.
+#[macro_export]
+macro_rules! assert_behavior {
+    ($test:expr $(, @$snapshot:literal)? $(,)?) => {
+        $crate::assert_trace_snapshot!($crate::Snapshot::from($test).render() $(, @$snapshot)?)
+    };
+    ($name:expr, $test:expr $(,)?) => {
+        $crate::assert_trace_snapshot!($name, $crate::Snapshot::from($test).render())
+    };
 }
 
 /// Asserts that the event log of a run matches the snapshot stored next to the test.
 ///
-/// Call [`Test::stable`](crate::Test::stable) for a snapshot that survives unrelated changes to
-/// the program. Otherwise any change to an event, its time or its order is a mismatch.
+/// Unless the test is [`stable`](crate::Test::stable), any change to an event, its time or its
+/// order is a mismatch. [`assert_behavior!`](crate::assert_behavior) survives unrelated changes.
 ///
 /// Takes a [`Test`](crate::Test) and the seed to run, or the text returned by
 /// [`Test::trace`](crate::Test::trace). An optional first argument names the snapshot, for

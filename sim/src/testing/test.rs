@@ -77,7 +77,7 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 pub struct Test {
     name: &'static str,
     /// The source location of the test.
-    location: &'static Location<'static>,
+    pub(super) location: &'static Location<'static>,
     scenario: ScenarioBuilder,
     pub(super) settings: Settings,
     /// The settings so far that a second call would replace.
@@ -680,7 +680,7 @@ impl Test {
     }
 
     /// Installs the workload that runs outside the nodes.
-    fn driven<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
+    pub(super) fn driven<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
@@ -753,7 +753,12 @@ impl Test {
         }
     }
 
-    fn into_runs(mut self, id: TestId, stored: Vec<StoredRun>, seeds: Option<Seeds>) -> Runs {
+    pub(super) fn into_runs(
+        mut self,
+        id: TestId,
+        stored: Vec<StoredRun>,
+        seeds: Option<Seeds>,
+    ) -> Runs {
         let monitor = Monitor::new(self.real_io);
         self.policy.observations = SharedList::new().ok();
         let policy = Arc::new(std::mem::take(&mut self.policy));

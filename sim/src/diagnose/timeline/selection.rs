@@ -397,6 +397,8 @@ impl Focus {
             | ProgramEvent::Read { .. }
             | ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
+            | ProgramEvent::Caller(_)
+            | ProgramEvent::ActorStep(_)
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,
             ProgramEvent::Truncated(_) => Class::Subject,

@@ -103,6 +103,27 @@ pub(crate) enum ProgramEvent {
         site: Label,
         count: u64,
     },
+    /// The name of the task that emits the next record. Collected only for snapshots.
+    Caller(Label),
+    /// Collected only for snapshots, in place of `Actor`.
+    ActorStep(ActorStep),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ActorStep {
+    /// The actor's type, and its key if it has one.
+    pub(crate) actor: String,
+    /// The name of the running task: the actor's, or the caller's if a request has failed.
+    pub(crate) task: Option<Label>,
+    pub(crate) action: ActorAction,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ActorAction {
+    /// The actor has saved this state.
+    Saved(String),
+    RequestFailed,
+    Other(String),
 }
 
 /// The effect of a crash on the connections of its host.
@@ -236,7 +257,10 @@ impl ProgramEvent {
 
     /// Returns `true` if the event has a line of its own in reports and traces.
     pub(crate) const fn has_line(&self) -> bool {
-        !matches!(self, Self::Crashed(_) | Self::Count { .. })
+        !matches!(
+            self,
+            Self::Crashed(_) | Self::Count { .. } | Self::Caller(_) | Self::ActorStep(_)
+        )
     }
 }
 
@@ -337,7 +361,10 @@ impl Annotation {
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
                 write!(f, "{}", OneLine(text))
             }
-            ProgramEvent::Crashed(_) | ProgramEvent::Count { .. } => Ok(()),
+            ProgramEvent::Crashed(_)
+            | ProgramEvent::Count { .. }
+            | ProgramEvent::Caller(_)
+            | ProgramEvent::ActorStep(_) => Ok(()),
         }
     }
 }

@@ -279,11 +279,18 @@ impl Names {
                 }
             });
         }
+        FilterError::unknown(subject, names)
+    }
+}
+
+impl FilterError {
+    /// Returns the error for a subject that matches none of `names`.
+    pub(super) fn unknown(subject: &str, names: SortedSet<String>) -> Self {
         let mut known: Vec<String> = names.into_iter().collect();
         known.compact_sort_by_key(|name| Reverse(similarity(subject, name)));
         let more = known.len().saturating_sub(NAMES_MAX);
         known.truncate(NAMES_MAX);
-        FilterError::Subject {
+        Self::Subject {
             subject: subject.to_owned(),
             known,
             more,
@@ -304,7 +311,7 @@ fn similarity(subject: &str, name: &str) -> usize {
 
 /// Returns `true` if `part` equals `name` or consists of whole segments of it. A segment
 /// starts after `/` or `:`.
-fn is_part(part: &str, name: &str) -> bool {
+pub(super) fn is_part(part: &str, name: &str) -> bool {
     !part.is_empty()
         && name.match_indices(part).any(|(start, _)| {
             let before = name[..start].chars().next_back();

@@ -1,6 +1,7 @@
 //! Traces: one record per event of a run, in a canonical order.
 
 pub(crate) mod annotation;
+pub(crate) mod behavior;
 mod clock;
 pub(crate) mod conventions;
 mod difference;

@@ -1,4 +1,4 @@
-//! Extracts the subject of a supervision event.
+//! Extracts and names the subject of a supervision event.
 
 use steadfast::Label;
 use steadfast::event::SupervisionEvent;
@@ -27,4 +27,15 @@ pub(crate) const fn subject(event: &SupervisionEvent) -> (ProcessId, Option<&Lab
         | E::IntensityExceeded { supervisor, child, .. }
         | E::AutoShutdown { supervisor, child } => (*supervisor, Some(child)),
     }
+}
+
+/// Returns the path of a process without the counters in the names of dynamic children.
+pub(super) fn without_counters(path: &str) -> String {
+    let segments = path
+        .split('/')
+        .map(|segment| match segment.rsplit_once('#') {
+            Some((name, number)) if number.parse::<u64>().is_ok() => name,
+            Some(_) | None => segment,
+        });
+    segments.collect::<Vec<_>>().join("/")
 }

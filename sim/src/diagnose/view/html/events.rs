@@ -172,8 +172,8 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::Wrote { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
-        ProgramEvent::Task(_) | ProgramEvent::Count { .. } => "task",
-        ProgramEvent::Actor { .. } => "actor",
+        ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Caller(_) => "task",
+        ProgramEvent::Actor { .. } | ProgramEvent::ActorStep(_) => "actor",
         ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) | ProgramEvent::DiskFailed { .. } => {
             "disk"
         }

@@ -18,6 +18,7 @@ use steadfast::registry::{Metadata, RegistryKey};
 use steadfast::runtime::NodeId;
 
 use crate::trace::render::OneLine;
+use crate::trace::subject::{subject, without_counters};
 use crate::trace::{Record, TraceEvent};
 
 /// Fields whose values depend on timing, on randomness or on unrelated work, as
@@ -183,24 +184,22 @@ impl<'a> Describer<'a> {
     /// Returns `true` for the events of the process that follows a cluster's registry backend, which
     /// the snapshots of earlier releases lack.
     pub(super) fn is_backend_agent(&self, record: &Record) -> bool {
-        if !matches!(
-            record.event,
-            TraceEvent::Core(Event::Supervision(_) | Event::Process(_))
-        ) {
-            return false;
-        }
-        let (.., fields) = flatten(&record.event);
-        let is = |field: &str, path: &str| {
-            let process = fields
-                .get(field)
-                .and_then(|it| serde_json::from_value(it.clone()).ok());
-            process
-                .and_then(|it: ProcessId| self.paths.get(&it))
-                .is_some_and(|it| &***it == path)
+        let is = |process, path| {
+            self.paths
+                .get(&process)
+                .is_some_and(|it| it.as_str() == path)
         };
-        is("process", "system/names/backend")
-            || is("supervisor", "system/names")
-                && fields.get("child").is_some_and(|it| it == "backend")
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            let (supervisor, child) = subject(event);
+            is(supervisor, "system/names") && child.is_some_and(|it| it.as_str() == "backend")
+        } else if let TraceEvent::Core(Event::Process(event)) = &record.event {
+            let (ProcessEvent::Spawned { process, .. }
+            | ProcessEvent::Exited { process, .. }
+            | ProcessEvent::MessageDiscarded { process, .. }) = event;
+            is(*process, "system/names/backend")
+        } else {
+            false
+        }
     }
 
     pub(super) fn describe(&self, position: usize, record: &Record) -> (Section, Line) {
@@ -320,13 +319,7 @@ impl<'a> Describer<'a> {
     /// Returns the path of a process, without the counters in the names of dynamic children.
     fn process(&self, process: ProcessId, node: Option<NodeId>) -> String {
         let path = self.paths.get(&process).map_or("?", |path| path.as_str());
-        let segments = path
-            .split('/')
-            .map(|segment| match segment.rsplit_once('#') {
-                Some((name, number)) if number.parse::<u64>().is_ok() => name,
-                Some(_) | None => segment,
-            });
-        let path = segments.collect::<Vec<_>>().join("/");
+        let path = without_counters(path);
         if node == Some(process.node) {
             format!("\"{path}\"")
         } else {

@@ -153,6 +153,11 @@ fn parse_identifier(text: &str) -> Option<(Id, &str)> {
     }
     PREFIXES.iter().find_map(|(prefix, kind)| {
         let (number, rest) = parse_number(text, prefix)?;
+        // A revision is never the start of a longer name, such as `r5.large`.
+        let suffix = rest.strip_prefix(['.', '-', '_']);
+        if *prefix == "r" && suffix.is_some_and(|it| it.starts_with(char::is_alphanumeric)) {
+            return None;
+        }
         Some((
             Id {
                 kind: *kind,

@@ -42,8 +42,8 @@ const RACING_DOMAINS: [Domain; 4] = [
     Domain::Failure,
 ];
 
-/// Renders a trace in a form that unrelated changes to the program do not affect, for
-/// snapshot tests.
+/// Renders a trace, including the library's own events, without most of its timing. For a
+/// snapshot test of a program, prefer [`assert_behavior!`](crate::assert_behavior).
 ///
 /// Events are grouped by the object that they are about, and then by request or node. Only
 /// the order within such a group is kept. Timestamps, measured durations and queue lengths

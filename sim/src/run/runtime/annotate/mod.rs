@@ -1,5 +1,6 @@
 //! Collects [annotations](crate::trace::annotation) during the replay of a run.
 
+mod behavior;
 mod subscriber;
 
 use std::cell::{Cell, RefCell};
@@ -16,6 +17,8 @@ use super::ownership::census_run::CensusRun;
 use super::{SimRuntime, State};
 use crate::run::os::SharedList;
 use crate::trace::annotation::{Annotation, ProgramEvent, Source};
+
+pub(super) use behavior::{annotate_caller, annotate_step};
 
 /// The size of a run's annotations, in bytes, from which details are omitted.
 const DETAILS_BYTES_MAX: usize = 24 << 20;
@@ -37,6 +40,8 @@ pub(crate) enum Verbosity {
     /// Events from the level `INFO` on, without spans.
     Info,
     Off,
+    /// Like `All`, with the annotations of a snapshot in place of those of a report.
+    Behavior,
 }
 
 /// The annotations that are still collected. The scope of a run only narrows.
@@ -45,6 +50,8 @@ enum Scope {
     All,
     /// All but the [details](ProgramEvent::is_detail).
     WithoutDetails,
+    /// Only those that a snapshot shows.
+    Behavior,
     Nothing,
 }
 
@@ -53,6 +60,10 @@ impl Scope {
         match self {
             Self::All => true,
             Self::WithoutDetails => !event.is_detail(),
+            Self::Behavior => matches!(
+                event,
+                ProgramEvent::Log(_) | ProgramEvent::Caller(_) | ProgramEvent::ActorStep(_)
+            ),
             Self::Nothing => false,
         }
     }
@@ -129,7 +140,11 @@ pub(crate) fn collect_annotations<T>(
     verbosity: Verbosity,
     run: impl FnOnce() -> T,
 ) -> T {
-    NEXT.set(Some(Annotator::new(list)));
+    let mut annotator = Annotator::new(list);
+    if verbosity == Verbosity::Behavior {
+        annotator.scope = Scope::Behavior;
+    }
+    NEXT.set(Some(annotator));
     // With only one subscriber, `tracing` would cache the interest of any default that the program sets.
     let _second = Dispatch::new(NoSubscriber::new());
     if verbosity != Verbosity::Off {

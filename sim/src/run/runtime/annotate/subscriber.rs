@@ -117,7 +117,8 @@ impl Subscriber for LogSubscriber {
         if RECORDED_CRATES.contains(&target.split("::").next().unwrap_or(target)) {
             return target == STEPS_TARGET;
         }
-        self.verbosity == Verbosity::All || !metadata.is_span() && level(metadata) >= Level::Info
+        matches!(self.verbosity, Verbosity::All | Verbosity::Behavior)
+            || !metadata.is_span() && level(metadata) >= Level::Info
     }
 
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {

@@ -16,6 +16,7 @@ use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
+use crate::run::runtime::annotate::{annotate_caller, annotate_step};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::{on_evidence, on_mode};
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
@@ -228,6 +229,9 @@ impl Observer for SimRuntime {
         if !self.0.is_alive() {
             return;
         }
+        if let Event::Coordination(_) = event {
+            annotate_caller(&self.0);
+        }
         self.record(TraceEvent::Core(event.clone()));
     }
 
@@ -265,6 +269,7 @@ impl Observer for SimRuntime {
             let now = shared.now();
             let mut state = shared.lock();
             if let Evidence::Actor(evidence) = evidence {
+                annotate_step(&mut state, now, &self.0, evidence);
                 on_evidence(&mut state, now, self.0.node, evidence);
             } else {
                 state.journal.audit(now, evidence);

@@ -1,0 +1,201 @@
+//! The structure of a snapshot: a section per object, and in it an entry per request or process.
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::Label;
+use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
+use steadfast::store::{LeaseId, Revision};
+
+use crate::trace::render::OneLine;
+
+/// The kinds of section, in their printed order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Lock,
+    Election,
+    Barrier,
+    Counter,
+    Consensus,
+    Name,
+    Group,
+    Actor,
+    Process,
+    Logs,
+}
+
+impl Kind {
+    fn title(self, name: &str) -> String {
+        let word = match self {
+            Self::Lock => "lock",
+            Self::Election => "election",
+            Self::Barrier => "barrier",
+            Self::Counter => "counter",
+            Self::Consensus => "consensus",
+            Self::Name => "name",
+            Self::Group => "group",
+            Self::Actor => "actor",
+            Self::Process => "process",
+            Self::Logs => return "logs".to_owned(),
+        };
+        format!("{word} \"{name}\"")
+    }
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NodeNames {
+    /// Equal nodes swap their roles in every race, so even placeholders would depend on the seed.
+    #[default]
+    Anonymous,
+    Kept,
+}
+
+/// The code that an entry belongs to.
+#[derive(Default)]
+pub(super) struct Owner {
+    /// Empty if the section's title names it.
+    pub(super) name: String,
+    /// `None` if the name implies the node, or the library chooses it.
+    pub(super) node: Option<NodeId>,
+}
+
+/// Identifies the entry that an event continues. It is never printed.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum EntryKey {
+    /// A session's request, with its fencing token or barrier generation once it has one.
+    Request(LeaseId, Option<Revision>),
+    Registration(ProcessId),
+    /// A task or host, across its restarts.
+    Task(Option<NodeId>, Label),
+    /// All instances of a cluster actor.
+    Cluster,
+}
+
+/// A sequence of steps whose order does not depend on the schedule.
+pub(super) struct Entry {
+    owner: Owner,
+    epoch: u64,
+    /// The position among the section's entries, if they have a meaningful order.
+    pub(super) order: Option<u64>,
+    pub(super) steps: Vec<String>,
+    /// The node on which the owner currently holds the object.
+    pub(super) held_on: Option<NodeId>,
+}
+
+#[derive(Default)]
+pub(super) struct Section {
+    entries: Vec<Entry>,
+    /// The number of calls of [`Outline::next_epoch`] since the first entry.
+    epoch: u64,
+    /// The positions of the entries that later events can continue.
+    pub(super) open: SortedMap<EntryKey, usize>,
+    /// The largest number of simultaneous holders, which the separate entries would hide.
+    holders_max: usize,
+    /// An actor's latest checkpoint. The number of earlier ones depends on batching.
+    pub(super) saved: Option<String>,
+}
+
+impl Section {
+    /// Adds an entry that no later event continues.
+    pub(super) fn add(&mut self, owner: Owner, order: Option<u64>, steps: Vec<String>) {
+        self.entries.push(Entry {
+            owner,
+            epoch: self.epoch,
+            order,
+            steps,
+            held_on: None,
+        });
+    }
+
+    /// Returns the open entry with this key, or a new one of `owner`.
+    pub(super) fn entry(&mut self, key: EntryKey, owner: Owner) -> &mut Entry {
+        let position = *self.open.entry(key).or_insert(self.entries.len());
+        if position == self.entries.len() {
+            self.add(owner, None, Vec::new());
+        }
+        &mut self.entries[position]
+    }
+
+    pub(super) fn count_holders(&mut self) {
+        let open = self.open.values().map(|position| &self.entries[*position]);
+        let holders = open.filter(|entry| entry.held_on.is_some()).count();
+        self.holders_max = self.holders_max.max(holders);
+    }
+
+    pub(super) fn render(mut self, kind: Kind, name: &str, names: NodeNames) -> String {
+        self.entries.sort_by_cached_key(|entry| {
+            let order = entry.order.map(|order| (entry.epoch, order));
+            let node = entry.owner.node.filter(|_| names == NodeNames::Kept);
+            (
+                order.is_none(),
+                order,
+                entry.owner.name.clone(),
+                node,
+                entry.steps.clone(),
+            )
+        });
+        let has_line_per_step = matches!(kind, Kind::Actor | Kind::Process | Kind::Logs);
+        let has_several = self.entries.len() > 1;
+        let mut lines = vec![kind.title(name)];
+        for Entry { owner, steps, .. } in self.entries {
+            let heading = match (owner.node, names, owner.name.as_str()) {
+                (Some(node), NodeNames::Kept, "") => format!("on {node}"),
+                (Some(node), NodeNames::Kept, name) => format!("{name} on {node}"),
+                (Some(_), NodeNames::Anonymous, "") if kind == Kind::Logs && has_several => {
+                    "on a node".to_owned()
+                }
+                (Some(_), NodeNames::Anonymous, "") if has_several => "an instance".to_owned(),
+                _ => owner.name,
+            };
+            if heading.is_empty() {
+                lines.extend(steps.iter().map(|step| format!("  {step}")));
+            } else if has_line_per_step {
+                lines.push(format!("  {heading}"));
+                lines.extend(steps.iter().map(|step| format!("    {step}")));
+            } else {
+                lines.push(format!("  {heading}: {}", steps.join(", ")));
+            }
+        }
+        if self.holders_max > 1 {
+            lines.push(format!("  up to {} holders at once", self.holders_max));
+        }
+        lines.extend(
+            self.saved
+                .map(|state| format!("  last saved state: {state}")),
+        );
+        lines
+            .iter()
+            .map(|line| OneLine(line).to_string() + "\n")
+            .collect()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Outline {
+    pub(super) sections: SortedMap<(Kind, String), Section>,
+}
+
+impl Outline {
+    pub(super) fn section(&mut self, kind: Kind, name: &str) -> &mut Section {
+        self.sections.entry((kind, name.to_owned())).or_default()
+    }
+
+    /// Separates later requests from earlier ones. After all nodes were down, a store in memory
+    /// reuses its session IDs and revisions.
+    pub(super) fn next_epoch(&mut self) {
+        for section in self.sections.values_mut() {
+            section.epoch += 1;
+            section
+                .open
+                .retain(|key, _| !matches!(key, EntryKey::Request(..)));
+        }
+    }
+
+    /// Ends the holds of a node that has crashed, and therefore emits no event for them.
+    pub(super) fn crash(&mut self, node: NodeId) {
+        for entry in self.sections.values_mut().flat_map(|it| &mut it.entries) {
+            if entry.held_on.take_if(|holder| *holder == node).is_some() {
+                entry.steps.push("node crashed".to_owned());
+            }
+        }
+    }
+}

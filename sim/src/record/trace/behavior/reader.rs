@@ -1,0 +1,283 @@
+//! Attributes events to the user's processes, and translates those of names, actors and restarts.
+
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::Label;
+use steadfast::event::{
+    CoordinationEvent, Event, ProcessEvent, RegistryEvent, SessionEvent, SupervisionEvent,
+};
+use steadfast::process::ProcessId;
+use steadfast::registry::{Cause, Keys, Metadata};
+use steadfast::runtime::NodeId;
+
+use super::coordination::Call;
+use super::outline::{EntryKey, Kind, Outline, Owner};
+use crate::trace::annotation::{ActorAction, ActorStep, Log, Source};
+use crate::trace::subject::{subject, without_counters};
+use crate::trace::{NodeEvent, Record, TraceEvent};
+
+/// The parent of cluster actors and singletons.
+const CLUSTER_CHILDREN: &str = "system/cluster/children/";
+
+/// The processes under which a `System` runs the user's code.
+const USER_PARENTS: [&str; 4] = [
+    "app/",
+    "system/actors/",
+    CLUSTER_CHILDREN,
+    "system/cluster/messaging/",
+];
+
+/// Returns the user's name for the process at `path`, or `None` if it is the library's.
+fn user_process(path: &str, node: Option<NodeId>) -> Option<Owner> {
+    let name = USER_PARENTS
+        .iter()
+        .find_map(|parent| path.strip_prefix(parent));
+    let name = name.or_else(|| (path.split('/').next() != Some("system")).then_some(path))?;
+    Some(if path.starts_with(CLUSTER_CHILDREN) {
+        Owner {
+            name: name.to_owned(),
+            node: None,
+        }
+    } else {
+        Owner {
+            name: without_counters(name),
+            node,
+        }
+    })
+}
+
+/// Returns the owner of a call by `task`. The test's workload is not a task of any node.
+fn caller(task: Option<&Label>, node: Option<NodeId>) -> Owner {
+    user_process(task.map_or("test", Label::as_str), node).unwrap_or_default()
+}
+
+#[derive(Default)]
+pub(super) struct Reader {
+    pub(super) outline: Outline,
+    running: SortedSet<NodeId>,
+    paths: SortedMap<ProcessId, Label>,
+    /// The registries and scopes whose names can have several holders.
+    groups: SortedSet<(Label, Label)>,
+}
+
+impl Reader {
+    /// Reads a record. `task` has emitted it, if it is a coordination event.
+    pub(super) fn record(&mut self, record: &Record, task: Option<&Label>) {
+        if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
+            self.node(event, node);
+        }
+        let TraceEvent::Core(event) = &record.event else {
+            return;
+        };
+        match event {
+            Event::Coordination(event) => self.coordination(event, record.node, task),
+            Event::Registry(event) => self.registry(event, record),
+            Event::Process(event) => self.process(event),
+            Event::Supervision(event) => self.supervision(event),
+            Event::Boot(_) | Event::Membership(_) | Event::Store(_) | Event::Failure(_) => {}
+        }
+    }
+
+    fn node(&mut self, event: &NodeEvent, node: NodeId) {
+        match event {
+            NodeEvent::Started { .. } => {
+                if self.running.is_empty() {
+                    self.outline.next_epoch();
+                }
+                self.running.insert(node);
+            }
+            NodeEvent::Crashed { .. } => {
+                self.running.remove(&node);
+                self.outline.crash(node);
+            }
+            NodeEvent::Stopped { .. } => {
+                self.running.remove(&node);
+            }
+            NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
+        }
+    }
+
+    fn coordination(
+        &mut self,
+        event: &CoordinationEvent,
+        node: Option<NodeId>,
+        task: Option<&Label>,
+    ) {
+        let call = Call {
+            outline: &mut self.outline,
+            node,
+            owner: caller(task, node),
+        };
+        match event {
+            CoordinationEvent::Lock(event) => call.lock(event),
+            CoordinationEvent::Election(event) => call.election(event),
+            CoordinationEvent::Barrier(event) => call.barrier(event),
+            CoordinationEvent::Counter(event) => call.counter(event),
+            CoordinationEvent::Consensus(event) => call.consensus(event),
+            // A session's process is the library's, even if its coordinator is in the user's tree.
+            CoordinationEvent::Session(SessionEvent::Opened { process, .. }) => {
+                self.paths.remove(process);
+            }
+            CoordinationEvent::Session(_) => {}
+        }
+    }
+
+    #[rustfmt::skip]
+    fn registry(&mut self, event: &RegistryEvent, record: &Record) {
+        use RegistryEvent as E;
+        let (registry, key, process, step) = match event {
+            E::ScopeOpened { registry, scope, keys } if *keys != Keys::Unique => {
+                self.groups.insert((registry.clone(), scope.clone()));
+                return;
+            }
+            E::NameRegistered { registry, key, process, metadata, .. } =>
+                (registry, key, process, registered(metadata)),
+            E::NameUpdated { registry, key, process, metadata, .. } =>
+                (registry, key, process, format!("updated to {metadata}")),
+            E::NameUnregistered { registry, key, process, cause, .. } =>
+                (registry, key, process, unregistered(cause).to_owned()),
+            E::NameRefused { registry, key, process, .. } =>
+                (registry, key, process, "refused".to_owned()),
+            E::RegistryStarted { .. } | E::ScopeOpened { .. } | E::ScopeClosed { .. }
+            | E::ConflictLost { .. } | E::ResolverFailed { .. } | E::PeerSynced { .. }
+            | E::PeerDropped { .. } | E::WatcherResynced { .. } | E::BackendSwitched { .. }
+            | E::SwitchRefused { .. } | E::BackendHealthChanged { .. } => return,
+        };
+        // The other nodes repeat each change, in the order of its arrival.
+        let path = self.paths.get(process).filter(|_| record.node == Some(process.node));
+        let Some(owner) = path.and_then(|path| user_process(path, record.node)) else {
+            return;
+        };
+        let is_group = self.groups.contains(&(registry.clone(), key.scope.clone()));
+        let kind = if is_group { Kind::Group } else { Kind::Name };
+        let section = self.outline.section(kind, &key.to_string());
+        let key = EntryKey::Registration(*process);
+        let entry = section.entry(key.clone(), owner);
+        entry.steps.push(step);
+        if let E::NameRegistered { .. } = event {
+            entry.held_on = record.node;
+            entry.order = (!is_group).then_some(record.index);
+        } else if let E::NameUnregistered { .. } = event {
+            entry.held_on = None;
+            section.open.remove(&key);
+        }
+    }
+
+    fn process(&mut self, event: &ProcessEvent) {
+        let (process, step) = match event {
+            ProcessEvent::Spawned { process, path, .. } => {
+                self.paths.insert(*process, path.clone());
+                // Cluster children start on demand and on failover, and workers with their node.
+                if !path.starts_with(CLUSTER_CHILDREN) {
+                    return;
+                }
+                (process, "started".to_owned())
+            }
+            ProcessEvent::Exited { process, reason } if reason.is_abnormal() => {
+                (process, format!("exited: {reason}"))
+            }
+            ProcessEvent::Exited { .. } => return,
+            ProcessEvent::MessageDiscarded { process, .. } => {
+                (process, "discarded a message".to_owned())
+            }
+        };
+        if let Some(path) = self.paths.get(process).cloned() {
+            self.process_step(path, process.node, step);
+        }
+    }
+
+    #[rustfmt::skip]
+    fn supervision(&mut self, event: &SupervisionEvent) {
+        use SupervisionEvent as E;
+        let (supervisor, Some(child)) = subject(event) else {
+            return;
+        };
+        let step = match event {
+            E::ChildStarted { starts: 2.., .. } => "restarted",
+            E::ChildExited { process, reason, expected: false, .. }
+                if !reason.is_abnormal() && self.paths.contains_key(process) => "finished",
+            E::ChildStartFailed { .. } => "failed to start",
+            E::ChildIgnored { .. } => "declined to start",
+            E::ChildLimitExceeded { .. } | E::IntensityExceeded { .. } =>
+                "exceeded the restart limit",
+            E::AutoShutdown { .. } => "shut its supervisor down",
+            E::SupervisorStarted { .. } | E::SupervisorReconfigured { .. }
+            | E::SupervisorStopping { .. } | E::SupervisorStopped { .. } | E::ChildAdded { .. }
+            | E::ChildRemoved { .. } | E::ChildStarted { .. } | E::ChildExited { .. }
+            | E::RestartScheduled { .. } | E::RestartCancelled { .. } | E::ChildStopping { .. }
+            | E::ChildKilled { .. } => return,
+        };
+        if let Some(parent) = self.paths.get(&supervisor) {
+            self.process_step(format!("{parent}/{child}").into(), supervisor.node, step.to_owned());
+        }
+    }
+
+    fn process_step(&mut self, path: Label, node: NodeId, step: String) {
+        if let Some(Owner { name, node }) = user_process(&path, Some(node)) {
+            let owner = Owner {
+                name: String::new(),
+                node,
+            };
+            let section = self.outline.section(Kind::Process, &name);
+            section
+                .entry(EntryKey::Task(node, path), owner)
+                .steps
+                .push(step);
+        }
+    }
+
+    pub(super) fn actor_step(&mut self, node: Option<NodeId>, step: &ActorStep) {
+        let section = self.outline.section(Kind::Actor, &step.actor);
+        let text = match &step.action {
+            ActorAction::Saved(state) => {
+                section.saved = Some(state.clone());
+                return;
+            }
+            ActorAction::RequestFailed => "request failed",
+            ActorAction::Other(text) => text,
+        };
+        let task = step.task.clone().unwrap_or_else(|| "test".into());
+        let entry =
+            if task.starts_with(CLUSTER_CHILDREN) && step.action != ActorAction::RequestFailed {
+                section.entry(EntryKey::Cluster, Owner::default())
+            } else {
+                let mut owner = caller(Some(&task), node);
+                if owner.name == step.actor {
+                    owner.name.clear();
+                }
+                section.entry(EntryKey::Task(owner.node, task), owner)
+            };
+        entry.steps.push(text.to_owned());
+    }
+
+    pub(super) fn log(&mut self, source: &Source, log: &Log) {
+        let node = source.node.filter(|node| *source.name == node.to_string());
+        let name = match node {
+            Some(_) => String::new(),
+            None => format!("on {}", source.name),
+        };
+        let key = EntryKey::Task(node, source.name.clone());
+        let section = self.outline.section(Kind::Logs, "");
+        section
+            .entry(key, Owner { name, node })
+            .steps
+            .push(log.to_string());
+    }
+}
+
+fn registered(metadata: &Metadata) -> String {
+    if *metadata == Metadata::new() {
+        "registered".to_owned()
+    } else {
+        format!("registered with {metadata}")
+    }
+}
+
+const fn unregistered(cause: &Cause) -> &'static str {
+    match cause {
+        Cause::Unregistered => "unregistered",
+        Cause::Exited => "exited",
+        Cause::NodeGone => "node gone",
+        Cause::Conflict { .. } => "lost a conflict",
+        Cause::ScopeClosed => "scope closed",
+    }
+}
