@@ -184,3 +184,35 @@ fn files_are_read_in_any_supported_encoding() {
 fn repository(file: &str) -> String {
     format!("{}/../tests/{file}", env!("CARGO_MANIFEST_DIR"))
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+fn capsule_of_a_test_file_passes_only_if_its_neighbours_do() {
+    let steadfast = Steadfast::new();
+    steadfast.write(
+        "t.toml",
+        "[workload]\nclients = 'sh client.sh'\n[faults]\nkinds = []\n",
+    );
+    // Each seed fails with exactly one of the first two scripts.
+    let script = |comparison| format!("test $(od -An -N1 -tu1 /dev/urandom) {comparison}");
+    steadfast.write("client.sh", script("-lt 128"));
+    let found = steadfast.run("test t.toml --fail-fast");
+    let command = found
+        .stdout
+        .lines()
+        .find_map(|it| it.split_once(" replay "))
+        .unwrap()
+        .1;
+    for (comparison, code, text) in [
+        ("-ge 128", 10, "but a nearby run"),
+        ("-ge 0", 0, "nearby runs"),
+    ] {
+        steadfast.write("client.sh", script(comparison));
+        let output = steadfast.run(&format!("replay {command}"));
+        assert_eq!(output.code, code, "{output:?}");
+        assert!(
+            output.stdout.contains(text) && output.stdout.contains("client.sh"),
+            "{output:?}"
+        );
+    }
+}

@@ -37,12 +37,12 @@ pub struct Snapshot {
 
 impl Test {
     /// Returns the default snapshot of this test, whose methods change its options. They replace
-    /// [`seeds`](Self::seeds), [`shows`](Self::shows) and [`stable`](Self::stable).
+    /// [`shows`](Self::shows) and [`stable`](Self::stable).
     pub fn snapshot(self) -> Snapshot {
         Snapshot {
+            seeds: self.seeds.clone().unwrap_or(0..1),
             test: self,
             selection: Selection::default(),
-            seeds: 0..1,
             workloads: Vec::new(),
         }
     }
@@ -75,7 +75,8 @@ impl Snapshot {
         self
     }
 
-    /// Runs these seeds instead of seed 0, and requires the same text from all of them.
+    /// Runs these seeds and requires the same text from all of them. Defaults to the
+    /// [seeds of the test](Test::seeds) if it sets any, and otherwise to seed 0.
     pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
         self.seeds = seeds;
         self

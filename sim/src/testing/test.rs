@@ -46,6 +46,9 @@ use crate::trace::{Digest, StableTrace};
 /// The settings that replace each other as the code of all nodes.
 const SERVICE: &str = "`system`, `app` or `boot`";
 
+/// The default seeds.
+const SEEDS: Range<u64> = 0..100;
+
 type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 
 /// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
@@ -89,7 +92,7 @@ pub struct Test {
     clients: Option<Box<ClientsFn>>,
     tally: Option<Arc<Tally>>,
     stored: Vec<StoredRun>,
-    seeds: Range<u64>,
+    pub(super) seeds: Option<Range<u64>>,
     jobs: usize,
     shrink: Option<Duration>,
     check_determinism: bool,
@@ -151,7 +154,7 @@ pub fn test(name: &'static str) -> Test {
         clients: None,
         tally: None,
         stored: Vec::new(),
-        seeds: 0..100,
+        seeds: None,
         jobs: jobs_default(),
         shrink: None,
         check_determinism: false,
@@ -220,7 +223,7 @@ impl Test {
 
     /// Sets the seeds to run.
     pub fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.seeds = seeds;
+        self.seeds = Some(seeds);
         self
     }
 
@@ -718,7 +721,10 @@ impl Test {
         let (stored, seeds) = match named {
             (Some(plan), _) => (vec![plan], None),
             (None, Some(seed)) => (Vec::new(), Some(seed..seed + 1)),
-            (None, None) => (self.stored.clone(), Some(self.seeds.clone())),
+            (None, None) => (
+                self.stored.clone(),
+                Some(self.seeds.clone().unwrap_or(SEEDS)),
+            ),
         };
         let seeds = seeds.map(|seeds| Seeds::new(seeds).unwrap_or_else(|error| panic!("{error}")));
         let is_single_run = stored.len() + seeds.map_or(0, |seeds| seeds.count() as usize) == 1;
@@ -801,7 +807,8 @@ impl Test {
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         let id = TestId::current(self.location);
-        let seeds = Seeds::new(self.seeds.clone()).unwrap_or_else(|error| panic!("{error}"));
+        let seeds = Seeds::new(self.seeds.clone().unwrap_or(SEEDS))
+            .unwrap_or_else(|error| panic!("{error}"));
         let runs = self.driven(drive).into_runs(id, Vec::new(), Some(seeds));
         let digests = relay_with_digest(runs.digest(), |separation| -> Result<Vec<_>, String> {
             let runs = runs.run_all(separation)?;

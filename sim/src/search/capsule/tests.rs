@@ -127,7 +127,12 @@ fn invalid_field_is_reported_with_its_path() {
 
 #[test]
 fn unknown_format_version_is_reported_first() {
-    for version in [json!(0), json!(4), json!("1"), json!(-1)] {
+    for version in [
+        json!(0),
+        json!(Capsule::FORMAT_VERSION + 1),
+        json!("1"),
+        json!(-1),
+    ] {
         let error = error_of(|value| *value = json!({ "format_version": version }));
         assert!(matches!(error, CapsuleError::Format { .. }), "{error:?}");
     }

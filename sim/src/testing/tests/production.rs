@@ -201,6 +201,7 @@ fn message_that_no_other_node_can_decode_fails() {
 fn report_about_an_actor_shows_its_calls() {
     let test = quick()
         .duration(30 * SECOND)
+        .faults(|_| Vec::new())
         .crash("n1", 2 * SECOND..3 * SECOND);
     let parts = [
         "handles \"Add\"",
@@ -304,4 +305,39 @@ fn test_on_another_thread_passes() {
 fn test_that_is_not_isolated_gets_a_warning() {
     let text = output_of("test_on_another_thread_passes");
     assert!(text.contains("elsewhere runs on threads"), "{text}");
+}
+
+#[test]
+fn doubtful_tests_pass() {
+    for (name, seconds) in [("short", 8), ("long", 25)] {
+        let test = crate::test(name).nodes(1).seeds(0..1).duration(30 * SECOND);
+        let test = test.system(|system| system.raft().actors::<Till>());
+        test.crash("n1", 2 * SECOND..3 * SECOND)
+            .run(move |world| async move {
+                for at in [1, seconds] {
+                    world.sleep_until(at * SECOND).await;
+                    let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
+                    let reply = world.within(SECOND, till.call(Request::Add)).await;
+                    assert_eq!(reply.is_some_and(|it| it.is_ok()), at != 8);
+                }
+                Ok(())
+            });
+    }
+    quick()
+        .settle(async |_| Err("replaced".into()))
+        .settle(async |_| Ok(()))
+        .run_programs();
+}
+
+#[test]
+fn missing_failover_and_replaced_setting_are_warnings() {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let output = command.arg("doubtful_tests_pass").output().unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        text.contains("short passed, but the workload never met a failover"),
+        "{text}"
+    );
+    assert!(!text.contains("long passed, but"), "{text}");
+    assert!(text.contains("sets `settle` twice"), "{text}");
 }

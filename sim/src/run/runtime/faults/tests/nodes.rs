@@ -364,6 +364,7 @@ fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
         .map(|(_, event)| event)
         .collect();
     let [
+        TaskEvent::Foreign { count: 0 },
         TaskEvent::Spawned {
             task: outer,
             owner: None,
