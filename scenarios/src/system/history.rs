@@ -145,6 +145,36 @@ impl History {
         }
     }
 
+    /// Describes the state with which the next instance starts, and how it differs from the last one.
+    fn describe_start(&self, state: &State, resumed: Resumed) -> String {
+        let origin = if resumed == Resumed::Handover {
+            "a handover"
+        } else if resumed == Resumed::Checkpoint {
+            "a checkpoint"
+        } else {
+            "no stored state"
+        };
+        let previous = self
+            .process
+            .map_or_else(|| "a new actor".to_owned(), |it| it.to_string());
+        let last = &self.last;
+        let difference = match self.age(state) {
+            Some(0) if self.awaits_stop => format!("{previous} has not run its `stop` hook"),
+            Some(0) => format!("that is the last state of {previous}"),
+            Some(age) => {
+                format!("that lacks the last {age} changes of {previous}, which had {last:?}")
+            }
+            None if state.balances == last.balances => {
+                format!("its padding differs from that of {previous}")
+            }
+            None => format!("the store cannot have that state, because {previous} had {last:?}"),
+        };
+        format!(
+            "starts from {origin} with {state:?} ({} acknowledged): {difference}",
+            self.acknowledged
+        )
+    }
+
     /// Returns the history with which the next instance starts.
     pub(super) fn resume(&self, state: State) -> Self {
         Self {
@@ -196,13 +226,13 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, state: &State) {
     let ledger = ledger(context);
     let before = ledger.lock().wallets.get(context.key()).cloned();
     let before = before.unwrap_or_default();
-    let detail = || format!("{process} starts from {resumed:?} with {state:?}, after {before:?}");
-    if before.token >= Some(token) {
+    let detail = || format!("{process} {}", before.describe_start(state, resumed));
+    if let Some(previous) = before.token.filter(|previous| *previous >= token) {
         return complain(
             context,
             Scope::LeaseOf(process),
             "tokens_increase",
-            &detail(),
+            &format!("{process} starts with {token}, after an instance with {previous}"),
         );
     }
     let history = History {

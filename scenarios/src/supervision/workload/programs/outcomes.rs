@@ -83,10 +83,18 @@ enum Reader {
     IdleLink(ProcessId),
 }
 
+/// A failure that has been neither read nor reported.
+struct Unread {
+    /// The failed process, if it is known.
+    process: Option<ProcessId>,
+    reader: Reader,
+    text: String,
+}
+
 #[derive(Default)]
 struct Incarnation {
     processes: SortedMap<ProcessId, Process>,
-    unread: Vec<(Reader, String)>,
+    unread: Vec<Unread>,
     unsettled: SortedMap<FailureId, Label>,
 }
 
@@ -96,7 +104,7 @@ impl Incarnation {
     }
 
     fn resolve(&mut self, message: &str, applies: impl Fn(Reader) -> bool) {
-        (self.unread).retain(|(reader, text)| !(applies(*reader) && message.contains(text)));
+        (self.unread).retain(|it| !(applies(it.reader) && message.contains(&it.text)));
     }
 
     fn signal(&mut self, from: ProcessId, to: ProcessId, reason: &ExitReason) {
@@ -112,7 +120,7 @@ impl Incarnation {
             let detail = format!("{id} runs after {other} has terminated it");
             findings.violated_by(TERMINATION_IS_FINAL, detail, [Subject::Process(id)]);
         }
-        for (reader, _) in &mut self.unread {
+        for Unread { reader, .. } in &mut self.unread {
             if *reader == Reader::IdleLink(id) {
                 *reader = Reader::Link(id);
             }
@@ -157,11 +165,14 @@ impl Incarnation {
         for link in std::mem::take(&mut process.links) {
             self.signal(id, link, reason);
             if let ExitReason::Error(_) | ExitReason::Panic(_) = reason {
-                self.unread
-                    .push((Reader::IdleLink(link), reason.to_string()));
+                self.unread.push(Unread {
+                    process: Some(id),
+                    reader: Reader::IdleLink(link),
+                    text: reason.to_string(),
+                });
             }
         }
-        (self.unread).retain(|(reader, _)| *reader != Reader::IdleLink(id));
+        (self.unread).retain(|it| it.reader != Reader::IdleLink(id));
     }
 
     fn failure(&mut self, event: &FailureEvent) {
@@ -203,7 +214,11 @@ impl Checker for Outcomes {
                 Some(Fact::Raises(process, text)) => {
                     let parent = process.and_then(|it| node.process(it).parent);
                     let reader = parent.map_or(Reader::Any, Reader::Parent);
-                    node.unread.push((reader, text));
+                    node.unread.push(Unread {
+                        process,
+                        reader,
+                        text,
+                    });
                 }
                 Some(Fact::Returned(reason)) => node.resolve(&reason.to_string(), |_| true),
                 None => {}
@@ -219,14 +234,20 @@ impl Checker for Outcomes {
             TraceEvent::Core(Event::Failure(event)) => node.failure(event),
             TraceEvent::Node(NodeEvent::Crashed { .. }) => *node = Incarnation::default(),
             TraceEvent::Node(NodeEvent::Stopped { .. }) => {
-                for (reader, text) in std::mem::take(node).unread {
-                    let subject = match reader {
+                for Unread {
+                    process,
+                    reader,
+                    text,
+                } in std::mem::take(node).unread
+                {
+                    let reader = match reader {
                         Reader::IdleLink(_) => continue,
                         Reader::Any => None,
-                        Reader::Parent(id) | Reader::Link(id) => Some(Subject::Process(id)),
+                        Reader::Parent(id) | Reader::Link(id) => Some(id),
                     };
                     let detail = format!("a failure is neither read nor reported: {text}");
-                    findings.violated_by(FAILURE_IS_READ, detail, subject);
+                    let subjects = process.into_iter().chain(reader).map(Subject::Process);
+                    findings.violated_by(FAILURE_IS_READ, detail, subjects);
                 }
             }
             TraceEvent::Core(_)
