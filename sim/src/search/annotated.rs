@@ -106,7 +106,7 @@ impl AnnotatedRun {
         let remarks = self.omission.into_iter().chain(change).map(str::to_owned);
         let more: Vec<String> = remarks.chain(more.iter().cloned()).collect();
         let timeline = self.timeline();
-        if timeline.annotations.is_empty() {
+        if !timeline.has_program_events(&replay.outcome) {
             return report.text_with(&more);
         }
         let events = |max| relevant_lines(&timeline, &self.planned.run.report.outcome, max);

@@ -107,11 +107,13 @@ impl Mentions {
         while !text.is_char_boundary(end) {
             end -= 1;
         }
+        let mut is_linearization = false;
         for line in text[..end].lines() {
             match operation(line) {
-                // Skip the linearization of the other operations: it is not part of the
-                // failure.
-                Some(_) if line.contains("  => ") => {}
+                // Skip the linearization of the other operations, and the indeterminate ones after
+                // it: they are not part of the failure.
+                Some(_) if line.contains("  => ") => is_linearization = true,
+                Some(_) if is_linearization && line.contains(" to ? ") => {}
                 Some(records) => self.records.extend(records),
                 None => self.read_line(line),
             }
@@ -253,6 +255,13 @@ impl Mentions {
         self.words.contains(name)
             || (name.contains(' ') && words(name).all(|word| self.words.contains(word)))
     }
+}
+
+/// Returns the words of a user's message that may name a key, a lock or an actor.
+pub(crate) fn names_in(message: &str) -> SortedSet<&str> {
+    let words =
+        words(&message[..message.floor_char_boundary(TEXT_MAX)]).map(|word| word.trim_matches('`'));
+    words.filter(|word| !COMMON.contains(word)).collect()
 }
 
 /// Splits text into words, without surrounding punctuation.

@@ -113,6 +113,19 @@ pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)
     }
 }
 
+/// Returns whether a record concerns a lock, a registry key or another object with a matching name.
+pub(crate) fn has_name(record: &Record, matches: impl Fn(&str) -> bool) -> bool {
+    let mut is_found = false;
+    subjects(record, |subject| {
+        if let Subject::Key(key) = subject {
+            is_found |= matches(&key.name);
+        } else if let Subject::Named(_, name) | Subject::Child(_, name) = subject {
+            is_found |= matches(name) && !matches!(subject, Subject::Named(Kind::Text, _));
+        }
+    });
+    is_found
+}
+
 /// Returns a string field of a JSON line that this crate wrote. Does not handle escapes.
 fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
     let (_, rest) = line.split_once(&format!("\"{field}\":\""))?;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use super::description::description;
+use super::difference::difference;
 use super::plan::{describe_named_episode, describe_run};
 use crate::plan::Plan;
 use crate::record::{
@@ -255,6 +256,7 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
         }
         Outcome::Panicked { text, place } => {
             let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
+            lines.extend(difference(text));
             lines.extend(place.iter().map(|place| format!("at {place}")));
             lines
         }

@@ -1,6 +1,7 @@
 //! Human-readable reports of failed runs.
 
 pub(crate) mod description;
+mod difference;
 mod failure;
 mod generated_names;
 mod plan;

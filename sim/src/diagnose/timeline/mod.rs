@@ -1,6 +1,9 @@
 //! The records of a run, merged with its [annotations](crate::trace::annotation).
 
+mod application;
+mod faults;
 mod losses;
+mod output;
 mod retries;
 mod selection;
 #[cfg(test)]
@@ -12,6 +15,7 @@ use std::io::{self, Write};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
+use crate::record::Outcome;
 use crate::trace::annotation::{Annotation, CrashKind, ProgramEvent, ProgramNames};
 use crate::trace::conventions::is_tokio_task;
 use crate::trace::render::{OneLine, Options, Renderer, time};
@@ -99,6 +103,11 @@ impl<'a> Timeline<'a> {
             entries,
             names: ProgramNames::new(records, all),
         }
+    }
+
+    /// Returns whether the outcome can be explained in the terms of the user's programs.
+    pub(crate) fn has_program_events(&self, outcome: &Outcome) -> bool {
+        !self.annotations.is_empty() || !application::steps(self, outcome).is_empty()
     }
 
     /// Returns the position of the entry that shows a record.

@@ -9,36 +9,26 @@ use std::cmp::Reverse;
 
 use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
 use steadfast::Label;
+use steadfast::event::{Event, FailureEvent, StoreEvent};
+use steadfast::failure::Severity;
 
+use super::application::{Step, steps, user_message};
+use super::faults::rank_faults;
 use super::losses::{Effect, rank_losses};
+use super::output::{mentions_leader, severity};
 use super::retries::{Retry, retries};
 use super::{Entry, Timeline, line};
-use crate::diagnose::explain::{self, Explanation, explain_named};
-use crate::fault::Fault;
+use crate::diagnose::explain::{self, Explanation, explain_named, has_name, names_in};
 use crate::record::Outcome;
-use crate::trace::annotation::{Annotation, Level, ProgramEvent, TaskChange};
+use crate::trace::annotation::{Annotation, Level, ProgramEvent, Source, TaskChange};
 use crate::trace::render::{Domains, Options, Renderer};
-use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// The number of fault events, counted from the last one, that are anchors.
+/// The number of the most relevant fault events that are anchors.
 const FAULT_ANCHORS_MAX: usize = 6;
 
 /// The number of occurrences up to which an event counts as rare.
 const RARE_MAX: usize = 2;
-
-/// The ends of words that mark a line of a process's output as an error, and as a warning.
-const ERROR_WORDS: [&str; 9] = [
-    "alert",
-    "crit",
-    "critical",
-    "emerg",
-    "err",
-    "error",
-    "exception",
-    "fatal",
-    "panic",
-];
-const WARNING_WORDS: [&str; 2] = ["warn", "warning"];
 
 /// The time before its exit, in nanoseconds, in which a host's errors count as the cause.
 const EXIT_WINDOW: u64 = 1_000_000_000;
@@ -50,6 +40,8 @@ enum Class {
     /// An error that a host printed just before it exited and stayed down.
     Fatal,
     Fault,
+    /// A change of leader, or a line that may announce one.
+    Leader,
     /// A write of a [`Retry`].
     Retry,
     Warning,
@@ -61,6 +53,9 @@ enum Class {
     /// A step of an actor that the failure is about.
     Actor,
     OtherActor,
+    /// A store call or a [`Step`] on an object that the failure is about.
+    Call,
+    OtherCall,
     Info,
     /// Any other record of the [`Explanation`].
     Record,
@@ -78,6 +73,9 @@ impl Class {
             Self::Subject => (1_000, 8),
             Self::Fatal => (980, 4),
             Self::Fault => (950, 6),
+            Self::Leader => (910, 4),
+            Self::Call => (760, 10),
+            Self::OtherCall => (640, 12),
             Self::Retry => (920, 6),
             Self::Warning => (900, 5),
             Self::Loss => (940, 6),
@@ -121,8 +119,10 @@ struct Focus {
     end: usize,
     anchors: Vec<usize>,
     task: Option<u64>,
-    /// The keys of the conflicting operations, or else that of the last actor that has run.
+    /// The keys of the conflicting operations, or else those that [`Focus::infer_keys`] finds.
     keys: SortedSet<Label>,
+    /// The clients of the conflicting operations.
+    clients: SortedSet<String>,
 }
 
 /// Returns the positions of at most `max` relevant entries, in order.
@@ -132,7 +132,7 @@ pub(crate) fn relevant_entries(
     max: usize,
 ) -> Vec<usize> {
     let explanation = explanation(timeline, outcome);
-    if timeline.annotations.is_empty() {
+    if !timeline.has_program_events(outcome) {
         return explanation
             .records()
             .iter()
@@ -153,7 +153,7 @@ pub(crate) fn relevant_lines(
     max: usize,
 ) -> Vec<String> {
     let explanation = explanation(timeline, outcome);
-    if timeline.annotations.is_empty() || max == 0 {
+    if !timeline.has_program_events(outcome) || max == 0 {
         return explanation.lines(max);
     }
     let explained: SortedMap<_, _> = explanation
@@ -163,8 +163,9 @@ pub(crate) fn relevant_lines(
     let mut selected = select(timeline, outcome, &explanation, max - 1)
         .into_iter()
         .peekable();
-    let mut renderer =
-        Renderer::new(Options::STORY.only(Domains::ALL)).with_programs(&timeline.names);
+    let mut renderer = Renderer::new(Options::STORY.only(Domains::ALL))
+        .quoted()
+        .with_programs(&timeline.names);
     let mut omitted = SortedSet::new();
     let mut lines = Vec::new();
     for (position, entry) in timeline.entries.iter().enumerate() {
@@ -234,23 +235,22 @@ fn select(
 ) -> Vec<Candidate> {
     let single = Candidate::single;
     let mut focus = Focus::new(timeline, outcome, explanation);
-    let faults = faults(&timeline.entries[..focus.end]);
+    let faults = rank_faults(&timeline.entries[..focus.end], &focus.anchors, &focus.keys);
+    let mut steps = steps(timeline, outcome);
+    steps.retain(|step| step.position < focus.end);
+    let has_calls = !steps.is_empty() || timeline.annotations.iter().any(|it| key(it).is_some());
+    let hides_library = has_calls && user_message(outcome).is_some();
     let retried = order_retries(retries(timeline, focus.end), &focus.anchors, max);
     let fatal = fatal_errors(&timeline.entries[..focus.end]);
     let subjects = focus.anchors.clone();
-    focus
-        .anchors
-        .extend(faults.iter().rev().take(FAULT_ANCHORS_MAX));
+    focus.anchors.extend(faults.iter().take(FAULT_ANCHORS_MAX));
     let mut classes = SortedMap::<Class, Vec<Candidate>>::new();
-    classes.insert(
-        Class::Fault,
-        faults.iter().rev().copied().map(single).collect(),
-    );
+    classes.insert(Class::Fault, faults.iter().copied().map(single).collect());
     for (index, _, is_subject) in explanation.ranked() {
         if let Some(position) = timeline.position(index)
             && position < focus.end
             && !faults.contains(&position)
-            && (is_subject || is_unclassified(timeline.entries[position]))
+            && (is_subject || is_unclassified(timeline.entries[position], hides_library))
         {
             let class = if is_subject {
                 Class::Subject
@@ -260,25 +260,11 @@ fn select(
             classes.entry(class).or_default().push(single(position));
         }
     }
-    let mut annotations = SortedMap::<Class, Vec<(usize, &Annotation)>>::new();
-    for (position, entry) in timeline.entries.iter().enumerate() {
-        if let Entry::Annotation(annotation) = entry
-            && let Some(class) = focus.classify(annotation)
-            && (position < focus.end || class == Class::Subject)
-            && !retried
-                .iter()
-                .chain(&fatal)
-                .any(|taken| taken.position == position)
-        {
-            annotations
-                .entry(class)
-                .or_default()
-                .push((position, annotation));
-        }
-    }
+    let taken = retried.iter().chain(&fatal).map(|it| it.position).collect();
+    let members = focus.members(timeline, &steps, &taken);
     classes.insert(Class::Retry, retried);
     classes.insert(Class::Fatal, fatal);
-    for (class, members) in annotations {
+    for (class, members) in members {
         let mut ordered = order(class, &members, &focus.anchors);
         if class == Class::Loss {
             let unread = order_losses(&timeline.entries[..focus.end], &subjects, &mut ordered);
@@ -292,13 +278,15 @@ fn select(
         scored.extend(ranked.map(|(rank, candidate)| (class.score(rank), candidate)));
     }
     scored.compact_sort_by_key(|(score, _)| Reverse(*score));
+    // A record can be both a step and a part of the explanation.
+    let mut positions = SortedSet::new();
     let mut selected: Vec<_> = scored
         .into_iter()
+        .filter(|(_, candidate)| positions.insert(candidate.position))
         .take(max)
         .map(|(_, candidate)| candidate)
         .collect();
     selected.compact_sort_by_key(|candidate| candidate.position);
-    selected.dedup_by_key(|candidate| candidate.position);
     selected
 }
 
@@ -322,8 +310,52 @@ fn order_losses(
     unread
 }
 
-const fn is_unclassified(entry: Entry<'_>) -> bool {
-    matches!(entry, Entry::Record(record) if !matches!(record.event, TraceEvent::Fault(_)))
+const fn is_unclassified(entry: Entry<'_>, hides_library: bool) -> bool {
+    let Entry::Record(record) = entry else {
+        return false;
+    };
+    !matches!(
+        (&record.event, hides_library),
+        (TraceEvent::Fault(_), _) | (TraceEvent::Core(_), true)
+    )
+}
+
+/// Returns the key of an actor or of a store call.
+const fn key(annotation: &Annotation) -> Option<&Label> {
+    if let ProgramEvent::Actor { key, .. } | ProgramEvent::StoreCall { key, .. } = &annotation.event
+    {
+        Some(key)
+    } else {
+        None
+    }
+}
+
+/// Returns the positions of the store calls that equal both the previous and the next call on their
+/// key, as those of a polling loop do.
+fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
+    let mut last_calls = SortedMap::new();
+    let mut polls = SortedSet::new();
+    for (position, entry) in entries.iter().enumerate() {
+        if let Entry::Annotation(annotation) = entry
+            && let ProgramEvent::StoreCall {
+                caller,
+                key,
+                text,
+                is_error: false,
+            } = &annotation.event
+        {
+            let series = (annotation.source.node, caller, key);
+            match last_calls.get_mut(&series) {
+                Some((last, repeat)) if *last == text => {
+                    polls.extend(Option::replace(repeat, position))
+                }
+                Some(_) | None => {
+                    last_calls.insert(series, (text, None));
+                }
+            }
+        }
+    }
+    polls
 }
 
 impl Focus {
@@ -333,6 +365,7 @@ impl Focus {
             anchors: Vec::new(),
             task: reported_task(timeline),
             keys: SortedSet::new(),
+            clients: SortedSet::new(),
         };
         for (index, ..) in explanation.ranked().filter(|(.., is_subject)| *is_subject) {
             if let Some(position) = timeline.position(index)
@@ -341,16 +374,11 @@ impl Focus {
             {
                 focus.anchors.push(position);
                 focus.keys.extend(operation.key);
+                focus.clients.insert(operation.process.to_string());
             }
         }
         if focus.keys.is_empty() {
-            let last = timeline.annotations.iter().rev().find_map(|annotation| {
-                let ProgramEvent::Actor { key, .. } = &annotation.event else {
-                    return None;
-                };
-                Some(key.clone())
-            });
-            focus.keys.extend(last);
+            focus.infer_keys(timeline, user_message(outcome).unwrap_or_default());
         }
         if let Some(last) = focus.anchors.iter().max()
             && matches!(outcome, Outcome::Violated(_))
@@ -362,6 +390,93 @@ impl Focus {
             None => focus.anchors.push(focus.end),
         }
         focus
+    }
+
+    /// Takes the names in the user's message, and the keys of the last actor, store call and failed
+    /// store call, because an assertion usually checks the result of the call before it.
+    fn infer_keys(&mut self, timeline: &Timeline<'_>, message: &str) {
+        let names = names_in(message);
+        self.keys
+            .extend(names.iter().map(|name| Label::from((*name).to_owned())));
+        let kinds: [fn(&ProgramEvent) -> bool; 3] = [
+            |event| matches!(event, ProgramEvent::Actor { .. }),
+            |event| matches!(event, ProgramEvent::StoreCall { .. }),
+            |event| matches!(event, ProgramEvent::StoreCall { is_error: true, .. }),
+        ];
+        for is_kind in kinds {
+            let last = timeline
+                .annotations
+                .iter()
+                .copied()
+                .rfind(|it| is_kind(&it.event));
+            self.keys.extend(last.and_then(key).cloned());
+        }
+    }
+
+    /// Returns the steps and annotations of each class in order, except those that are `taken`.
+    fn members<'a>(
+        &self,
+        timeline: &Timeline<'a>,
+        steps: &[Step<'a>],
+        taken: &SortedSet<usize>,
+    ) -> SortedMap<Class, Vec<(usize, Kind<'a>)>> {
+        let polls = polls(&timeline.entries[..self.end]);
+        let mut steps = steps.iter().peekable();
+        let mut members = SortedMap::<Class, Vec<_>>::new();
+        for (position, entry) in timeline.entries.iter().enumerate() {
+            if let Some(step) = steps.next_if(|step| step.position == position) {
+                let kind = Kind {
+                    program: None,
+                    text: without_values(&step.line),
+                    line: None,
+                };
+                members
+                    .entry(self.classify_step(step.record))
+                    .or_default()
+                    .push((position, kind));
+            } else if let Entry::Annotation(annotation) = *entry
+                && let Some(class) = self.classify(annotation)
+                && (position < self.end || class == Class::Subject)
+                && !taken.contains(&position)
+                && !polls.contains(&position)
+            {
+                members
+                    .entry(class)
+                    .or_default()
+                    .push((position, kind(annotation)));
+            }
+        }
+        members
+    }
+
+    fn classify_step(&self, record: &Record) -> Class {
+        if matches!(
+            record.event,
+            TraceEvent::Core(Event::Store(StoreEvent::Led { .. }))
+        ) {
+            Class::Leader
+        } else if let TraceEvent::Core(
+            Event::Membership(_)
+            | Event::Failure(FailureEvent::Incident {
+                severity: Severity::Warning,
+                ..
+            }),
+        ) = record.event
+        {
+            // Every crash and partition causes several of these.
+            Class::Debug
+        } else if has_name(record, |name| self.keys.contains(name)) {
+            Class::Call
+        } else {
+            Class::OtherCall
+        }
+    }
+
+    /// Returns whether the source is a client without a conflicting operation, such as a readiness probe.
+    fn is_bystander(&self, source: &Source) -> bool {
+        source.node.is_none()
+            && !self.clients.is_empty()
+            && !self.clients.contains(source.name.as_str())
     }
 
     /// Moves the focus to the events of the task, which is reported long after them.
@@ -405,6 +520,7 @@ impl Focus {
             ProgramEvent::Task(TaskChange::Waiting(_)) if self.task.is_none() => Class::Subject,
             ProgramEvent::Log(log) => match log.level {
                 Level::Error | Level::Warn => Class::Warning,
+                Level::Info if mentions_leader(&log.fields.to_string()) => Class::Leader,
                 Level::Info => Class::Info,
                 Level::Debug => Class::Debug,
                 Level::Trace => return None,
@@ -412,7 +528,19 @@ impl Focus {
             ProgramEvent::Output { line } if severity(line).is_some() => Class::Warning,
             // An indented line usually continues a stack trace.
             ProgramEvent::Output { line } if line.starts_with(' ') => Class::Debug,
+            ProgramEvent::Output { line } if mentions_leader(line) => Class::Leader,
             ProgramEvent::Output { .. } => Class::Info,
+            ProgramEvent::Connection { is_error: true, .. }
+                if self.is_bystander(&annotation.source) =>
+            {
+                return None;
+            }
+            ProgramEvent::StoreCall { key, is_error, .. }
+                if *is_error || self.keys.contains(key) =>
+            {
+                Class::Call
+            }
+            ProgramEvent::StoreCall { .. } => Class::OtherCall,
             ProgramEvent::Connection { is_error: true, .. }
             | ProgramEvent::TimedOut { .. }
             | ProgramEvent::Task(
@@ -460,23 +588,6 @@ pub(crate) fn cause_time(timeline: &Timeline<'_>) -> Option<u64> {
 
 fn task(annotation: &Annotation) -> Option<u64> {
     annotation.source.task.as_ref().map(|(number, _)| *number)
-}
-
-/// Returns the first severity that a line of output names. Unlike a log, it has no other structure.
-fn severity(line: &str) -> Option<Level> {
-    if line.starts_with(' ') {
-        return None;
-    }
-    let line = line.to_ascii_lowercase();
-    let mut words = line.split(|character: char| !character.is_ascii_alphabetic());
-    words.find_map(|word| {
-        let is_among = |markers: &[&str]| markers.iter().any(|marker| word.ends_with(marker));
-        if is_among(&ERROR_WORDS) {
-            Some(Level::Error)
-        } else {
-            is_among(&WARNING_WORDS).then_some(Level::Warn)
-        }
-    })
 }
 
 /// Returns the distinct errors that the last host to exit and stay down printed just before that.
@@ -532,53 +643,6 @@ fn last_exit<'a>(entries: &[Entry<'a>]) -> Option<&'a Record> {
     exits.pop()
 }
 
-/// Returns the positions at which effective faults start and end.
-fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
-    let mut starts = SortedMap::new();
-    let mut shown = SortedSet::new();
-    let mut positions = Vec::new();
-    for (position, entry) in entries.iter().enumerate() {
-        let Entry::Record(record) = entry else {
-            continue;
-        };
-        if let TraceEvent::Fault(event) = &record.event {
-            match event {
-                // The node's own records show these faults.
-                FaultEvent::Fired {
-                    fault: Fault::Crash { .. } | Fault::Pause,
-                    ..
-                }
-                | FaultEvent::Armed { .. } => {}
-                FaultEvent::Fired { episode, .. } => {
-                    starts.insert(episode, position);
-                }
-                FaultEvent::Effective { episode } => {
-                    if let Some(start) = starts.get(&episode) {
-                        positions.push(*start);
-                        shown.insert(episode);
-                    }
-                }
-                FaultEvent::Healed { episode, .. } => {
-                    if shown.contains(&episode) {
-                        positions.push(position);
-                    }
-                }
-            }
-        } else if let TraceEvent::Node(event) = &record.event {
-            let is_fault = match event {
-                NodeEvent::Crashed { .. } | NodeEvent::Paused | NodeEvent::Resumed => true,
-                NodeEvent::Started { incarnation } => incarnation.0 > 1,
-                NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => false,
-            };
-            if is_fault {
-                positions.push(position);
-            }
-        }
-    }
-    positions.compact_sort();
-    positions
-}
-
 /// Returns the writes of the retries that are nearest to an anchor, within a third of `max` lines.
 fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<Candidate> {
     retries.compact_sort_by_key(|retry| {
@@ -613,18 +677,18 @@ struct Member {
 ///
 /// The cost of an entry is its distance. A rare event or a series of warnings can explain a failure
 /// from far away, and costs only the square root of that.
-fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> Vec<Candidate> {
+fn order(class: Class, members: &[(usize, Kind<'_>)], anchors: &[usize]) -> Vec<Candidate> {
     let splits: Vec<usize> = anchors
         .iter()
         .map(|anchor| members.partition_point(|(position, _)| position < anchor))
         .collect();
     let mut kinds = SortedMap::<_, Vec<Member>>::new();
-    for (number, (position, annotation)) in members.iter().enumerate() {
+    for (number, (position, kind)) in members.iter().enumerate() {
         let distances = splits
             .iter()
             .map(|split| (2 * number + 1).abs_diff(2 * split));
         let distance = distances.min().unwrap_or(0);
-        kinds.entry(kind(annotation)).or_default().push(Member {
+        kinds.entry(kind).or_default().push(Member {
             distance,
             position: *position,
         });
@@ -651,7 +715,9 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
             continue;
         }
         for (repeats, Member { distance, position }) in similar.into_iter().enumerate() {
-            let cost = if count <= RARE_MAX && (position > first_anchor || class == Class::Warning)
+            let cost = if count <= RARE_MAX
+                && (position > first_anchor
+                    || matches!(class, Class::Warning | Class::Call | Class::OtherCall))
             {
                 distance.isqrt()
             } else {
@@ -670,15 +736,23 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
 /// A key that is equal for the repetitions of an event.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Kind<'a> {
-    program: &'a Label,
+    /// The source of an annotation.
+    program: Option<&'a Label>,
     /// The target of a log, or else the text without numbers.
     text: String,
     /// The line of a log's macro call.
     line: Option<u32>,
 }
 
+fn without_values(text: &str) -> String {
+    text.replace(
+        |character: char| !character.is_alphabetic() || character.is_ascii_hexdigit(),
+        "",
+    )
+}
+
 fn kind(annotation: &Annotation) -> Kind<'_> {
-    let program = &annotation.source.name;
+    let program = Some(&annotation.source.name);
     if let ProgramEvent::Log(log) = &annotation.event {
         return Kind {
             program,
@@ -689,7 +763,7 @@ fn kind(annotation: &Annotation) -> Kind<'_> {
     let mut text = annotation.to_string();
     // The line number in the text of a timeout identifies it.
     if !matches!(annotation.event, ProgramEvent::TimedOut { .. }) {
-        text.retain(|character| character.is_alphabetic() && !character.is_ascii_hexdigit());
+        text = without_values(&text);
     }
     Kind {
         program,

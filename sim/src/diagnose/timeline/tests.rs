@@ -162,3 +162,46 @@ fn loss_of_the_first_crash_after_a_write_precedes_worse_losses_of_other_crashes(
     let long = run.report(&detail, 20);
     assert_eq!(long.matches("disk lost").count(), 3, "{long}");
 }
+
+#[test]
+fn pause_next_to_a_lost_write_precedes_later_faults() {
+    let mut run = Run::default();
+    run.print("serving");
+    let write = run.operate("write", "1", "null");
+    let deciding = run.records.len();
+    for _ in 0..20 {
+        run.record(TraceEvent::Node(NodeEvent::Paused));
+        run.record(TraceEvent::Node(NodeEvent::Resumed));
+    }
+    let read = run.operate("read", "null", "0");
+    let report = run.report(&format!("{write}\n{read}"), 8);
+    assert!(report.contains(&format!(" {deciding} +")), "{report}");
+}
+
+#[test]
+fn change_of_leader_precedes_later_output() {
+    let mut run = Run::default();
+    run.print("became Leader at epoch 4");
+    run.print_distinct("serving");
+    let report = run.report("stale read", 3);
+    assert!(report.contains("epoch 4"), "{report}");
+}
+
+#[test]
+fn polling_does_not_displace_the_write_before_it() {
+    let mut run = Run::default();
+    for text in ["put k"].into_iter().chain(["get k"; 50]) {
+        run.annotate(ProgramEvent::StoreCall {
+            caller: "app/poller".into(),
+            key: "k".into(),
+            text: text.to_owned(),
+            is_error: false,
+        });
+    }
+    let report = run.report("wrong value", 20);
+    assert!(
+        report.contains("app/poller calls the store: put k"),
+        "{report}"
+    );
+    assert_eq!(report.matches("get k").count(), 2, "{report}");
+}

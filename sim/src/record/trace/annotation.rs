@@ -79,6 +79,16 @@ pub(crate) enum ProgramEvent {
         key: Label,
         step: String,
     },
+    /// A read or a transaction of the user's code has ended.
+    StoreCall {
+        /// The name of the calling task.
+        caller: Label,
+        /// The first key of the request.
+        key: Label,
+        /// The request and its result.
+        text: String,
+        is_error: bool,
+    },
     /// The kind of the crash in the previous record.
     Crashed(CrashKind),
     /// A crash has discarded unsynced data of a file.
@@ -340,6 +350,10 @@ impl Annotation {
             ProgramEvent::Actor { name, key, step } => {
                 let actor = style.name(&format!("{name}/{key}"));
                 write!(f, "actor {actor} {}", OneLine(step))
+            }
+            ProgramEvent::StoreCall { caller, text, .. } => {
+                let caller = style.name(caller);
+                write!(f, "{caller} calls the store: {}", OneLine(text))
             }
             ProgramEvent::Lost {
                 path,

@@ -28,3 +28,14 @@ pub(crate) fn tokio_task_name() -> Label {
 pub(crate) fn is_tokio_task(name: &str) -> bool {
     name == TOKIO_TASK
 }
+
+/// Returns whether the process at `path` belongs to a `System` and runs none of the user's code.
+pub(crate) fn is_library_process(path: &str) -> bool {
+    let user_parents = [
+        "system/actors/",
+        "system/cluster/children/",
+        "system/cluster/messaging/",
+    ];
+    path.split('/').next() == Some("system")
+        && !user_parents.iter().any(|parent| path.starts_with(parent))
+}

@@ -178,6 +178,7 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
             "disk"
         }
         ProgramEvent::Crashed(_) => "node",
+        ProgramEvent::StoreCall { .. } => "store",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }

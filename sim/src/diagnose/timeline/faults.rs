@@ -1,0 +1,120 @@
+//! Orders the faults of a run by their relevance to a failure.
+
+use std::cmp::Reverse;
+
+use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::Label;
+
+use super::Entry;
+use crate::fault::Fault;
+use crate::trace::annotation::ProgramEvent;
+use crate::trace::{FaultEvent, NodeEvent, TraceEvent};
+
+/// The factor by which the end of a fault counts as more distant than a start.
+const END_PENALTY: usize = 3;
+
+/// Returns the positions of the starts and ends of effective faults. Those that interrupt one of the
+/// `actors` come first, and then those with the fewest other faults between them and an anchor.
+pub(super) fn rank_faults(
+    entries: &[Entry<'_>],
+    anchors: &[usize],
+    actors: &SortedSet<Label>,
+) -> Vec<usize> {
+    let faults = faults(entries);
+    let interruptions = interruptions(entries, actors);
+    let mut ranked = Vec::new();
+    for (number, position) in faults.iter().enumerate() {
+        // An anchor lies between two faults, so distances are counted in half steps.
+        let distance =
+            |anchor| (2 * number + 1).abs_diff(2 * faults.partition_point(|it| it < anchor));
+        let distance = anchors.iter().map(distance).min().unwrap_or(0);
+        let cost = if interruptions.contains(position) {
+            0
+        } else if is_end(entries[*position]) {
+            END_PENALTY * distance
+        } else {
+            distance
+        };
+        ranked.push((cost, Reverse(*position)));
+    }
+    ranked.compact_sort();
+    ranked.into_iter().map(|(_, position)| position.0).collect()
+}
+
+const fn is_end(entry: Entry<'_>) -> bool {
+    let Entry::Record(record) = entry else {
+        return false;
+    };
+    matches!(
+        record.event,
+        TraceEvent::Fault(FaultEvent::Healed { .. })
+            | TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Resumed)
+    )
+}
+
+/// Returns the first crash or pause of a node after each step that one of the `actors` made there.
+fn interruptions(entries: &[Entry<'_>], actors: &SortedSet<Label>) -> SortedSet<usize> {
+    let mut host = None;
+    let mut positions = SortedSet::new();
+    for (position, entry) in entries.iter().enumerate() {
+        if let Entry::Annotation(annotation) = entry
+            && matches!(&annotation.event, ProgramEvent::Actor { key, .. } if actors.contains(key))
+        {
+            host = annotation.source.node;
+        } else if let Entry::Record(record) = entry
+            && let TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Paused) = record.event
+            && record.node == host
+        {
+            host = None;
+            positions.insert(position);
+        }
+    }
+    positions
+}
+
+/// Returns the positions at which effective faults start and end.
+fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
+    let mut starts = SortedMap::new();
+    let mut shown = SortedSet::new();
+    let mut positions = Vec::new();
+    for (position, entry) in entries.iter().enumerate() {
+        let Entry::Record(record) = entry else {
+            continue;
+        };
+        if let TraceEvent::Fault(event) = &record.event {
+            match event {
+                // The node's own records show these faults.
+                FaultEvent::Fired {
+                    fault: Fault::Crash { .. } | Fault::Pause,
+                    ..
+                }
+                | FaultEvent::Armed { .. } => {}
+                FaultEvent::Fired { episode, .. } => {
+                    starts.insert(episode, position);
+                }
+                FaultEvent::Effective { episode } => {
+                    if let Some(start) = starts.get(&episode) {
+                        positions.push(*start);
+                        shown.insert(episode);
+                    }
+                }
+                FaultEvent::Healed { episode, .. } => {
+                    if shown.contains(&episode) {
+                        positions.push(position);
+                    }
+                }
+            }
+        } else if let TraceEvent::Node(event) = &record.event {
+            let is_fault = match event {
+                NodeEvent::Crashed { .. } | NodeEvent::Paused | NodeEvent::Resumed => true,
+                NodeEvent::Started { incarnation } => incarnation.0 > 1,
+                NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => false,
+            };
+            if is_fault {
+                positions.push(position);
+            }
+        }
+    }
+    positions.compact_sort();
+    positions
+}
