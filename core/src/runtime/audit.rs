@@ -56,6 +56,15 @@ pub enum ExtendedEvidence {
     Mode(String),
     /// Evidence about the compatibility of two releases of the user's service.
     Upgrade(UpgradeEvidence),
+    /// A read or a transaction on the user's keys has ended. Emitted only for a report.
+    StoreCall {
+        /// The first key of the request.
+        key: Label,
+        /// The request and its result.
+        text: String,
+        /// Whether it has failed or was cancelled.
+        is_error: bool,
+    },
 }
 
 /// Evidence about the compatibility of two releases of the user's service.

@@ -14,6 +14,7 @@ use super::entry::{Entry, Revision};
 use super::error::{
     CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
 };
+use super::evidence::{Call, describe_reading, describe_transacted};
 use super::injected::{self, LateWrites};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
@@ -235,8 +236,13 @@ impl Store {
     /// requested revision is compacted or in the future.
     pub async fn read(&self, read: Read) -> Result<Reading, ReadError> {
         check::range(self.limits(), &read.range)?;
-        self.request("read", || self.engine.read(read, self.limit))
-            .await
+        let call = Call::read(&*self.engine, &read);
+        let send = || self.engine.read(read, self.limit);
+        let result = self.request("read", send).await;
+        if let Some(mut call) = call {
+            call.set_result(&result, describe_reading);
+        }
+        result
     }
 
     /// Reads all keys of a range at one revision, in pages. Also returns that revision.
@@ -287,11 +293,19 @@ impl Store {
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
-        if let Some(late) = &self.late {
-            late.hold(&*self.engine, &transaction)?;
+        let call = Call::transact(&*self.engine, &transaction);
+        let result = if let Some(late) = &self.late
+            && let Err(unknown) = late.hold(&*self.engine, &transaction)
+        {
+            Err(TransactError::from(unknown))
+        } else {
+            let send = || self.engine.transact(transaction, self.limit);
+            self.write("transact", send).await
+        };
+        if let Some(mut call) = call {
+            call.set_result(&result, describe_transacted);
         }
-        self.write("transact", || self.engine.transact(transaction, self.limit))
-            .await
+        result
     }
 
     /// Like [`transact`](Self::transact), but uses the reserve if the store is full. The

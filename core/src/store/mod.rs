@@ -44,6 +44,7 @@
 //! | `machine/` | the replicated state machine, without I/O |
 //! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
+//! | `evidence.rs` | descriptions of calls, for the simulator's reports |
 //! | `permit.rs` | the bound on concurrent requests |
 //! | `prefixed.rs` | the key prefix of an etcd-backed store |
 //! | `local/` | the single-node, in-memory engine |
@@ -58,6 +59,7 @@ pub(crate) mod engine;
 mod entry;
 mod error;
 pub mod etcd;
+mod evidence;
 mod handle;
 mod injected;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Collects [annotations](crate::trace::annotation) during the replay of a run.
 
 mod behavior;
+pub(super) mod store_calls;
 mod subscriber;
 
 use std::cell::{Cell, RefCell};

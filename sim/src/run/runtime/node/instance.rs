@@ -16,6 +16,7 @@ use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
+use crate::run::runtime::annotate::store_calls::on_store_call;
 use crate::run::runtime::annotate::{annotate_caller, annotate_step};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::{on_evidence, on_mode};
@@ -284,6 +285,13 @@ impl Observer for SimRuntime {
             let mut state = shared.lock();
             if let ExtendedEvidence::Mode(mode) = evidence {
                 on_mode(&mut state, now, self.0.node, mode);
+            } else if let ExtendedEvidence::StoreCall {
+                key,
+                text,
+                is_error,
+            } = evidence
+            {
+                on_store_call(&mut state, now, self.0.node, key, text, *is_error);
             } else {
                 state.journal.audit_extended(now, evidence);
             }
