@@ -122,10 +122,10 @@ impl Checker for Failovers {
     fn observe(&mut self, record: &Record, _: &mut Findings) {
         match (&record.event, record.node) {
             (TraceEvent::Core(Event::Coordination(event)), Some(node)) => {
-                self.coordinate(event, node)
+                self.coordinate(event, node);
             }
             (TraceEvent::Node(NodeEvent::Crashed { .. }), Some(node)) if !self.is_healed => {
-                self.crash(node)
+                self.crash(node);
             }
             (
                 TraceEvent::Run(RunEvent::PhaseStarted {

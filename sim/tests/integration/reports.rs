@@ -23,9 +23,9 @@ fn report(service: fn(SystemBuilder) -> SystemBuilder) -> String {
             });
     };
     *catch_unwind(AssertUnwindSafe(run))
-        .unwrap_err()
+        .expect_err("the test fails")
         .downcast()
-        .unwrap()
+        .expect("the report is a string")
 }
 
 #[test]

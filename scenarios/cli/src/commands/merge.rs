@@ -48,9 +48,47 @@ pub(super) fn merge(
     for path in &arguments.files {
         parts.push((path, JournalContents::read(path)?));
     }
+    check_parts(&parts, arguments)?;
+    check_coverage(&parts).map_err(mismatched_journals)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::create);
+    let junit = junit.transpose()?;
+    let results = parts.into_iter().map(|(_, part)| part.results);
+    let mut totals = Totals::of(results.collect());
+    let has_test_file = totals
+        .scenarios
+        .iter()
+        .any(|scenario| is_test_file(&scenario.name));
+    let missed = arguments
+        .require_assertions
+        .then(|| require_assertions(&mut totals, &catalogue.builtins))
+        .flatten();
+    let error = if has_test_file {
+        inconclusive(&totals).or(missed)
+    } else {
+        missed
+    };
+    if let Some(error) = &error {
+        error.print();
+    }
+    let options = SummaryOptions {
+        error: error.map(|error| error.code),
+        never_held: totals.never_held(),
+        verbose: arguments.verbose,
+        ..SummaryOptions::default()
+    };
+    let summary = Summary::new(totals, options);
+    write_summary(&summary, arguments.format, junit, catalogue, output)?;
+    Ok(summary.worst())
+}
+
+/// Checks that the journals are finished, and belong to one sweep.
+fn check_parts(
+    parts: &[(&PathBuf, JournalContents)],
+    arguments: &MergeArguments,
+) -> Result<(), CommandError> {
     let (first_path, first) = &parts[0];
     let mut inputs = Inputs::default();
-    for (path, part) in &parts {
+    for (path, part) in parts {
         let names = [first_path, path].map(|path| format!("in {}", path.display()));
         let names = [&*names[0], &*names[1]];
         if let Some(difference) = first.header.difference(&part.header, names) {
@@ -88,36 +126,7 @@ pub(super) fn merge(
             ));
         }
     }
-    check_coverage(&parts).map_err(mismatched_journals)?;
-    let junit = arguments.junit.as_deref().map(JunitFile::create);
-    let junit = junit.transpose()?;
-    let results = parts.into_iter().map(|(_, part)| part.results);
-    let mut totals = Totals::of(results.collect());
-    let has_test_file = totals
-        .scenarios
-        .iter()
-        .any(|scenario| is_test_file(&scenario.name));
-    let missed = arguments
-        .require_assertions
-        .then(|| require_assertions(&mut totals, &catalogue.builtins))
-        .flatten();
-    let error = if has_test_file {
-        inconclusive(&totals).or(missed)
-    } else {
-        missed
-    };
-    if let Some(error) = &error {
-        error.print();
-    }
-    let options = SummaryOptions {
-        error: error.map(|error| error.code),
-        never_held: totals.never_held(),
-        verbose: arguments.verbose,
-        ..SummaryOptions::default()
-    };
-    let summary = Summary::new(totals, options);
-    write_summary(&summary, arguments.format, junit, catalogue, output)?;
-    Ok(summary.worst())
+    Ok(())
 }
 
 fn mismatched_journals(message: String) -> CommandError {

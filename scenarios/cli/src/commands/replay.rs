@@ -66,15 +66,7 @@ pub(super) fn replay(
     if let Some(after) = arguments.reseed_after {
         return reseed(arguments, &target, after, output);
     }
-    let Some((scenario, source)) = target.source() else {
-        return Err(CommandError::usage(
-            format!(
-                "{} is a trace file, which cannot be replayed",
-                arguments.target
-            ),
-            "replay the scenario and seed from its first line",
-        ));
-    };
+    let (scenario, source) = target.runnable(&arguments.target)?;
     let watchdog = arguments.watchdog.build().with_model(target.model());
     let run = || run_once(scenario, source, Keep::Trace, watchdog);
     let mut first = run()?;
@@ -115,36 +107,12 @@ pub(super) fn replay(
             difference = difference.or(is_same_build.then_some(diverged));
         }
     }
-    // A capsule whose duration was cut by shrinking can stall with a correct program.
-    let may_be_fixed = has_digest
-        && matches!(
-            first.run.report.outcome,
-            Outcome::Passed | Outcome::Stalled { .. }
-        );
-    if let Some(stored) = target.stored()
-        && may_be_fixed
-        && difference.is_none()
-        && !stored.capsule.as_ref().is_some_and(is_of_timeout)
+    if let Some(stored) = target
+        .stored()
+        .filter(|_| has_digest && difference.is_none())
+        && let Some(code) = confirm_pass(scenario, stored, &mut first, watchdog, output)?
     {
-        let replayed = replay_stored(scenario, stored, watchdog)
-            .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
-        match replayed {
-            Replayed::Passed { note, warnings, .. } => {
-                let warnings = warnings.iter().map(|it| format!("warning: {it}"));
-                for line in note.iter().map(|it| format!("note: {it}")).chain(warnings) {
-                    output.line(line);
-                }
-                first.run.report.outcome = Outcome::Passed;
-            }
-            Replayed::Unreached(text) => {
-                output.line(text);
-                return Ok(ExitCode::Unknown);
-            }
-            Replayed::Failed { planned, .. } if planned.plan == first.plan => {}
-            Replayed::Failed { planned, remarks } => {
-                return report_neighbour(scenario, stored, &planned, &remarks, watchdog, output);
-            }
-        }
+        return Ok(code);
     }
     let has_failed =
         has_digest && difference.is_none() && first.run.report.outcome != Outcome::Passed;
@@ -158,6 +126,46 @@ pub(super) fn replay(
         difference,
         output,
     ))
+}
+
+/// Checks a stored run that seems to pass, as a test does. Returns an exit code if it has reported
+/// another result than that of `first`.
+fn confirm_pass(
+    scenario: &dyn Scenario,
+    stored: &StoredRun,
+    first: &mut PlannedRun,
+    watchdog: Watchdog,
+    output: &mut Output,
+) -> Result<Option<ExitCode>, CommandError> {
+    // A capsule whose duration was cut by shrinking can stall with a correct program.
+    let may_be_fixed = matches!(
+        first.run.report.outcome,
+        Outcome::Passed | Outcome::Stalled { .. }
+    );
+    if !may_be_fixed || stored.capsule.as_ref().is_some_and(is_of_timeout) {
+        return Ok(None);
+    }
+    let replayed = replay_stored(scenario, stored, watchdog)
+        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
+    match replayed {
+        Replayed::Passed { note, warnings, .. } => {
+            let warnings = warnings.iter().map(|it| format!("warning: {it}"));
+            for line in note.iter().map(|it| format!("note: {it}")).chain(warnings) {
+                output.line(line);
+            }
+            first.run.report.outcome = Outcome::Passed;
+        }
+        Replayed::Unreached(text) => {
+            output.line(text);
+            return Ok(Some(ExitCode::Unknown));
+        }
+        Replayed::Failed { planned, .. } if planned.plan == first.plan => {}
+        Replayed::Failed { planned, remarks } => {
+            return report_neighbour(scenario, stored, &planned, &remarks, watchdog, output)
+                .map(Some);
+        }
+    }
+    Ok(None)
 }
 
 /// Reports a failing run near the stored one, with a capsule of its own for the other commands.

@@ -95,7 +95,7 @@ fn calls_that_a_container_refuses_do_not_change_the_trace() {
         let main = || {
             thread::spawn(|| println!("{:?}", Instant::now()))
                 .join()
-                .unwrap()
+                .unwrap();
         };
         let test = test()
             .seeds(seeds(2))

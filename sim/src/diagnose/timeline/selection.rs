@@ -347,7 +347,7 @@ fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
             let series = (annotation.source.node, caller, key);
             match last_calls.get_mut(&series) {
                 Some((last, repeat)) if *last == text => {
-                    polls.extend(Option::replace(repeat, position))
+                    polls.extend(Option::replace(repeat, position));
                 }
                 Some(_) | None => {
                     last_calls.insert(series, (text, None));

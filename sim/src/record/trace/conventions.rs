@@ -29,13 +29,26 @@ pub(crate) fn is_tokio_task(name: &str) -> bool {
     name == TOKIO_TASK
 }
 
+/// The parent of cluster actors and singletons.
+pub(crate) const CLUSTER_CHILDREN: &str = "system/cluster/children/";
+
+/// The processes under which a `System` runs the user's code.
+const USER_PARENTS: [&str; 4] = [
+    "app/",
+    "system/actors/",
+    CLUSTER_CHILDREN,
+    "system/cluster/messaging/",
+];
+
+/// Returns the user's part of a process's path, or `None` if the process is the library's.
+pub(crate) fn user_path(path: &str) -> Option<&str> {
+    let name = USER_PARENTS
+        .iter()
+        .find_map(|parent| path.strip_prefix(parent));
+    name.or_else(|| (path.split('/').next() != Some("system")).then_some(path))
+}
+
 /// Returns whether the process at `path` belongs to a `System` and runs none of the user's code.
 pub(crate) fn is_library_process(path: &str) -> bool {
-    let user_parents = [
-        "system/actors/",
-        "system/cluster/children/",
-        "system/cluster/messaging/",
-    ];
-    path.split('/').next() == Some("system")
-        && !user_parents.iter().any(|parent| path.starts_with(parent))
+    user_path(path).is_none()
 }

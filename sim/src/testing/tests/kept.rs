@@ -63,7 +63,7 @@ fn crashing(times: &'static [u64]) -> Test {
 /// Returns the capsule of a failure that has kept only its crash at 10 ms.
 fn shrunk_capsule() -> String {
     capsule_of(&failure(|| {
-        crashing(&[10, 700]).run(|world| loses_its_value(world, millis(5)))
+        crashing(&[10, 700]).run(|world| loses_its_value(world, millis(5)));
     }))
 }
 

@@ -248,8 +248,7 @@ impl RaftEngine {
             match response.and_then(&extract) {
                 Ok(response) => {
                     if unknown {
-                        self.runtime
-                            .reached("steadfast.store.unanswered_request_is_retried");
+                        self.runtime.reached("steadfast.store.retry_succeeds");
                     }
                     return Ok(response);
                 }

@@ -11,7 +11,6 @@ use steadfast_sim::sweep::{Seeds, Sweep};
 
 use super::config::Config;
 use super::date::Date;
-use super::test;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::interruption::Interruption;

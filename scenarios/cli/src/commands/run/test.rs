@@ -1,7 +1,6 @@
 //! `steadfast test`: a sweep of a test file.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clap::Arg;
 use steadfast_host::__private::{OVERLAPPED, describe_untested};

@@ -12,26 +12,13 @@ use steadfast::runtime::NodeId;
 use super::coordination::Call;
 use super::outline::{EntryKey, Kind, Outline, Owner};
 use crate::trace::annotation::{ActorAction, ActorStep, Log, Source};
+use crate::trace::conventions::{CLUSTER_CHILDREN, user_path};
 use crate::trace::subject::{subject, without_counters};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// The parent of cluster actors and singletons.
-const CLUSTER_CHILDREN: &str = "system/cluster/children/";
-
-/// The processes under which a `System` runs the user's code.
-const USER_PARENTS: [&str; 4] = [
-    "app/",
-    "system/actors/",
-    CLUSTER_CHILDREN,
-    "system/cluster/messaging/",
-];
-
 /// Returns the user's name for the process at `path`, or `None` if it is the library's.
 fn user_process(path: &str, node: Option<NodeId>) -> Option<Owner> {
-    let name = USER_PARENTS
-        .iter()
-        .find_map(|parent| path.strip_prefix(parent));
-    let name = name.or_else(|| (path.split('/').next() != Some("system")).then_some(path))?;
+    let name = user_path(path)?;
     Some(if path.starts_with(CLUSTER_CHILDREN) {
         Owner {
             name: name.to_owned(),
