@@ -14,7 +14,7 @@ command = "sh host.sh"
 files = { "/etc/db.conf" = "db.conf" }
 
 [workload]
-clients = "sh client.sh; sh link.sh; echo * cases/*; test ! -e override.sh"
+clients = "sh client.sh; sh link.sh; echo * cases/*; test -s data; test ! -e override.sh"
 
 [faults]
 kinds = []
@@ -26,7 +26,7 @@ fn project() -> Steadfast {
     let steadfast = Steadfast::new();
     steadfast.write("t.toml", FILE);
     steadfast.write("host.sh", "sleep 1000");
-    for name in ["prepare.sh", "client.sh", "target.sh", "db.conf"] {
+    for name in ["prepare.sh", "client.sh", "target.sh", "db.conf", "data"] {
         steadfast.write(name, "true");
     }
     symlink("target.sh", steadfast.path().join("link.sh")).unwrap();
@@ -45,7 +45,7 @@ fn assert_exit(steadfast: &Steadfast, options: &str, code: i32, message: &str) {
 fn journal_is_rejected_while_any_input_differs() {
     let steadfast = project();
     assert_exit(&steadfast, "--journal j", 0, "");
-    for name in ["client.sh", "host.sh", "prepare.sh", "db.conf"] {
+    for name in ["client.sh", "host.sh", "prepare.sh", "db.conf", "data"] {
         let original = steadfast.read(name);
         steadfast.write(name, "# edited");
         assert_exit(&steadfast, "--journal j", 2, name);

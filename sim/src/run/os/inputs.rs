@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -30,6 +31,8 @@ static COLLECTION: Mutex<Option<Arc<List>>> = Mutex::new(None);
 pub enum InputState {
     /// A file, with the hash of its contents.
     File(String),
+    /// The same for an executable file.
+    Executable(String),
     /// A directory, with the hash of its entries' names.
     Directory(String),
     /// A path that cannot be read.
@@ -41,7 +44,15 @@ impl InputState {
     #[must_use]
     pub fn of(path: &Path) -> Self {
         let Ok(entries) = path.read_dir() else {
-            return file_hash(path).map_or(Self::Missing, Self::File);
+            let is_executable = path.metadata().is_ok_and(|it| it.mode() & 0o111 != 0);
+            return file_hash(path).map_or(
+                Self::Missing,
+                if is_executable {
+                    Self::Executable
+                } else {
+                    Self::File
+                },
+            );
         };
         let names = entries
             .flatten()

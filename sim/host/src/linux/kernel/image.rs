@@ -169,7 +169,7 @@ pub(super) struct Image {
     roots: RefCell<Vec<PathBuf>>,
     /// The directories in which the executed programs are installed, such as that of a JDK.
     prefixes: RefCell<BTreeSet<PathBuf>>,
-    /// The real directories that it has listed, and the real paths that were missing or links.
+    /// The real directories that it has listed, and the real paths that were missing or are the test's own.
     searched: RefCell<BTreeMap<PathKey, PathBuf>>,
     /// The executable that the program starts with, as it sees it.
     executable: PathBuf,
@@ -273,12 +273,14 @@ impl Image {
         }
         if self.contains(path) {
             let node = unmonitored(|| self.find_real(path, follow));
-            // The target alone would not reveal that a link to a script has been replaced.
-            let is_own_link = match &node {
-                Some(Node::Real(real, _)) => real.as_os_str() != path.as_os_str(),
+            // A script can depend on a file that it never opens, or on the target of a link.
+            let is_own_file = match &node {
+                Some(Node::Real(real, status)) => {
+                    !status.is_dir() || real.as_os_str() != path.as_os_str()
+                }
                 other => matches!(other, Some(Node::Link(_))),
             } && kernel.program.process.is_beside_test_file(path);
-            if node.is_none() || is_own_link {
+            if node.is_none() || is_own_file {
                 self.note_search(path);
             }
             return node;
