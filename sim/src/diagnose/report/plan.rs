@@ -84,6 +84,10 @@ pub(super) fn describe_named_episode(episode: &Episode, names: &ProgramNames) ->
         None => describe_start(&episode.start),
     });
     if let Some(duration) = episode.duration {
+        let millis = Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000);
+        // An aim leaves no room in the line for all digits.
+        let is_rounded = Aim::of(&episode.start).is_some() && !millis.is_zero();
+        let duration = if is_rounded { millis } else { duration };
         write!(text, " for {duration:?}").expect("writing to a String cannot fail");
     } else if episode.is_permanent() {
         text.push_str(", permanent");

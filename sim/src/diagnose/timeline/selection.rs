@@ -717,8 +717,14 @@ fn order(class: Class, members: &[(usize, Kind<'_>)], anchors: &[usize]) -> Vec<
         for (repeats, Member { distance, position }) in similar.into_iter().enumerate() {
             let cost = if count <= RARE_MAX
                 && (position > first_anchor
-                    || matches!(class, Class::Warning | Class::Call | Class::OtherCall))
-            {
+                    || matches!(
+                        class,
+                        Class::Warning
+                            | Class::Call
+                            | Class::OtherCall
+                            | Class::Request
+                            | Class::Traffic
+                    )) {
                 distance.isqrt()
             } else {
                 distance
