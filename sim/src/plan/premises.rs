@@ -3,9 +3,6 @@
 use super::definition::{Operation, Plan};
 use super::fault::{Aim, Episode};
 
-/// The number of faults of one kind above which random ones count as generated, not as a schedule.
-const JITTERED_MAX: usize = 3;
-
 /// The premises of a test for one seed. Its assertions may rely on them, as on its nodes and its
 /// duration, so a correct program can fail a plan that lacks one.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -20,21 +17,36 @@ pub struct Premises {
 }
 
 impl Premises {
-    /// Returns what a plan has in common with those of `others` seeds. That includes a kind of fault
-    /// that each has equally often, such as one crash at a random time.
+    /// Returns what a plan has in common with those of `others` seeds.
     pub(crate) fn common(plan: &Plan, others: &[Plan]) -> Self {
-        let is_fixed = |episode: &&Episode| {
-            let is_alike = |it: &&Episode| it.fault.word() == episode.fault.word();
-            let count = |plan: &Plan| plan.episodes.iter().filter(is_alike).count();
-            others.iter().all(|it| it.episodes.contains(episode))
-                || count(plan) <= JITTERED_MAX && others.iter().all(|it| count(it) == count(plan))
-        };
+        let is_fixed = |episode: &&Episode| others.iter().all(|it| it.episodes.contains(episode));
         let is_shared =
             |operation: &&Operation| others.iter().all(|it| it.operations.contains(operation));
         Self {
             episodes: plan.episodes.iter().filter(is_fixed).cloned().collect(),
             operations: plan.operations.iter().filter(is_shared).cloned().collect(),
             ..Self::default()
+        }
+    }
+
+    /// Adds as many faults as every seed has, of each kind and in total. A test can rely on a crash
+    /// whose time is random.
+    pub(crate) fn add_minimum(&mut self, plan: &Plan, others: &[Plan]) {
+        let kinds = plan.episodes.iter().map(|it| (it, Some(it.fault.word())));
+        for (episode, kind) in kinds.chain(plan.episodes.iter().map(|it| (it, None))) {
+            let count = |episodes: &[Episode]| {
+                episodes
+                    .iter()
+                    .filter(|it| kind.is_none_or(|kind| it.fault.word() == kind))
+                    .count()
+            };
+            if !self.has(episode)
+                && others
+                    .iter()
+                    .all(|it| count(&it.episodes) > count(&self.episodes))
+            {
+                self.episodes.push(episode.clone());
+            }
         }
     }
 

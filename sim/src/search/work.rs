@@ -1,7 +1,12 @@
 //! The cost of a search in simulated work, which is the same on every machine.
 
+use std::time::Duration;
+
 use crate::plan::Premises;
 use crate::record::{RunReport, StallBound};
+
+/// The minimum time between two progress lines.
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The cost of starting a run, in records.
 const START: u64 = 500;

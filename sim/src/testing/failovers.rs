@@ -59,7 +59,7 @@ pub(super) fn warning(assertion: &str) -> Option<String> {
     };
     Some(format!(
         "the workload never met a failover: {missing}\n  a failover takes up to twice the \
-         `session_ttl` (10 s by default): raise `.duration(…)`, and keep the workload running that \
+         `session_ttl`, so 20 s by default: raise `.duration(…)`, and keep the workload running that \
          long after a crash"
     ))
 }

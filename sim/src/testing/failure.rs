@@ -123,7 +123,10 @@ fn write_files(
             .unwrap_or(&failure.planned.plan);
         let mut origin = CapsuleOrigin::of_run(failure.scenario, original.clone(), traced);
         origin.installed_files = InstalledFiles::read(failure.monitor.installed_files());
-        origin.nearby = failure.stored.and_then(|it| it.origin.as_ref()?.nearby);
+        origin.nearby = failure
+            .stored
+            .and_then(|it| it.origin.as_ref()?.nearby)
+            .or(origin.nearby);
         if failure.shrink != Some(Duration::ZERO) {
             origin.measure_rate(failure.scenario, planned, failure.watchdog);
         }

@@ -33,6 +33,8 @@ pub(super) struct Settings {
     /// Like `change`, it can contribute both premises and random faults.
     pub(super) faults: Option<Box<FaultsFn>>,
     pub(super) change: Option<Box<ChangeFn>>,
+    /// The `change` of a test file promises no random fault, however many it draws.
+    pub(super) is_test_file: bool,
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
     /// Whether the test gets the faults of `run_actor`, unless it chooses its own random ones.
@@ -121,7 +123,12 @@ impl Specification {
         let common = [false, true].into_iter().find_map(|with_random| {
             let plan = inputs(seed, with_random)?;
             let others = (0..COMPARED_SEEDS).filter_map(|other| inputs(other, with_random));
-            Some(Premises::common(&plan, &Vec::from_iter(others)))
+            let others = Vec::from_iter(others);
+            let mut premises = Premises::common(&plan, &others);
+            if !self.settings.is_test_file {
+                premises.add_minimum(&plan, &others);
+            }
+            Some(premises)
         });
         Premises {
             hosts: self.hosts.clone(),

@@ -231,8 +231,7 @@ impl Test {
     /// should derive from the seed, for example through a [`Key`](crate::Key). A second call replaces the
     /// function, with a warning.
     ///
-    /// Shrinking keeps the episodes that all seeds have, and each kind of fault that all seeds have
-    /// equally often, up to three times.
+    /// Shrinking keeps the episodes that all seeds have, and as many others as every seed has.
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
         self.set_once("`faults`");
         self.settings.faults = Some(Box::new(draw));
@@ -876,6 +875,7 @@ impl Test {
     /// Returns the scenario that [`run_programs`](Self::run_programs) runs.
     pub(crate) fn into_program_scenario(self) -> Arc<dyn Scenario> {
         let mut test = self.driven(|_world| async { Ok(()) });
+        test.settings.is_test_file = true;
         let monitor = Monitor::new(test.real_io);
         let policy = Arc::new(std::mem::take(&mut test.policy));
         let shared = monitor.clone();

@@ -8,14 +8,13 @@ use std::time::Duration;
 use clap::Args;
 use steadfast_sim::__private::{
     CurvePoint, Replayed, StoredRun, chance_after, curve, replay_stored, steepest, story_between,
-    write_with_hosts,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{
     Keep, PlannedRun, WALL_CLOCK, Watchdog, compare, compare_with_capsule, run_isolated,
 };
 use steadfast_sim::trace::file;
-use steadfast_sim::{Build, Capsule, Outcome, Run, RunReport, Scenario};
+use steadfast_sim::{Build, Capsule, CapsuleOrigin, Outcome, Run, RunReport, Scenario};
 
 use crate::capsules::{capsule_error, current_build, open_folder};
 use crate::catalogue::Catalogue;
@@ -142,7 +141,7 @@ fn confirm_pass(
         first.run.report.outcome,
         Outcome::Passed | Outcome::Stalled { .. }
     );
-    if !may_be_fixed || stored.capsule.as_ref().is_some_and(is_of_timeout) {
+    if !may_be_fixed {
         return Ok(None);
     }
     let replayed = replay_stored(scenario, stored, watchdog)
@@ -179,8 +178,12 @@ fn report_neighbour(
 ) -> Result<ExitCode, CommandError> {
     let capsule = Capsule::new(current_build()?, planned.plan.clone(), &planned.run)
         .with_model(stored.model());
+    let original = stored.original().unwrap_or(&stored.plan).clone();
+    let origin = CapsuleOrigin::new(scenario, original, planned, watchdog);
     let written = open_folder(Path::new("capsules")).and_then(|folder| {
-        write_with_hosts(&folder, &capsule, scenario).map_err(|error| capsule_error(&error))
+        folder
+            .write_shrunk(&capsule, &origin)
+            .map_err(|error| capsule_error(&error))
     });
     // The failure is reported even if the directory is read-only.
     let path = written.inspect_err(CommandError::print).ok();

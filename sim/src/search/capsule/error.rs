@@ -43,7 +43,7 @@ pub enum CapsuleError {
     },
     /// The file has an unsupported format version.
     #[error(
-        "capsule {}: format_version is {found}, and this build reads {}",
+        "capsule {}: format_version is {found}, and this build reads 1 to {}",
         path.display(), Capsule::FORMAT_VERSION
     )]
     Format {

@@ -86,14 +86,14 @@ impl CapsuleFolder {
         self.write_as(capsule, Some(origin), "-small")
     }
 
-    /// Writes the capsule of an unshrunk run, with the names of its hosts if it has any.
+    /// Writes the capsule of an unshrunk run, with the names of its hosts if it belongs to a test.
     pub(crate) fn write_with_hosts(
         &self,
         capsule: &Capsule,
         scenario: &dyn Scenario,
     ) -> Result<PathBuf, CapsuleWriteError> {
         let origin = CapsuleOrigin::of_plan(scenario, capsule.plan.clone());
-        self.write_as(capsule, Some(&origin).filter(|it| !it.hosts.is_empty()), "")
+        self.write_as(capsule, Some(&origin).filter(|it| it.nearby.is_some()), "")
     }
 
     fn write_as(

@@ -14,5 +14,5 @@ pub use error::{CapsuleError, CapsuleWriteError};
 pub use file::Capsule;
 pub use folder::CapsuleFolder;
 pub use origin::CapsuleOrigin;
-pub(crate) use origin::{FailureRate, preconditions};
+pub(crate) use origin::{FailureRate, preconditions, signature, wording};
 pub use stored::StoredRun;

@@ -6,10 +6,10 @@ use steadfast::__private::collections::SortedSet;
 use super::anchor::{Anchor, pattern};
 use crate::explain::explain;
 use crate::plan::Plan;
-use crate::record::{InstalledFiles, PlannedRun, Run};
+use crate::record::{InstalledFiles, Outcome, PlannedRun, Run};
 use crate::run::Scenario;
 use crate::trace::render::{Domain, domain};
-use crate::trace::{EventKind, FaultEvent, NetEvent, Record, TraceEvent};
+use crate::trace::{EventKind, FaultEvent, NetEvent, Record, TraceEvent, without_locations};
 
 /// The maximum number of preconditions in a capsule.
 const PRECONDITIONS_MAX: usize = 32;
@@ -35,9 +35,13 @@ pub struct CapsuleOrigin {
     pub(crate) anchors: Vec<Anchor>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) nearby: Option<FailureRate>,
+    /// The [`signature`] of the failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<String>,
 }
 
-/// The results of the random neighbours of a failure, while the program had its bug.
+/// The results of the random neighbours of a failure, while the program had its bug. It has no runs
+/// if it was not measured.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FailureRate {
@@ -55,20 +59,23 @@ impl FailureRate {
     /// is the chance that all failures fall among the recorded runs.
     pub(crate) fn is_refuted_by(self, passed: u32) -> bool {
         let share = f64::from(self.runs) / (f64::from(self.runs) + f64::from(passed));
-        share.powf(self.failed.into()) < 0.02
+        self.failed > 0 && share.powf(self.failed.into()) < 0.02
     }
 }
 
 impl CapsuleOrigin {
     pub(super) fn of_plan(scenario: &dyn Scenario, plan: Plan) -> Self {
-        let hosts = scenario.premises(plan.seed).unwrap_or_default().hosts;
+        let premises = scenario.premises(plan.seed);
+        let nearby = premises.is_some().then(FailureRate::default);
+        let hosts = premises.unwrap_or_default().hosts;
         Self {
             plan,
             depends_on: SortedSet::new(),
             installed_files: InstalledFiles::default(),
             hosts: hosts.into_iter().map(str::to_owned).collect(),
             anchors: Vec::new(),
-            nearby: None,
+            nearby,
+            failure: None,
         }
     }
 
@@ -84,10 +91,34 @@ impl CapsuleOrigin {
         let depends_on = preconditions(run, is_relevant).into_iter();
         Self {
             depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
+            failure: Some(signature(&run.report.outcome)),
             anchors: Anchor::of_run(failed, &premises),
             ..Self::of_plan(scenario, original)
         }
     }
+}
+
+/// Describes a failure without its numbers and locations, to recognize it in a changed program.
+pub(crate) fn signature(outcome: &Outcome) -> String {
+    let (kind, message) = match outcome {
+        Outcome::Panicked { text, .. } => (outcome.word().to_owned(), text),
+        Outcome::Violated(violation) if violation.origin().is_some() => {
+            (outcome.key(), &violation.detail)
+        }
+        Outcome::Stalled { bound, .. } => (outcome.key(), bound),
+        Outcome::Passed | Outcome::Violated(_) | Outcome::Diverged { .. } => return outcome.key(),
+    };
+    format!("{kind}: {}", wording(&without_locations(message)))
+}
+
+/// Returns the words in the first line of a message. Numbers and repetitions are omitted, because the
+/// values in a message and the lengths of its lists change with the plan.
+pub(crate) fn wording(message: &str) -> String {
+    let line = message.lines().next().unwrap_or_default();
+    let words = line.split(|char: char| !char.is_alphabetic());
+    let mut words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    words.dedup();
+    words.join(" ")
 }
 
 /// Returns the effective faults of a run, and the kinds of relevant events that preceded

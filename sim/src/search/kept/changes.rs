@@ -14,6 +14,7 @@ pub(super) fn changed_inputs(scenario: &dyn Scenario, stored: &StoredRun) -> Vec
         }
         changed.extend((capsule.build.executable != build.executable).then_some("the executable"));
     }
+    changed.extend((stored.plan.scenario != scenario.name()).then_some("the name of the test"));
     changed.extend(stored.changed_files().map(|_| "the programs' files"));
     if let (Some(origin), Some(premises)) = (&stored.origin, scenario.premises(stored.plan.seed))
         && !origin.hosts.is_empty()
@@ -26,6 +27,7 @@ pub(super) fn changed_inputs(scenario: &dyn Scenario, stored: &StoredRun) -> Vec
     {
         changed.push("the duration or another limit");
     }
+    changed.extend(missing_premises(scenario, stored).map(|_| "the test's premises"));
     changed
 }
 
@@ -35,8 +37,11 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
     let plan = &stored.plan;
     let premises = scenario.premises(plan.seed)?;
     let nodes = plan_of_seed(scenario, plan.seed)?.topology.nodes;
+    let mut hosts = stored.origin.iter().flat_map(|it| &it.hosts);
     let missing = if nodes != plan.topology.nodes {
         "another number of nodes"
+    } else if hosts.any(|it| !premises.hosts.contains(&it.as_str())) {
+        "other hosts"
     } else if !premises.hold_in(plan) {
         "other scheduled faults"
     } else {

@@ -12,7 +12,7 @@ use steadfast::__private::collections::SortedSet;
 
 use self::changes::{changed_inputs, missing_premises};
 use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood, plan_of_seed};
-use super::capsule::{FailureRate, StoredRun, preconditions};
+use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;
 use super::work::Budget;
 use crate::plan::Plan;
@@ -20,7 +20,6 @@ use crate::record::{Outcome, PlannedRun, RunReport, StallBound};
 use crate::report::headline;
 use crate::run::isolation::IsolationError;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_reaching};
-use crate::trace::without_locations;
 
 /// The number of random neighbours if the capsule has no [`FailureRate`].
 const SAMPLES_DEFAULT: u32 = 20;
@@ -69,8 +68,7 @@ pub fn replay_stored(
     let watchdog = watchdog.with_model(stored.model());
     let mut plan = stored.plan.clone();
     let (mut first, mut held) = run_reaching(scenario, &plan, watchdog)?;
-    // Shrinking may have cut the duration to what the failure needed.
-    if first.run.report.outcome.is_stalled_on(StallBound::Safety) && extend(scenario, &mut plan) {
+    if extend(scenario, &mut plan, &first.run.report.outcome) {
         (first, held) = run_reaching(scenario, &plan, watchdog)?;
     }
     let failed = |planned: PlannedRun, variant: Option<String>| {
@@ -112,7 +110,7 @@ pub fn replay_stored(
         scenario,
         stored,
         near: Neighbourhood::new(scenario, &plan, anchors, watchdog),
-        failure: without_locations(&capsule.outcome),
+        key: &capsule.outcome,
         missing: origin.map(|it| it.depends_on.clone()).unwrap_or_default(),
         reports,
         samples: 0,
@@ -125,12 +123,22 @@ pub fn replay_stored(
     }
 }
 
-/// Gives a plan the scenario's full duration, and returns `true` if that is longer.
-fn extend(scenario: &dyn Scenario, plan: &mut Plan) -> bool {
-    let full = plan_of_seed(scenario, plan.seed).map(|it| it.limits.safety);
-    let longer = full.filter(|full| *full > plan.limits.safety);
-    plan.limits.safety = longer.unwrap_or(plan.limits.safety);
-    longer.is_some()
+/// Raises the limits of a stalled plan to the scenario's, and returns `true` if any was lower.
+/// Shrinking may have cut the duration, or the fix may have raised a limit.
+fn extend(scenario: &dyn Scenario, plan: &mut Plan, outcome: &Outcome) -> bool {
+    let before = plan.limits.clone();
+    if matches!(outcome, Outcome::Stalled { .. })
+        && let Some(now) = plan_of_seed(scenario, plan.seed)
+    {
+        let limits = &mut plan.limits;
+        if outcome.is_stalled_on(StallBound::Safety) {
+            limits.safety = limits.safety.max(now.limits.safety);
+        }
+        limits.liveness = limits.liveness.max(now.limits.liveness);
+        limits.stop = limits.stop.max(now.limits.stop);
+        limits.records_max = limits.records_max.max(now.limits.records_max);
+    }
+    plan.limits != before
 }
 
 /// The search for a kept failure whose own plan passes.
@@ -138,8 +146,8 @@ struct Search<'a> {
     scenario: &'a dyn Scenario,
     stored: &'a StoredRun,
     near: Neighbourhood<'a>,
-    /// The recorded [`Outcome::key`], without its location.
-    failure: String,
+    /// The recorded [`Outcome::key`].
+    key: &'a str,
     /// The preconditions of the failure that no run has met.
     missing: SortedSet<String>,
     reports: Vec<RunReport>,
@@ -154,16 +162,13 @@ impl Search<'_> {
     }
 
     fn find_failure(&mut self) -> Result<Option<(PlannedRun, String)>, IsolationError> {
-        let original = match self.stored.original() {
-            Some(plan) => Some((plan.clone(), "its original plan".to_owned())),
-            None => plan_of_seed(self.scenario, self.stored.plan.seed)
-                .map(|plan| (plan, "the plan of its seed".to_owned())),
-        };
-        let original = original.filter(|(plan, _)| *plan != self.stored.plan);
-        for (plan, name) in original
-            .into_iter()
-            .chain(DELAYS.map(|it| self.near.delayed(it)))
-        {
+        let original = self.stored.original().unwrap_or(&self.stored.plan);
+        let current = plan_of_seed(self.scenario, original.seed).filter(|it| it != original);
+        let mut plans = vec![(original.clone(), "its original plan".to_owned())];
+        plans.extend(current.map(|plan| (plan, "the plan of its seed".to_owned())));
+        plans.retain(|(plan, _)| *plan != self.stored.plan);
+        plans.extend(DELAYS.map(|it| self.near.delayed(it)));
+        for (plan, name) in plans {
             if let Some(failed) = self.fails(plan)? {
                 return Ok(Some((failed, name)));
             }
@@ -174,7 +179,11 @@ impl Search<'_> {
             }
         }
         let before = self.reports.len();
-        for number in 0..self.rate().map_or(SAMPLES_DEFAULT, FailureRate::samples) {
+        for number in 0..self
+            .rate()
+            .filter(|it| it.runs > 0)
+            .map_or(SAMPLES_DEFAULT, FailureRate::samples)
+        {
             if self.near.work.exceeds(BUDGET) {
                 break;
             }
@@ -189,9 +198,7 @@ impl Search<'_> {
 
     fn fails(&mut self, mut plan: Plan) -> Result<Option<PlannedRun>, IsolationError> {
         let mut planned = self.near.run(&plan, Keep::Report)?;
-        if planned.run.report.outcome.is_stalled_on(StallBound::Safety)
-            && extend(self.scenario, &mut plan)
-        {
+        if extend(self.scenario, &mut plan, &planned.run.report.outcome) {
             planned = self.near.run(&plan, Keep::Report)?;
         }
         if planned.run.report.outcome != Outcome::Passed {
@@ -210,11 +217,25 @@ impl Search<'_> {
         let Some(failed) = self.fails(plan)? else {
             return Ok(None);
         };
-        if without_locations(&failed.run.report.outcome.key()) == self.failure {
+        let outcome = &failed.run.report.outcome;
+        let is_alike = match self
+            .stored
+            .origin
+            .as_ref()
+            .and_then(|it| it.failure.as_ref())
+        {
+            Some(recorded) => signature(outcome) == *recorded,
+            None => outcome.key() == self.key,
+        };
+        if is_alike && self.near.is_in_window(&failed.plan, self.stored.original()) {
             return Ok(Some((failed, name)));
         }
-        self.other_failure
-            .get_or_insert_with(|| format!("{name} has another failure: {}", headline(&failed)));
+        self.other_failure.get_or_insert_with(|| {
+            format!(
+                "{name} fails in another way, or with a fault at an unusual time: {}",
+                headline(&failed)
+            )
+        });
         Ok(None)
     }
 
@@ -238,21 +259,15 @@ impl Search<'_> {
             .stored
             .origin
             .as_ref()
-            .is_some_and(|it| it.nearby.is_some() || !it.depends_on.is_empty());
+            .is_some_and(|it| it.failure.is_some() || !it.depends_on.is_empty());
         if !has_preconditions && episodes.clone().all(|it| !it.effective) {
             self.missing
                 .extend(episodes.map(|it| format!("an effective {}", it.fault)));
         }
         let mut doubts = Vec::from_iter(self.other_failure.take());
+        doubts.extend(missing_premises(self.scenario, self.stored));
         doubts.extend((!self.missing.is_empty()).then(|| missing_events(&self.missing)));
-        if let Some(FailureRate { failed, runs }) =
-            self.rate().filter(|it| !it.is_refuted_by(self.samples))
-        {
-            doubts.push(format!(
-                "its bug may remain: only {failed} of {runs} nearby runs failed when it was recorded. \
-                 Make the bug more likely or run more seeds, and then delete `origin.nearby` from the capsule"
-            ));
-        }
+        doubts.extend(self.rate().and_then(|it| weak_evidence(it, self.samples)));
         let changed = match changed_inputs(self.scenario, self.stored)[..] {
             [] => "no recorded input has changed".to_owned(),
             ref inputs => format!("changed since its recording: {}", inputs.join(", ")),
@@ -271,6 +286,23 @@ impl Search<'_> {
             reports: self.reports,
         }
     }
+}
+
+/// Returns a warning if so many `passed` neighbours would be no surprise with the bug.
+fn weak_evidence(rate: FailureRate, passed: u32) -> Option<String> {
+    let FailureRate { failed, runs } = rate;
+    let reason = if rate.is_refuted_by(passed) {
+        return None;
+    } else if runs == 0 {
+        "it was recorded without shrinking, which measures how rare it is".to_owned()
+    } else {
+        format!(
+            "{failed} of {runs} nearby runs failed when it was recorded, so {passed} passes prove little"
+        )
+    };
+    Some(format!(
+        "its bug may remain: {reason}. Check the fix with more seeds, and then delete `origin.nearby` from the capsule"
+    ))
 }
 
 fn missing_events(missing: &SortedSet<String>) -> String {

@@ -6,16 +6,19 @@ use std::time::Duration;
 use crate::fault::Start;
 use crate::plan::{Key, Plan, Premises};
 use crate::record::PlannedRun;
-use crate::run::isolation::IsolationError;
+use crate::run::isolation::{IsolationError, Stopwatch, notify};
 use crate::run::{Keep, Quiet, Scenario, Source, Watchdog, catch, run_isolated};
 use crate::search::capsule::Anchor;
-use crate::search::work::Work;
+use crate::search::work::{PROGRESS_INTERVAL, Work};
 
 /// The delays of the faults in nearby schedules, in milliseconds.
 pub(super) const DELAYS: [u64; 5] = [1, 3, 10, 30, 100];
 
 /// The occurrences of an anchor's event to try, relative to the recorded one.
 const SKIPS: [isize; 3] = [0, 1, -1];
+
+/// The number of seeds that show when a scenario starts its faults.
+const COMPARED_SEEDS: u64 = 64;
 
 /// A start that no run reaches.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -30,6 +33,7 @@ pub(super) struct Neighbourhood<'a> {
     anchors: &'a [Anchor],
     premises: Option<Premises>,
     pub(super) work: Work,
+    since_progress: Stopwatch,
 }
 
 impl<'a> Neighbourhood<'a> {
@@ -48,12 +52,21 @@ impl<'a> Neighbourhood<'a> {
             anchors,
             premises,
             work,
+            since_progress: Stopwatch::start(),
         }
     }
 
     pub(super) fn run(&mut self, plan: &Plan, keep: Keep) -> Result<PlannedRun, IsolationError> {
         let planned = run_isolated(self.scenario, Source::Plan(plan), keep, self.watchdog)?;
         self.work.add(&planned.run.report);
+        if self.since_progress.elapsed() >= PROGRESS_INTERVAL {
+            self.since_progress = Stopwatch::start();
+            let Plan { scenario, seed, .. } = self.plan;
+            notify(&format!(
+                "{scenario} seed {seed}: still trying nearby runs, at run {}",
+                self.work.runs
+            ));
+        }
         Ok(planned)
     }
 
@@ -123,6 +136,26 @@ impl<'a> Neighbourhood<'a> {
         )
     }
 
+    /// Returns `true` if the faults of a neighbour start when the scenario's own do. A test may rely on
+    /// calm at other times.
+    pub(super) fn is_in_window(&self, plan: &Plan, original: Option<&Plan>) -> bool {
+        let generated = Vec::from_iter(
+            (0..COMPARED_SEEDS).filter_map(|seed| plan_of_seed(self.scenario, seed)),
+        );
+        let known = Vec::from_iter(
+            generated
+                .iter()
+                .chain([self.plan])
+                .chain(original)
+                .flat_map(starts),
+        );
+        let slack = Duration::from_millis(DELAYS[DELAYS.len() - 1]);
+        starts(plan).all(|(kind, at)| {
+            let mut times = known.iter().filter(|it| it.0 == kind).map(|it| it.1);
+            times.clone().any(|it| it <= at) && times.any(|it| at <= it.saturating_add(slack))
+        })
+    }
+
     /// Runs `plan` without the fault of the `anchors`, to find the times of their events.
     fn following(&mut self, plan: &Plan, anchors: &[Anchor], skips: &[isize]) -> Vec<Neighbour> {
         let from = anchors[0].fault_at;
@@ -161,6 +194,14 @@ impl<'a> Neighbourhood<'a> {
         }
         plan
     }
+}
+
+/// Returns the kinds and times of the timed faults.
+fn starts(plan: &Plan) -> impl Iterator<Item = (&'static str, Duration)> {
+    plan.episodes.iter().filter_map(|it| match it.start {
+        Start::At(at) => Some((it.fault.word(), at)),
+        Start::On { .. } => None,
+    })
 }
 
 /// Returns the plan that the scenario now generates for a seed, unless that panics.

@@ -12,7 +12,7 @@ use super::same_failure::Failure;
 use crate::plan::{Plan, Premises};
 use crate::run::Scenario;
 use crate::run::isolation::{IsolationError, Separation, Stopwatch, notify};
-use crate::search::work::{Budget, Work};
+use crate::search::work::{Budget, PROGRESS_INTERVAL, Work};
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
 
 /// The number of explanation lines for the final failure.
@@ -32,9 +32,6 @@ const BUDGET: Budget = Budget {
 
 /// The default time limit for a hang, each of whose runs lasts until its timeout.
 const HANG_TIME: Duration = Duration::from_secs(5);
-
-/// The minimum time between two progress lines.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs plans of a scenario and checks them for one specific failure.
 pub(super) struct Runner<'a> {

@@ -1,6 +1,7 @@
 //! Determines whether two runs failed in the same way.
 
 use crate::record::{Origin, Outcome, StallBound, Violation};
+use crate::search::capsule::wording;
 use crate::sweep::PlannedRun;
 
 /// The failure that a smaller plan must reproduce.
@@ -16,8 +17,8 @@ pub(super) struct Failure {
 enum Cause {
     /// The key names an invariant or a source location, and so suffices.
     InKey,
-    /// An error or a panic of which only the message is known.
-    Message(Wording),
+    /// An error or a panic of which only the [`wording`] is known.
+    Message(String),
     /// A finding at this site.
     Finding(Option<String>),
     Stall(Option<StallBound>),
@@ -32,7 +33,7 @@ impl Failure {
             Outcome::Passed => return None,
             Outcome::Violated(violation) => Cause::of_violation(violation),
             Outcome::Stalled { .. } => Cause::Stall(outcome.stall_bound()),
-            Outcome::Panicked { text, place: None } => Cause::Message(Wording::new(text)),
+            Outcome::Panicked { text, place: None } => Cause::Message(wording(text)),
             Outcome::Panicked { place: Some(_), .. } => Cause::InKey,
             Outcome::Diverged { .. } => Cause::Divergence,
         };
@@ -56,29 +57,11 @@ impl Cause {
         match violation.origin() {
             // All errors of one function of a scenario have the same key, and are plain strings.
             Some(Origin::Workload | Origin::Liveness | Origin::Boot | Origin::Host) => {
-                Self::Message(Wording::new(&violation.detail))
+                Self::Message(wording(&violation.detail))
             }
             Some(Origin::Program) => Self::Finding(violation.finding_site().map(str::to_owned)),
             None => Self::InKey,
         }
-    }
-}
-
-/// The words in the first line of a message. Numbers and repetitions are omitted, because the values
-/// in a message and the lengths of its lists change with the plan.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Wording(Vec<String>);
-
-impl Wording {
-    fn new(message: &str) -> Self {
-        let line = message.lines().next().unwrap_or_default();
-        let words = line.split(|char: char| !char.is_alphabetic());
-        let mut words: Vec<String> = words
-            .filter(|word| !word.is_empty())
-            .map(str::to_owned)
-            .collect();
-        words.dedup();
-        Self(words)
     }
 }
 

@@ -156,7 +156,7 @@ fn kept_fault_follows_its_event() {
         .run_programs();
     };
     let capsule = capsule_of(&failure(|| booking(crashing(&[301, 900]), 300)));
-    for warm_up in [120, 777] {
+    for warm_up in [520, 777] {
         let text = failure(|| booking(crashing(&[]).replay(&capsule), warm_up));
         assert!(
             text.contains("a fault moved to") && text.contains("debited`"),
@@ -164,6 +164,8 @@ fn kept_fault_follows_its_event() {
         );
         assert!(!text.contains("shrunk"), "{text}");
     }
+    // The test never crashes a node this late, so that failure is only a warning.
+    booking(crashing(&[]).replay(&capsule), 4_000);
 }
 
 #[test]
@@ -203,7 +205,7 @@ fn kept_race_is_found_with_other_decisions_or_is_reported_as_too_rare() {
     let fixed = racy(1, 1).into_program_scenario();
     assert_eq!(warnings(&*fixed, &frequent), "");
     let rare = capsule_of(&failure(|| racy(1_000, 0).run_programs()));
-    assert!(warnings(&*fixed, &rare).contains("only 0 of 100 nearby runs"));
+    assert!(warnings(&*fixed, &rare).contains(": 0 of 100 nearby runs"));
 }
 
 #[test]
@@ -223,4 +225,29 @@ fn stored_run_must_reach_its_assertions() {
         );
         assert_eq!(is_unreached, assertion != "held");
     }
+}
+
+#[test]
+fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
+    let scheduled = |at| {
+        test("kept")
+            .nodes(1)
+            .crash("n1", millis(at)..millis(at + 5))
+    };
+    let capsule = capsule_of(&failure(|| {
+        scheduled(10)
+            .shrink(Duration::ZERO)
+            .run(|world| loses_its_value(world, millis(5)));
+    }));
+    let text = failure(|| {
+        scheduled(3_010)
+            .replay(&capsule)
+            .run(|world| loses_its_value(world, millis(3_000)));
+    });
+    assert!(text.contains("but the plan of its seed fails"), "{text}");
+    let text = warnings(&*scheduled(3_010).into_program_scenario(), &capsule);
+    assert!(
+        text.contains("other scheduled faults") && text.contains("without shrinking"),
+        "{text}"
+    );
 }

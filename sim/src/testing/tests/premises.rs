@@ -40,6 +40,13 @@ fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
     for test in [
         test("scheduled").crash("n2", SECOND..SECOND * 2),
         test("jittered").faults(move |seed| vec![crash(seed)]),
+        test("either").faults(move |seed| {
+            vec![Episode {
+                fault: if seed % 2 == 0 { CRASH } else { Fault::Pause },
+                ..crash(0)
+            }]
+        }),
+        test("several").faults(move |seed| (seed..=seed + seed % 3).map(crash).collect()),
         test("planned").plan(move |plan| plan.episodes.push(crash(0))),
     ] {
         let plan = shrunk(test);
