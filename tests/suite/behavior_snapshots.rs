@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
-use steadfast::coordination::Semaphore;
+use steadfast::cluster::{Child, ChildType};
+use steadfast::coordination::{Barrier, Semaphore};
 use steadfast::registry::{Metadata, Registration};
 use steadfast::{Context, SystemBuilder};
 use steadfast_sim::trace::StableTrace;
@@ -140,7 +141,7 @@ fn seeds_and_idle_workers_leave_the_snapshot_unchanged() {
       till: registered with {host: "r5.large, n7"}
       till: registered with {host: "r5.large, n7"}
       till: registered with {host: "r5.large, n7"}
-    actor "Stock/tea"
+    actor "stock/tea"
       starts without a stored state, as {"orders": 0, "sold": 0}
       handles 2
       replies 2
@@ -208,4 +209,167 @@ fn overlaps_crashes_and_restarts_are_shown() {
       exited: error: token 7 has expired
       restarted
     "#);
+}
+
+#[track_caller]
+fn assert_shows(test: Test, lines: &str) {
+    let text = test.snapshot().render();
+    assert!(text.contains(lines), "{text}");
+}
+
+#[test]
+fn cluster_actor_name_selects_messages_and_process() {
+    let text = cluster(1, shop).snapshot().subject("stock").render();
+    assert!(text.contains("handles 2"), "{text}");
+    assert!(text.contains("process \"stock/tea\""), "{text}");
+}
+
+#[test]
+fn deleted_state_is_not_shown_as_saved() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Cart(u64);
+    impl Actor for Cart {
+        type Message = u64;
+        type Reply = ();
+
+        async fn handle(&mut self, items: u64, context: &mut ActorContext<Self>) -> ActorResult {
+            self.0 = items;
+            if items == 0 {
+                context.delete();
+            } else {
+                context.checkpoint();
+            }
+            Ok(())
+        }
+    }
+    impl ClusterActor for Cart {
+        const NAME: &str = "cart";
+    }
+    async fn buy(context: Context) -> ActorResult {
+        let cart = context.system()?.actor::<Cart>("ada")?;
+        cart.call(4).await?;
+        cart.call(0).await?;
+        pending().await
+    }
+    let test = cluster(1, |system| system.actors::<Cart>().worker("buy", buy));
+    let text = test.snapshot().render();
+    assert!(text.contains("has deleted its state"), "{text}");
+    assert!(!text.contains("last saved state"), "{text}");
+}
+
+#[test]
+fn stops_of_a_worker_and_of_the_system_are_shown() {
+    async fn admin(context: Context) -> ActorResult {
+        context.sleep(SECOND).await;
+        let system = context.system()?;
+        system.supervisor()?.terminate_child("till").await?;
+        system.stop().await;
+        pending().await
+    }
+    let test = || cluster(1, |system| shop(system).worker("admin", admin));
+    assert_shows(test(), "process \"till\"\n  stopped\n");
+    assert_shows(test(), "process \"app\"\n  exited\n");
+}
+
+#[test]
+fn normal_exit_of_a_cluster_child_is_shown() {
+    async fn submit(context: Context) -> ActorResult {
+        let system = context.system()?;
+        system
+            .cluster()?
+            .start_child("jobs", "a", SECOND, ())
+            .await?;
+        pending().await
+    }
+    let test = cluster(1, |system| {
+        let job = |_: Context, _: Child| async { ActorResult::Ok(()) };
+        system
+            .child_type(ChildType::new("jobs", job))
+            .worker("submit", submit)
+    });
+    assert_shows(test, "process \"jobs/a\"\n  started\n  exited\n");
+}
+
+#[test]
+fn idle_actor_adds_nothing_to_a_graceful_restart() {
+    async fn setup(context: Context) -> ActorResult {
+        context.system()?.spawn(Stock::default).await?;
+        print(context, Duration::ZERO).await
+    }
+    let test = cluster(1, |system| system.store().worker("setup", setup));
+    let text = test.restart("n1", SECOND..SECOND * 2).snapshot().render();
+    assert!(!text.contains("process"), "{text}");
+}
+
+#[test]
+fn static_worker_keeps_the_number_in_its_name() {
+    let test = cluster(1, |system| {
+        system.worker("shard#1", async |context: Context| {
+            context.sleep(SECOND * 2).await;
+        })
+    });
+    assert_shows(test, "process \"shard#1\"");
+}
+
+#[test]
+fn process_id_in_an_error_is_replaced_with_its_name() {
+    async fn serve(context: Context, delay: Duration) -> ActorResult {
+        context.sleep(delay).await;
+        context.register("api", "live").await?;
+        pending().await
+    }
+    let test = cluster(1, |system| {
+        system
+            .names("api")
+            .worker("blue", |context| serve(context, SECOND))
+            .worker("green", |context| serve(context, SECOND * 2))
+    });
+    assert_shows(test, "api:live is held by <blue>\n");
+}
+
+#[test]
+fn open_barrier_and_crashed_holder_are_shown() {
+    async fn load(context: Context) -> ActorResult {
+        let session = context.system()?.session().await?;
+        let barrier = Barrier::new(&session, "loaded");
+        barrier.wait(SECOND).await?;
+        let _held = barrier.hold().await?;
+        pending().await
+    }
+    let test = || cluster(1, |system| system.store().worker("load", load));
+    assert_shows(test(), ": passed while not held\n");
+    assert_shows(
+        test().crash("n1", SECOND..SECOND * 2),
+        ": held, node crashed\n",
+    );
+}
+
+#[test]
+fn timeout_and_crash_end_the_entry_of_a_waiter() {
+    async fn wait(context: Context) -> ActorResult {
+        let system = context.system()?;
+        let _held = system.lock("door", SECOND).await?;
+        assert!(system.lock("door", SECOND / 2).await.is_err());
+        let _second = system.lock("door", SECOND * 60).await?;
+        pending().await
+    }
+    let test = || cluster(1, |system| system.store().worker("wait", wait));
+    assert_shows(test(), ": requested, refused, withdrawn\n");
+    assert_shows(
+        test().crash("n1", SECOND..SECOND * 2),
+        ": requested, node crashed\n",
+    );
+}
+
+#[test]
+fn concurrent_requests_of_a_session_have_separate_entries() {
+    async fn upload(context: Context) -> ActorResult {
+        let session = context.system()?.session().await?;
+        let slots = Semaphore::new(&session, "slots", 9);
+        let acquire = |permits| slots.acquire(permits, SECOND * 2);
+        let _held = futures_util::future::try_join(acquire(1), acquire(2)).await?;
+        pending().await
+    }
+    let test = cluster(3, |system| system.store().worker("upload", upload));
+    assert_shows(test, ": requested 1 of 9 permits, acquired\n");
 }

@@ -56,7 +56,7 @@ impl From<Test> for Snapshot {
 
 impl Snapshot {
     /// Keeps only the sections with this name, such as a lock, a registered name, an actor or a
-    /// worker. Whole segments also match: `Account` selects `Account/ada`. Repeat it to add more.
+    /// worker. Whole segments also match: `account` selects `account/ada`. Repeat it to add more.
     pub fn subject(mut self, name: impl Into<String>) -> Self {
         self.selection.subjects.push(name.into());
         self

@@ -132,6 +132,7 @@ pub(crate) struct ActorStep {
 pub(crate) enum ActorAction {
     /// The actor has saved this state.
     Saved(String),
+    Deleted,
     RequestFailed,
     Other(String),
 }

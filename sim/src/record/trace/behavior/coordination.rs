@@ -1,6 +1,6 @@
 //! Translates coordination events. Sessions, reads and the cleanup of queues are omitted.
 
-use steadfast::coordination::{FencingToken, LockKind};
+use steadfast::coordination::FencingToken;
 use steadfast::event::{BarrierEvent, ConsensusEvent, CounterEvent, ElectionEvent, LockEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
@@ -12,6 +12,8 @@ use super::outline::{EntryKey, Kind, Outline, Owner};
 enum Effect {
     Continues,
     Acquires,
+    Withdraws,
+    Refuses,
     Ends,
 }
 
@@ -26,21 +28,31 @@ pub(super) struct Call<'a> {
 impl Call<'_> {
     #[rustfmt::skip]
     pub(super) fn lock(self, event: &LockEvent) {
-        use Effect::{Acquires, Continues, Ends};
+        use Effect::{Acquires, Continues, Ends, Refuses, Withdraws};
         use LockEvent as E;
-        let requested;
+        if let E::Queued { lock, session, kind, .. } | E::Refused { lock, session, kind, .. }
+            | E::Withdrawn { lock, session, kind, token: None } = event
+        {
+            self.outline.section(Kind::Lock, lock).open_unqueued(*session, *kind);
+        } else if let E::Granted { lock, session, kind, token, .. }
+            | E::Withdrawn { lock, session, kind, token: Some(token) } = event
+        {
+            let section = self.outline.section(Kind::Lock, lock);
+            if !section.open.contains_key(&EntryKey::Request(*session, Some(token.0))) {
+                section.open_unqueued(*session, *kind);
+            }
+        }
         let (lock, session, token, step, effect) = match event {
-            E::Requested { lock, session, kind: LockKind::Mutex } =>
-                (lock, session, None, "requested", Continues),
             E::Requested { lock, session, kind } => {
-                requested = format!("requested {kind}");
-                (lock, session, None, requested.as_str(), Continues)
+                let section = self.outline.section(Kind::Lock, lock);
+                return section.add_unqueued(*session, *kind, self.owner);
             }
             E::Queued { lock, session, token, .. } => (lock, session, Some(*token), "", Continues),
             E::Granted { lock, session, token, .. } =>
                 (lock, session, Some(*token), "acquired", Acquires),
-            E::Refused { lock, session, .. } => (lock, session, None, "refused", Ends),
-            E::Withdrawn { lock, session, token, .. } => (lock, session, *token, "withdrawn", Ends),
+            E::Refused { lock, session, .. } => (lock, session, None, "refused", Refuses),
+            E::Withdrawn { lock, session, token, .. } =>
+                (lock, session, *token, "withdrawn", Withdraws),
             E::Downgraded { lock, session, token, .. } =>
                 (lock, session, Some(*token), "downgraded", Continues),
             E::RevocationRequested { lock, session, token, .. } =>
@@ -56,7 +68,7 @@ impl Call<'_> {
 
     #[rustfmt::skip]
     pub(super) fn election(self, event: &ElectionEvent) {
-        use Effect::{Acquires, Continues, Ends};
+        use Effect::{Acquires, Continues, Ends, Refuses, Withdraws};
         use ElectionEvent as E;
         let (election, session, term, step, effect) = match event {
             E::Campaigned { election, session, term, .. } =>
@@ -67,9 +79,9 @@ impl Call<'_> {
                 (election, session, Some(*term), "resumed", Acquires),
             E::Proclaimed { election, session, term } =>
                 (election, session, Some(*term), "proclaimed", Continues),
-            E::Refused { election, session, .. } => (election, session, None, "refused", Ends),
+            E::Refused { election, session, .. } => (election, session, None, "refused", Refuses),
             E::Withdrawn { election, session, term } =>
-                (election, session, *term, "withdrawn", Ends),
+                (election, session, *term, "withdrawn", Withdraws),
             E::Resigned { election, session, term, .. } =>
                 (election, session, Some(*term), "resigned", Ends),
             E::Lost { election, session, term, .. } =>
@@ -83,21 +95,25 @@ impl Call<'_> {
     #[rustfmt::skip]
     pub(super) fn barrier(self, event: &BarrierEvent) {
         use BarrierEvent as E;
-        use Effect::{Continues, Ends};
+        use Effect::{Continues, Ends, Refuses, Withdraws};
         let (barrier, session, generation, step, effect) = match event {
             E::Held { barrier, session, generation } =>
                 (barrier, session, Some(*generation), "held", Continues),
             E::Arrived { barrier, session, generation, .. } =>
                 (barrier, session, Some(*generation), "arrived", Continues),
+            E::Passed { barrier, generation, .. } if *generation == Revision::NONE =>
+                return self.operation(Kind::Barrier, barrier, None, "passed while not held".into()),
             E::Passed { barrier, session, generation } =>
                 (barrier, session, Some(*generation), "passed", Continues),
             E::Left { barrier, session, generation } =>
                 (barrier, session, Some(*generation), "left", Ends),
             E::Withdrawn { barrier, session, generation } =>
-                (barrier, session, *generation, "withdrawn", Ends),
-            E::Refused { barrier, session, .. } => (barrier, session, None, "refused", Ends),
-            E::Lifted { barrier, generation } =>
-                return self.operation(Kind::Barrier, barrier, Some(*generation), "lifted".into()),
+                (barrier, session, *generation, "withdrawn", Withdraws),
+            E::Refused { barrier, session, .. } => (barrier, session, None, "refused", Refuses),
+            E::Lifted { barrier, generation } => {
+                self.outline.section(Kind::Barrier, barrier).lift(*generation);
+                return self.operation(Kind::Barrier, barrier, Some(*generation), "lifted".into());
+            }
             E::Reset { barrier, generation } =>
                 return self.operation(Kind::Barrier, barrier, Some(*generation), "reset".into()),
         };
@@ -150,6 +166,13 @@ impl Call<'_> {
     ) {
         let section = self.outline.section(kind, name);
         let key = EntryKey::Request(session, order);
+        // A queued request that fails is refused without its token, and then withdrawn with it.
+        let was_refused = section.refused.take() == Some(session);
+        let refusal = if was_refused && matches!(effect, Effect::Withdraws) {
+            section.take_refusal()
+        } else {
+            Vec::new()
+        };
         // A request has no token until it is queued.
         if !section.open.contains_key(&key)
             && let Some(position) = section.open.remove(&EntryKey::Request(session, None))
@@ -158,18 +181,22 @@ impl Call<'_> {
         }
         let entry = section.entry(key.clone(), self.owner);
         entry.order = order.map(|revision| revision.0);
+        entry.steps.extend(refusal);
         if !step.is_empty() {
             entry.steps.push(step.to_owned());
         }
         match effect {
-            Effect::Continues => {}
+            // The wait for a simple barrier has no later event that would end it.
+            Effect::Continues if step == "passed" => {}
+            Effect::Continues => entry.active_on = entry.active_on.or(self.node),
             Effect::Acquires => {
                 entry.held_on = self.node;
                 section.count_holders();
             }
-            Effect::Ends => {
-                entry.held_on = None;
+            Effect::Withdraws | Effect::Refuses | Effect::Ends => {
+                (entry.held_on, entry.active_on) = (None, None);
                 section.open.remove(&key);
+                section.refused = matches!(effect, Effect::Refuses).then_some(session);
             }
         }
     }

@@ -47,7 +47,7 @@ impl Selection {
         records: &[Record],
         annotations: &[Annotation],
     ) -> Result<String, SelectionError> {
-        let mut reader = Reader::default();
+        let mut reader = Reader::new(annotations);
         let mut unused_targets: Vec<&String> = self.log_targets.iter().collect();
         let mut annotations = annotations.iter().peekable();
         for record in records {

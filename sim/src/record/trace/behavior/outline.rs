@@ -2,6 +2,7 @@
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
+use steadfast::coordination::LockKind;
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
@@ -79,6 +80,8 @@ pub(super) struct Entry {
     pub(super) steps: Vec<String>,
     /// The node on which the owner currently holds the object.
     pub(super) held_on: Option<NodeId>,
+    /// The node of a request that has not ended.
+    pub(super) active_on: Option<NodeId>,
 }
 
 #[derive(Default)]
@@ -88,8 +91,12 @@ pub(super) struct Section {
     epoch: u64,
     /// The positions of the entries that later events can continue.
     pub(super) open: SortedMap<EntryKey, usize>,
+    /// The positions of the lock requests without a token. A session can have several.
+    unqueued: Vec<(LeaseId, LockKind, usize)>,
     /// The largest number of simultaneous holders, which the separate entries would hide.
     holders_max: usize,
+    /// The session whose refusal is the latest step.
+    pub(super) refused: Option<LeaseId>,
     /// An actor's latest checkpoint. The number of earlier ones depends on batching.
     pub(super) saved: Option<String>,
 }
@@ -103,6 +110,7 @@ impl Section {
             order,
             steps,
             held_on: None,
+            active_on: None,
         });
     }
 
@@ -113,6 +121,41 @@ impl Section {
             self.add(owner, None, Vec::new());
         }
         &mut self.entries[position]
+    }
+
+    /// Removes the last entry if it consists of a refusal, and returns its steps.
+    pub(super) fn take_refusal(&mut self) -> Vec<String> {
+        let entry = self.entries.pop_if(|entry| entry.steps == ["refused"]);
+        entry.map(|entry| entry.steps).unwrap_or_default()
+    }
+
+    /// Adds a lock request that has no token yet.
+    pub(super) fn add_unqueued(&mut self, session: LeaseId, kind: LockKind, owner: Owner) {
+        let step = if kind == LockKind::Mutex {
+            "requested".to_owned()
+        } else {
+            format!("requested {kind}")
+        };
+        self.unqueued.push((session, kind, self.entries.len()));
+        self.add(owner, None, vec![step]);
+    }
+
+    /// Opens the oldest such request for the session's next event.
+    pub(super) fn open_unqueued(&mut self, session: LeaseId, kind: LockKind) {
+        let mut requests = self.unqueued.iter();
+        if let Some(index) = requests.position(|it| (it.0, it.1) == (session, kind)) {
+            let (.., position) = self.unqueued.remove(index);
+            self.open.insert(EntryKey::Request(session, None), position);
+        }
+    }
+
+    /// Ends the hold of a barrier, whose event has no session.
+    pub(super) fn lift(&mut self, generation: Revision) {
+        for entry in &mut self.entries {
+            if entry.order == Some(generation.0) {
+                entry.active_on = None;
+            }
+        }
     }
 
     pub(super) fn count_holders(&mut self) {
@@ -184,16 +227,18 @@ impl Outline {
     pub(super) fn next_epoch(&mut self) {
         for section in self.sections.values_mut() {
             section.epoch += 1;
+            section.unqueued.clear();
             section
                 .open
                 .retain(|key, _| !matches!(key, EntryKey::Request(..)));
         }
     }
 
-    /// Ends the holds of a node that has crashed, and therefore emits no event for them.
+    /// Ends the requests of a node that has crashed, and therefore emits no event for them.
     pub(super) fn crash(&mut self, node: NodeId) {
         for entry in self.sections.values_mut().flat_map(|it| &mut it.entries) {
-            if entry.held_on.take_if(|holder| *holder == node).is_some() {
+            if entry.held_on.or(entry.active_on) == Some(node) {
+                (entry.held_on, entry.active_on) = (None, None);
                 entry.steps.push("node crashed".to_owned());
             }
         }

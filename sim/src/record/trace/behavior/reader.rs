@@ -11,30 +11,20 @@ use steadfast::runtime::NodeId;
 
 use super::coordination::Call;
 use super::outline::{EntryKey, Kind, Outline, Owner};
-use crate::trace::annotation::{ActorAction, ActorStep, Log, Source};
+use crate::trace::annotation::{ActorAction, ActorStep, Annotation, Log, ProgramEvent, Source};
 use crate::trace::conventions::{CLUSTER_CHILDREN, user_path};
 use crate::trace::subject::{subject, without_counters};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Returns the user's name for the process at `path`, or `None` if it is the library's.
-fn user_process(path: &str, node: Option<NodeId>) -> Option<Owner> {
-    let name = user_path(path)?;
-    Some(if path.starts_with(CLUSTER_CHILDREN) {
-        Owner {
-            name: name.to_owned(),
-            node: None,
-        }
-    } else {
-        Owner {
-            name: without_counters(name),
-            node,
-        }
-    })
-}
+/// The path of a `System`'s top-level supervisor.
+const APPLICATION: &str = "app";
 
-/// Returns the owner of a call by `task`. The test's workload is not a task of any node.
-fn caller(task: Option<&Label>, node: Option<NodeId>) -> Owner {
-    user_process(task.map_or("test", Label::as_str), node).unwrap_or_default()
+/// Returns `NAME/key` if a cluster actor has performed the step. Unlike the name of its Rust type,
+/// `NAME` is unique, and is also the name of its `process` section.
+fn cluster_actor(step: &ActorStep) -> Option<&str> {
+    let name = step.task.as_ref()?.strip_prefix(CLUSTER_CHILDREN)?;
+    let has_key = step.actor.contains('/');
+    (has_key && step.action != ActorAction::RequestFailed).then_some(name)
 }
 
 #[derive(Default)]
@@ -44,9 +34,69 @@ pub(super) struct Reader {
     paths: SortedMap<ProcessId, Label>,
     /// The registries and scopes whose names can have several holders.
     groups: SortedSet<(Label, Label)>,
+    /// The sections of cluster actors by Rust type and key, which are all that a failed request has.
+    actors: SortedMap<String, String>,
+    /// The paths of the supervisors that add no counter to the names of their children.
+    static_supervisors: SortedSet<String>,
+    stopping_supervisors: SortedSet<ProcessId>,
+    stopping_nodes: SortedSet<NodeId>,
 }
 
 impl Reader {
+    pub(super) fn new(annotations: &[Annotation]) -> Self {
+        let mut reader = Self::default();
+        for annotation in annotations {
+            if let ProgramEvent::ActorStep(step) = &annotation.event
+                && let Some(name) = cluster_actor(step)
+            {
+                reader.actors.insert(step.actor.clone(), name.to_owned());
+            }
+        }
+        reader
+    }
+
+    /// Returns the user's name for the process at `path`, or `None` if it is the library's.
+    fn user_process(&self, path: &str, node: Option<NodeId>) -> Option<Owner> {
+        let name = user_path(path)?;
+        if path.starts_with(CLUSTER_CHILDREN) {
+            return Some(Owner {
+                name: name.to_owned(),
+                node: None,
+            });
+        }
+        let mut start = path.len() - name.len();
+        let segments = name.split('/').map(|segment| {
+            let parent = &path[..start.saturating_sub(1)];
+            start += segment.len() + 1;
+            if self.static_supervisors.contains(parent) {
+                segment.to_owned()
+            } else {
+                without_counters(segment)
+            }
+        });
+        let name = Vec::from_iter(segments).join("/");
+        Some(Owner { name, node })
+    }
+
+    /// Returns the owner of a call by `task`. The test's workload is not a task of any node.
+    fn caller(&self, task: Option<&Label>, node: Option<NodeId>) -> Owner {
+        self.user_process(task.map_or("test", Label::as_str), node)
+            .unwrap_or_default()
+    }
+
+    /// Replaces process IDs with names. The library's errors contain IDs, which any new worker shifts.
+    fn name_processes(&self, mut text: String) -> String {
+        for (process, path) in &self.paths {
+            if !text.contains("<n") {
+                break;
+            }
+            let owner = self.user_process(path, None);
+            let name = owner.as_ref().map_or("system", |owner| &owner.name);
+            text = text.replace(&process.to_string(), &format!("<{name}>"));
+        }
+        text
+    }
+
     /// Reads a record. `task` has emitted it, if it is a coordination event.
     pub(super) fn record(&mut self, record: &Record, task: Option<&Label>) {
         if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
@@ -71,6 +121,7 @@ impl Reader {
                     self.outline.next_epoch();
                 }
                 self.running.insert(node);
+                self.stopping_nodes.remove(&node);
             }
             NodeEvent::Crashed { .. } => {
                 self.running.remove(&node);
@@ -79,7 +130,10 @@ impl Reader {
             NodeEvent::Stopped { .. } => {
                 self.running.remove(&node);
             }
-            NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
+            NodeEvent::Stopping { .. } => {
+                self.stopping_nodes.insert(node);
+            }
+            NodeEvent::Paused | NodeEvent::Resumed => {}
         }
     }
 
@@ -89,10 +143,11 @@ impl Reader {
         node: Option<NodeId>,
         task: Option<&Label>,
     ) {
+        let owner = self.caller(task, node);
         let call = Call {
             outline: &mut self.outline,
             node,
-            owner: caller(task, node),
+            owner,
         };
         match event {
             CoordinationEvent::Lock(event) => call.lock(event),
@@ -131,7 +186,7 @@ impl Reader {
         };
         // The other nodes repeat each change, in the order of its arrival.
         let path = self.paths.get(process).filter(|_| record.node == Some(process.node));
-        let Some(owner) = path.and_then(|path| user_process(path, record.node)) else {
+        let Some(owner) = path.and_then(|path| self.user_process(path, record.node)) else {
             return;
         };
         let is_group = self.groups.contains(&(registry.clone(), key.scope.clone()));
@@ -160,9 +215,18 @@ impl Reader {
                 (process, "started".to_owned())
             }
             ProcessEvent::Exited { process, reason } if reason.is_abnormal() => {
-                (process, format!("exited: {reason}"))
+                (process, self.name_processes(format!("exited: {reason}")))
             }
-            ProcessEvent::Exited { .. } => return,
+            ProcessEvent::Exited { process, .. } => {
+                // No supervision event reports these exits.
+                let path = self.paths.get(process).map_or("", Label::as_str);
+                let has_stopped_itself =
+                    path == APPLICATION && !self.stopping_nodes.contains(&process.node);
+                if !has_stopped_itself && !path.starts_with(CLUSTER_CHILDREN) {
+                    return;
+                }
+                (process, "exited".to_owned())
+            }
             ProcessEvent::MessageDiscarded { process, .. } => {
                 (process, "discarded a message".to_owned())
             }
@@ -175,13 +239,26 @@ impl Reader {
     #[rustfmt::skip]
     fn supervision(&mut self, event: &SupervisionEvent) {
         use SupervisionEvent as E;
+        if let E::SupervisorStopping { supervisor, .. } = event {
+            self.stopping_supervisors.insert(*supervisor);
+        } else if let E::SupervisorStarted { supervisor, dynamic: false, .. } = event
+            && let Some(path) = self.paths.get(supervisor)
+        {
+            self.static_supervisors.insert(path.as_str().to_owned());
+        }
         let (supervisor, Some(child)) = subject(event) else {
             return;
         };
         let step = match event {
             E::ChildStarted { starts: 2.., .. } => "restarted",
-            E::ChildExited { process, reason, expected: false, .. }
-                if !reason.is_abnormal() && self.paths.contains_key(process) => "finished",
+            // Idle children also exit with their node or supervisor.
+            E::ChildExited { process, reason, .. }
+                if reason.is_abnormal()
+                    || !self.paths.contains_key(process)
+                    || self.stopping_nodes.contains(&process.node)
+                    || self.stopping_supervisors.contains(&supervisor) => return,
+            E::ChildExited { expected: false, .. } => "finished",
+            E::ChildExited { expected: true, .. } => "stopped",
             E::ChildStartFailed { .. } => "failed to start",
             E::ChildIgnored { .. } => "declined to start",
             E::ChildLimitExceeded { .. } | E::IntensityExceeded { .. } =>
@@ -189,7 +266,7 @@ impl Reader {
             E::AutoShutdown { .. } => "shut its supervisor down",
             E::SupervisorStarted { .. } | E::SupervisorReconfigured { .. }
             | E::SupervisorStopping { .. } | E::SupervisorStopped { .. } | E::ChildAdded { .. }
-            | E::ChildRemoved { .. } | E::ChildStarted { .. } | E::ChildExited { .. }
+            | E::ChildRemoved { .. } | E::ChildStarted { .. }
             | E::RestartScheduled { .. } | E::RestartCancelled { .. } | E::ChildStopping { .. }
             | E::ChildKilled { .. } => return,
         };
@@ -199,7 +276,7 @@ impl Reader {
     }
 
     fn process_step(&mut self, path: Label, node: NodeId, step: String) {
-        if let Some(Owner { name, node }) = user_process(&path, Some(node)) {
+        if let Some(Owner { name, node }) = self.user_process(&path, Some(node)) {
             let owner = Owner {
                 name: String::new(),
                 node,
@@ -213,21 +290,27 @@ impl Reader {
     }
 
     pub(super) fn actor_step(&mut self, node: Option<NodeId>, step: &ActorStep) {
-        let section = self.outline.section(Kind::Actor, &step.actor);
+        let task = step.task.clone().unwrap_or_else(|| "test".into());
+        let mut owner = self.caller(Some(&task), node);
+        let by_type = self.actors.get(&step.actor).unwrap_or(&step.actor);
+        let name = cluster_actor(step).unwrap_or(by_type);
+        let section = self.outline.section(Kind::Actor, name);
         let text = match &step.action {
             ActorAction::Saved(state) => {
                 section.saved = Some(state.clone());
                 return;
             }
+            ActorAction::Deleted => {
+                section.saved = None;
+                "has deleted its state"
+            }
             ActorAction::RequestFailed => "request failed",
             ActorAction::Other(text) => text,
         };
-        let task = step.task.clone().unwrap_or_else(|| "test".into());
         let entry =
             if task.starts_with(CLUSTER_CHILDREN) && step.action != ActorAction::RequestFailed {
                 section.entry(EntryKey::Cluster, Owner::default())
             } else {
-                let mut owner = caller(Some(&task), node);
                 if owner.name == step.actor {
                     owner.name.clear();
                 }

@@ -46,6 +46,7 @@ pub(crate) fn annotate_step(
     };
     let action = match parts.as_slice() {
         [("has saved", state)] => ActorAction::Saved(decode(state).unwrap_or_default()),
+        [("has deleted its state", _)] => ActorAction::Deleted,
         // The library's error messages name nodes and processes.
         [("fails a request:", _)] => ActorAction::RequestFailed,
         [("cannot save:", _)] => ActorAction::Other("cannot save".to_owned()),
