@@ -88,12 +88,12 @@ fn report_explains_a_lost_entry() {
     early_acknowledgement seed 4: violated
       assertion: acknowledged entries are durable
       n1 acknowledged entry 71, but its disk ends at 69
-      at +2.900058050s, record 127 of 129
+      at +2.900058050s, record 128 of 130
       relevant events, by record number:
-         111 +1.805086654s n1.1 disk lost 32 bytes of "journal/entries" in the crash
-         112 +1.805086654s n1.1 node crashed, incarnation 1
-         115 +2.861902747s n1.2 node started, incarnation 2
-      … 126 other records: 101 disk, 6 supervision, 6 fault, 4 process
+         112 +1.805086654s n1.1 disk lost 32 bytes of "journal/entries" in the crash
+         113 +1.805086654s n1.1 node crashed, incarnation 1
+         116 +2.861902747s n1.2 node started, incarnation 2
+      … 127 other records: 101 disk, 6 supervision, 6 fault, 5 task
       plan: 1 node
       faults: 3 planned, 1 effective
         0 crash on n1 at 1.805086604s for 1.056816043s (effective, healed)
@@ -108,14 +108,14 @@ fn report_explains_a_lost_restart() {
     lost_restart seed 2: violated
       restart limits: every required restart takes place
       <n1.1.2> has not restarted child2 after 4.415999936s
-      at +4.804000238s, record 37 of 39
+      at +4.804000238s, record 38 of 40
       relevant events, by record number:
-          22 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
-          31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: injected panic
-          32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: injected panic
-          33 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" to be restarted in 0ns, 1 in the window
-          36 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" started as <n1.1.7> "top/homemade/child1", start 2
-      … 34 other records: 11 supervision, 10 process, 9 task, 3 run
+          23 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
+          32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: injected panic
+          33 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: injected panic
+          34 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" to be restarted in 0ns, 1 in the window
+          37 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" started as <n1.1.7> "top/homemade/child1", start 2
+      … 35 other records: 11 supervision, 10 process, 10 task, 3 run
       plan: 1 node, 8 operations (6 fail, 2 panic)
     "#);
 }
@@ -126,7 +126,7 @@ fn diff_of_a_failing_run_finds_a_passing_one() {
     let output = steadfast.run("diff early_acknowledgement.json");
     assert_eq!(output.code, 10, "{output:?}");
     output.assert_stdout_contains("it passes without fault 0: crash on n1");
-    output.assert_stdout_contains("the first difference is record 110\n");
+    output.assert_stdout_contains("the first difference is record 111\n");
 }
 
 #[test]

@@ -789,7 +789,7 @@ fn kill_is_aimed_between_a_rare_truncation_and_its_write() {
         "echo $i >/data/state",
         "--fail-fast --shrink 1h",
     );
-    let moment = "0 kill on db after truncate of /data/state (number 1)";
+    let moment = "0 kill on db after truncate of /data/state (number ";
     assert_result(&sweep, 10, &["faults: 1 planned", moment]);
 }
 

@@ -547,7 +547,8 @@ impl Focus {
                 TaskChange::Failed(_) | TaskChange::Panicked(_) | TaskChange::Abandoned,
             ) => Class::Warning,
             ProgramEvent::Wrote { .. } if annotation.source.node.is_none() => Class::Request,
-            ProgramEvent::Wrote { .. } => Class::Traffic,
+            ProgramEvent::Wrote { .. } | ProgramEvent::Datagram { .. } => Class::Traffic,
+            ProgramEvent::Survived { .. } => Class::Info,
             ProgramEvent::Actor { key, .. } if self.keys.contains(key) => Class::Actor,
             ProgramEvent::Actor { .. } => Class::OtherActor,
             // No program expects these files to survive a crash.
@@ -666,7 +667,7 @@ fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<
 }
 
 /// A member of a class, with its distance from the nearest anchor.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 struct Member {
     /// Counted in half steps between the members of the class, because an anchor lies between two.
     distance: usize,
@@ -700,7 +701,7 @@ fn order(class: Class, members: &[(usize, Kind<'_>)], anchors: &[usize]) -> Vec<
         let count = similar.len();
         let first = similar[0].position;
         let last = similar[count - 1].position;
-        similar.compact_sort();
+        similar.compact_sort_by_key(|it| (it.distance, Reverse(it.position)));
         let nearest = similar[0].distance;
         if matches!(class, Class::Warning | Class::DiskFailure) && count > RARE_MAX {
             // The first stands for the series. The last is shown only if there is room.

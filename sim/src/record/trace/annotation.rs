@@ -15,7 +15,7 @@ use super::{Record, TraceEvent};
 use crate::fault::describe_node;
 
 /// The number of bytes of a write that a report shows.
-const BRIEF_BYTES_MAX: usize = 80;
+pub(crate) const BRIEF_BYTES_MAX: usize = 80;
 
 /// One event of a program.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -100,6 +100,16 @@ pub(crate) enum ProgramEvent {
     },
     /// A crash has undone a change to a directory.
     Undone(String),
+    /// All unsynced changes of a file have survived a crash.
+    Survived {
+        path: String,
+        len: u64,
+    },
+    /// The program has received a datagram. `start` has its first bytes.
+    Datagram {
+        peer: String,
+        start: Vec<u8>,
+    },
     /// A disk fault has failed a call.
     DiskFailed {
         call: String,
@@ -262,8 +272,10 @@ impl ProgramEvent {
 
     /// Returns `true` for traffic and debug logs, which are the first to be omitted.
     pub(crate) fn is_detail(&self) -> bool {
-        matches!(self, Self::Wrote { .. } | Self::Read { .. })
-            || matches!(self, Self::Log(log) if log.level < Level::Info)
+        matches!(
+            self,
+            Self::Wrote { .. } | Self::Read { .. } | Self::Datagram { .. }
+        ) || matches!(self, Self::Log(log) if log.level < Level::Info)
     }
 
     /// Returns `true` if the event has a line of its own in reports and traces.
@@ -331,6 +343,17 @@ impl Annotation {
                 }
                 Ok(())
             }
+            ProgramEvent::Datagram { peer, start } => write!(
+                f,
+                "receives a datagram from {}: {}",
+                style.name(peer),
+                payload(start)
+            ),
+            ProgramEvent::Survived { path, len } => write!(
+                f,
+                "disk kept the unsynced changes of {} in the crash: it has {len} bytes",
+                style.name(path)
+            ),
             ProgramEvent::Read { peer, len, .. } => {
                 write!(f, "reads {len} bytes from {}", style.name(peer))
             }

@@ -170,13 +170,15 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         ProgramEvent::Output { .. } => "output",
         ProgramEvent::Connection { .. }
         | ProgramEvent::Wrote { .. }
+        | ProgramEvent::Datagram { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
         ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Caller(_) => "task",
         ProgramEvent::Actor { .. } | ProgramEvent::ActorStep(_) => "actor",
-        ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) | ProgramEvent::DiskFailed { .. } => {
-            "disk"
-        }
+        ProgramEvent::Lost { .. }
+        | ProgramEvent::Survived { .. }
+        | ProgramEvent::Undone(_)
+        | ProgramEvent::DiskFailed { .. } => "disk",
         ProgramEvent::Crashed(_) => "node",
         ProgramEvent::StoreCall { .. } => "store",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",

@@ -211,6 +211,15 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
     node_state.disk.tree.write_back(now);
     let losses = node_state.disk.crash(torn.then_some(key), model, report);
     let undone_changes = node_state.disk.take_undone_changes();
+    let survivors = std::mem::take(&mut node_state.disk.tree.survivors);
+    if !survivors.is_empty() {
+        for episode in node_state.faults.torn_tail.clone() {
+            state.injector.mark_effective_untraced(episode);
+        }
+    }
+    for (path, len) in survivors {
+        annotate(state, now, node, || ProgramEvent::Survived { path, len });
+    }
     let is_torn = losses.iter().any(|loss| loss.torn);
     let has_lost = !losses.is_empty();
     for loss in losses {

@@ -15,7 +15,9 @@ use super::packet::{Datagram, SocketPacket};
 use super::readiness::{Readiness, Waiters};
 use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::annotate::annotate;
 use crate::trace::DropCause;
+use crate::trace::annotation::{BRIEF_BYTES_MAX, ProgramEvent};
 
 /// The peer of a connected socket, or the destination of a datagram.
 #[derive(Clone, Copy)]
@@ -192,7 +194,16 @@ impl UdpSocket {
             take(&bytes[..len]);
             if !keep {
                 socket.len -= bytes.len() + BoundUdp::OVERHEAD;
-                socket.queue.pop_front();
+                let bytes = socket.queue.pop_front().map(|it| it.bytes);
+                annotate(kernel.state, kernel.now, host, || ProgramEvent::Datagram {
+                    peer: from.to_string(),
+                    start: bytes
+                        .iter()
+                        .flat_map(|it| it.iter())
+                        .take(BRIEF_BYTES_MAX)
+                        .copied()
+                        .collect(),
+                });
             }
             Ok(Some((len, from)))
         });

@@ -57,6 +57,14 @@ impl FileTree {
                 crash.torn_paths.insert(path.clone());
             }
         }
+        let unsynced = crash.unsynced_files.iter().filter(|_| torn.is_some());
+        let survived = unsynced.filter(|(path, old)| {
+            let left = self.names.get(*path).filter(|it| !it.is_folder());
+            left.is_some_and(|it| it.with_bytes(|left| left == old.as_slice()))
+        });
+        self.survivors = survived
+            .map(|(path, old)| (path.display().to_string(), old.len() as u64))
+            .collect();
         let files = crash.before.iter().filter(|(_, entry)| !entry.is_folder());
         files
             .filter_map(|(path, entry)| self.loss(&crash, path, entry, report))

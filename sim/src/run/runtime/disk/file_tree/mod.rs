@@ -134,6 +134,8 @@ pub(crate) struct FileTree {
     pub(super) serves_processes: bool,
     /// The descriptions of those changes that have not been recorded yet.
     pub(super) undone_changes: Vec<String>,
+    /// The paths and lengths of the files that kept all their unsynced data in the last crash.
+    pub(crate) survivors: Vec<(String, u64)>,
 }
 
 impl FileTree {
@@ -153,6 +155,7 @@ impl FileTree {
             file_system: FileSystem::Posix,
             serves_processes: false,
             undone_changes: Vec::new(),
+            survivors: Vec::new(),
         }
     }
 
