@@ -95,9 +95,8 @@ impl Runs {
                 }
                 Replayed::Unreached(text) => return Ok(TestResult::Failed(text)),
                 Replayed::Failed { planned, remarks } => {
-                    let is_shrunk = stored.original().is_some_and(|original| {
-                        PlanSize::of(original) != PlanSize::of(&planned.plan)
-                    });
+                    let is_shrunk = stored.is_shrunk()
+                        && PlanSize::of(&stored.plan) == PlanSize::of(&planned.plan);
                     let mut failure =
                         self.failure(*planned, None, watchdog.with_model(stored.model()));
                     if is_shrunk {

@@ -50,9 +50,14 @@ pub(crate) struct FailureRate {
 }
 
 impl FailureRate {
-    /// Returns the number of neighbours among which the bug would cause ten failures, within a limit.
+    /// Returns the number of neighbours to try. The rate is only an estimate, and a change to the
+    /// program can lower it.
     pub(crate) fn samples(self) -> u32 {
-        (self.runs.saturating_mul(10) / self.failed.max(1)).min(250)
+        if self.failed == self.runs {
+            10
+        } else {
+            self.runs.saturating_mul(4).min(300)
+        }
     }
 
     /// Returns `true` if so many `passed` neighbours have a chance of under 2% with the bug. That

@@ -97,6 +97,13 @@ impl StoredRun {
         self.origin.as_ref()?.installed_files.changes()
     }
 
+    /// Returns `true` if shrinking has run on the plan, even without a result.
+    pub(crate) fn is_shrunk(&self) -> bool {
+        self.origin.as_ref().is_some_and(|origin| {
+            origin.plan != self.plan || origin.nearby.is_some_and(|it| it.runs > 0)
+        })
+    }
+
     /// Returns the capsule if it has recorded a failure.
     pub(crate) fn failure(&self) -> Option<&Capsule> {
         self.capsule

@@ -25,7 +25,7 @@ use crate::run::{Keep, Scenario, Source, Watchdog, run_reaching};
 const SAMPLES_DEFAULT: u32 = 20;
 
 const BUDGET: Budget = Budget {
-    records: 1_500_000,
+    records: 750_000,
     runs_min: 50,
 };
 

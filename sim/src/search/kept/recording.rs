@@ -9,10 +9,10 @@ use crate::search::shrink::is_same_failure;
 use crate::search::work::Budget;
 
 /// The limits of the measurement of a [`FailureRate`].
-const FAILURES_MAX: u32 = 4;
+const FAILURES_MAX: u32 = 6;
 const SAMPLES_MAX: u32 = 100;
 const BUDGET: Budget = Budget {
-    records: 400_000,
+    records: 250_000,
     runs_min: 12,
 };
 

@@ -9,7 +9,8 @@ use std::time::Duration;
 /// The limits of [`shrink`](super::shrink()). Shrinking stops at the first limit reached
 /// and returns the smallest plan found so far.
 ///
-/// The default budget is a million trace records, but at least 50 runs, so the result is the same on
+/// The default budget is a million trace records, or 250,000 for a test,
+/// but at least 50 runs, so the result is the same on
 /// every machine. Only a run that the watchdog has killed gets 5 seconds instead.
 ///
 /// ```

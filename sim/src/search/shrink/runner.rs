@@ -30,6 +30,12 @@ const BUDGET: Budget = Budget {
     runs_min: 50,
 };
 
+/// That of a test, which is rarely optimized.
+const TEST_BUDGET: Budget = Budget {
+    records: 250_000,
+    ..BUDGET
+};
+
 /// The default time limit for a hang, each of whose runs lasts until its timeout.
 const HANG_TIME: Duration = Duration::from_secs(5);
 
@@ -42,6 +48,7 @@ pub(super) struct Runner<'a> {
     since: Stopwatch,
     since_progress: Stopwatch,
     work: Work,
+    budget: Budget,
     /// The duration of the longest run that was not killed.
     longest: Duration,
 }
@@ -77,6 +84,7 @@ impl<'a> Runner<'a> {
             since: Stopwatch::start(),
             since_progress: Stopwatch::start(),
             work: Work::new(premises),
+            budget: premises.map_or(BUDGET, |_| TEST_BUDGET),
             longest: Duration::ZERO,
         }
     }
@@ -194,7 +202,7 @@ impl Oracle for Runner<'_> {
     fn is_exhausted(&self) -> bool {
         let is_spent = match self.limits.time {
             Some(time) => self.since.elapsed() >= time,
-            None => self.work.exceeds(BUDGET),
+            None => self.work.exceeds(self.budget),
         };
         is_spent || self.work.runs >= self.limits.runs || self.limits.stop.load(Ordering::Relaxed)
     }
