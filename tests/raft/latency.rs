@@ -1,13 +1,14 @@
-//! The fsyncs and messages that a write waits for, counted in simulated time.
+//! The fsyncs and messages that a request waits for, counted in simulated time.
 
 use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
+use steadfast_sim::fault::{Delay, Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::fixture::{NODES, Replica, SimReplicas, ensure, make_leader, put, simulation};
+use crate::fixture::{NODES, Replica, SimReplicas, ensure, leader, make_leader, put, simulation};
 
 /// The duration of a synced append on a simulated disk.
 const FSYNC: Duration = Duration::from_micros(550);
@@ -90,4 +91,24 @@ fn write_to_distant_followers_waits_for_the_previous_commit_notification() {
     let idle = FSYNC * 4 + FAR * 2;
     let busy = FSYNC + FAR * 4;
     check("raft_latency_with_distance", LEADER, FAR, idle, busy);
+}
+
+#[test]
+fn remaining_ttl_excludes_the_round_trip_that_confirms_the_leader() {
+    const TTL: Duration = Duration::from_secs(10);
+    const DELAY: Duration = Duration::from_millis(20);
+    let delay = Fault::Delay(Delay::Uniform {
+        min: DELAY,
+        max: DELAY,
+    });
+    let slow = Episode::during(delay, Target::All, Duration::ZERO..TTL);
+    let test = simulation("raft_remaining_ttl", 0..2).end_early();
+    test.faults(move |_| vec![slow.clone()]).run(async |world| {
+        let store = leader(&world).await?.raft.store();
+        let lease = store.grant(TTL).await?.lease;
+        store.keep_alive(lease).await?;
+        let remaining = store.lease(lease).await?.remaining;
+        ensure!(remaining + DELAY <= TTL, "{remaining:?} remain");
+        Ok(())
+    });
 }

@@ -21,6 +21,7 @@ mod new_cluster;
 mod on_tokio;
 mod outages;
 mod repair;
+mod restarts;
 mod roles;
 mod slow_disks;
 mod stalls;

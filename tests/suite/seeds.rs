@@ -91,5 +91,5 @@ fn no_library_bug_is_added_without_an_assertion() {
     let unasserted = REGRESSIONS
         .iter()
         .filter(|it| it.kind == Kind::LibraryUnasserted);
-    assert_eq!(unasserted.count(), 13, "this number may only decrease");
+    assert_eq!(unasserted.count(), 2, "this number may only decrease");
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use steadfast::event::HealthStatus;
 use steadfast::registry::{
-    Cause, Metadata, Query, RegisterAllError, Registration, RegistryChange, RegistryError, Removal,
+    Cause, Handle, Metadata, Query, RegisterAllError, Registration, RegistryChange, RegistryError,
+    Removal,
 };
 use steadfast::runtime::NodeId;
 use steadfast_sim::Test;
@@ -134,6 +135,57 @@ fn lookup_after_a_timeout_shows_the_final_outcome() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn late_removal_is_not_reported_as_a_lost_session() {
+    held(&[3], &[1, 2], SECOND * 3..SECOND * 6).run(|world| async move {
+        let [.., third] = registries(&world).await;
+        let holder = register(&third, "old").await?;
+        world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
+        let mut watch = third.watch(SCOPE, Query::all())?;
+        let hasty = third.clone().with_limit(SECOND);
+        let removal = || Removal::new(SCOPE, "old");
+        let error = hasty.unregister(removal()).await.unwrap_err();
+        assert!(error.may_have_happened(), "{error}");
+        assert_matches!(
+            third.unregister(removal()).await,
+            Ok(_) | Err(RegistryError::NotRegistered { .. })
+        );
+        world.sleep(SECOND).await;
+        assert_matches!(
+            changes(&mut watch).last(),
+            Some(RegistryChange::Unregistered {
+                cause: Cause::Unregistered,
+                ..
+            })
+        );
+        assert!(third.node().is_alive(holder));
+        Ok(())
+    });
+}
+
+#[test]
+fn handle_of_an_indeterminate_registration_is_not_attached_to_another_holder() {
+    held(&[3], &[1, 2], SECOND * 3..SECOND * 7).run(|world| async move {
+        let [first, _, third] = registries(&world).await;
+        world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
+        let request = Registration::new(SCOPE, "k", idle(&third)).handle(Handle::new(1_u32));
+        let hasty = third.clone().with_limit(SECOND);
+        let error = hasty.register(request).await.unwrap_err();
+        assert!(error.may_have_happened(), "{error}");
+        let assert_no_handle = |holder| {
+            let entry = third.lookup(SCOPE, "k").unwrap().unwrap();
+            assert_eq!((entry.process, entry.handle.is_some()), (holder, false));
+        };
+        let rival = register(&first, "k").await?;
+        world.sleep_until(SECOND * 9).await;
+        assert_no_handle(rival);
+        first.node().kill(rival);
+        world.sleep(SECOND).await;
+        assert_no_handle(register(&third, "k").await?);
+        Ok(())
+    });
 }
 
 #[test]

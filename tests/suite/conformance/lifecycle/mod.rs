@@ -1,10 +1,12 @@
 //! Starts, handovers and stops of cluster children: a planned operation loses nothing, and its
 //! result is accurate.
 
+mod lagging;
 mod late_writes;
 mod planned_stops;
 mod requests;
 mod starts;
+mod suspensions;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -14,11 +16,13 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
 use steadfast::runtime::NodeId;
 use steadfast::{Node, System, SystemBuilder};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::fault::Episode;
+use steadfast_sim::{Plan, SimRuntime, Test, TestError, World};
 
 use super::cluster_moves::{LIMIT, shared, short, this_node};
 use super::harness::{SECOND, SharedLog};
 
+const DURATION_SECONDS: u32 = 200;
 const START_ERROR: &str = "cannot connect to the database";
 
 /// The behaviour of the `start` hook of a [`Counter`].
@@ -122,13 +126,24 @@ impl ClusterActor for Counter {
 
 /// Returns a test that has no system yet.
 fn nodes(name: &'static str, count: u32) -> Test {
-    let test = short(name, 200).nodes(count).end_early();
+    let test = short(name, DURATION_SECONDS).nodes(count).end_early();
     test.allow_site(std::any::type_name::<Counter>())
 }
 
 /// Returns a test in which all nodes run counters.
 fn counters(name: &'static str, count: u32) -> Test {
     nodes(name, count).system(SystemBuilder::actors::<Counter>)
+}
+
+/// Returns a test that has no system yet, and fails unless its first run reaches `assertion`.
+fn reaching(assertion: &str, name: &'static str, count: u32, faults: Vec<Episode>) -> Test {
+    let mut plan = Plan::new(name, 0, count);
+    plan.limits.safety = SECOND * DURATION_SECONDS;
+    plan.episodes.clone_from(&faults);
+    let mut stored = serde_json::to_value(plan).unwrap();
+    stored["reaches"] = vec![assertion].into();
+    let test = nodes(name, count).replay(&stored.to_string());
+    test.seeds(1..2).faults(move |_| faults.clone())
 }
 
 /// Returns a node, for a test that starts the system itself.

@@ -476,3 +476,22 @@ fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() 
         Ok(())
     });
 }
+
+#[test]
+fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
+    counters("earlier_failure", 2).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        cluster.drain(NodeId(2), LIMIT).await?;
+        let drained = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::NoOtherNode { .. }));
+        assert_eq!(counter.call(Job::Add).await?, Status { node: 1, count: 2 });
+        counter.call(Job::Fail).await.unwrap_err();
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 1, count: 0 });
+        cluster.undrain(NodeId(2), LIMIT).await?;
+        cluster.drain(NodeId(1), LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 0 });
+        Ok(())
+    });
+}

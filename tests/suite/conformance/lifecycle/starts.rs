@@ -213,3 +213,28 @@ fn call_to_a_local_actor_that_never_started_fails_at_once_if_the_application_fai
         Ok(())
     });
 }
+
+/// Queues 15 seconds of work for a counter, and fails.
+async fn queue_backlog_and_fail(context: Context) -> ActorResult {
+    let counter = context.system()?.actor::<Counter>("a")?;
+    counter.call(Job::Read).await?;
+    for _ in 0..15 {
+        counter.send(Job::Sleep(SECOND)).await?;
+    }
+    Err(START_ERROR.into())
+}
+
+#[test]
+fn handover_outlasts_the_stop_limit_if_the_application_fails_to_start() {
+    nodes("failed_with_backlog", 1).run(async |world| {
+        let builder = || System::builder().id(1).nodes([1]).actors::<Counter>();
+        let failing = ChildSpec::worker("failing", queue_backlog_and_fail).acknowledged(LIMIT);
+        let node = bare_node(&world, 1).await;
+        let started = builder().child(failing).start_on(&node).await;
+        assert_matches!(started, Err(SystemError::Start { .. }));
+        let system = builder().start_on(&node).await?;
+        let counter = system.actor::<Counter>("a")?;
+        assert_eq!(counter.call(Job::Read).await?.count, 15);
+        Ok(())
+    });
+}
