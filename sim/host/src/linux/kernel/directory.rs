@@ -44,11 +44,8 @@ async fn entries(kernel: &Kernel, path: &Path, is_on_disk: bool) -> Outcome<Vec<
         let kind = (mode >> 12) as u8;
         Some(Entry { name, inode, kind })
     };
-    Ok(names
-        .into_iter()
-        .chain(installed)
-        .filter_map(entry)
-        .collect())
+    let entries = names.into_iter().chain(installed).filter_map(entry);
+    Ok(kernel.program.image.without_notes(|| entries.collect()))
 }
 
 /// Implements `getdents64`.

@@ -290,6 +290,14 @@ impl Image {
         leads_on.then_some(Node::Directory)
     }
 
+    /// Runs lookups of the kernel's own, on whose paths the program does not depend.
+    pub(super) fn without_notes<T>(&self, look_up: impl FnOnce() -> T) -> T {
+        let searched = self.searched.take();
+        let result = look_up();
+        self.searched.replace(searched);
+        result
+    }
+
     pub(super) fn note_search(&self, path: &Path) {
         let mut searched = self.searched.borrow_mut();
         searched
