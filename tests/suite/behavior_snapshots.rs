@@ -44,6 +44,12 @@ fn printers(invoices: Duration, labels: Duration) -> Test {
     })
 }
 
+fn assert_fails(expected: &str, run: fn()) {
+    let panic = std::panic::catch_unwind(run).expect_err("the snapshot fails");
+    let text: &String = panic.downcast_ref().expect("the message is formatted");
+    assert!(text.contains(expected), "{text}");
+}
+
 #[test]
 fn holders_are_named_in_their_order() {
     assert_behavior!(printers(SECOND, SECOND * 2), @r#"
@@ -59,32 +65,39 @@ fn holders_are_named_in_their_order() {
 }
 
 #[test]
-#[should_panic(expected = "the snapshot depends on the seed")]
 fn race_between_workers_fails_with_several_seeds() {
-    drop(printers(SECOND, SECOND).snapshot().seeds(0..30).render());
+    assert_fails("the snapshot depends on the seed", || {
+        drop(printers(SECOND, SECOND).snapshot().seeds(0..30).render());
+    });
 }
 
 #[test]
-#[should_panic(expected = r#"no events for subject "print"; available: "printer""#)]
 fn unknown_subject_fails() {
-    drop(
-        printers(SECOND, SECOND)
-            .snapshot()
-            .subject("print")
-            .render(),
+    assert_fails(
+        r#"no events for subject "print"; available: "printer""#,
+        || {
+            drop(
+                printers(SECOND, SECOND)
+                    .snapshot()
+                    .subject("print")
+                    .render(),
+            );
+        },
     );
 }
 
 #[test]
-#[should_panic(expected = r#"no `tracing` event has the target "shop""#)]
 fn unknown_log_target_fails() {
-    drop(printers(SECOND, SECOND).snapshot().logs("shop").render());
+    assert_fails(r#"no `tracing` event has the target "shop""#, || {
+        drop(printers(SECOND, SECOND).snapshot().logs("shop").render());
+    });
 }
 
 #[test]
-#[should_panic(expected = "the program has no coordination")]
 fn empty_snapshot_fails() {
-    assert_behavior!(cluster(1, |system| system.store().names("shops")), @"");
+    assert_fails("the program has no coordination", || {
+        assert_behavior!(cluster(1, |system| system.store().names("shops")), @"");
+    });
 }
 
 #[derive(Default, Serialize, Deserialize)]

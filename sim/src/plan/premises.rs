@@ -29,23 +29,27 @@ impl Premises {
         }
     }
 
-    /// Adds as many faults as every seed has, of each kind and in total. A test can rely on a crash
+    /// Adds as many faults as every seed has, by target, by kind and in total. A test can rely on a crash
     /// whose time is random.
     pub(crate) fn add_minimum(&mut self, plan: &Plan, others: &[Plan]) {
-        let kinds = plan.episodes.iter().map(|it| (it, Some(it.fault.word())));
-        for (episode, kind) in kinds.chain(plan.episodes.iter().map(|it| (it, None))) {
-            let count = |episodes: &[Episode]| {
-                episodes
-                    .iter()
-                    .filter(|it| kind.is_none_or(|kind| it.fault.word() == kind))
-                    .count()
-            };
-            if !self.has(episode)
-                && others
-                    .iter()
-                    .all(|it| count(&it.episodes) > count(&self.episodes))
-            {
-                self.episodes.push(episode.clone());
+        let groupings: [fn(&Episode, &Episode) -> bool; 4] = [
+            |a, b| a.fault.word() == b.fault.word() && a.target == b.target,
+            |a, b| a.target == b.target,
+            |a, b| a.fault.word() == b.fault.word(),
+            |_, _| true,
+        ];
+        for is_alike in groupings {
+            for episode in &plan.episodes {
+                let count = |episodes: &[Episode]| {
+                    episodes.iter().filter(|it| is_alike(it, episode)).count()
+                };
+                if !self.has(episode)
+                    && others
+                        .iter()
+                        .all(|it| count(&it.episodes) > count(&self.episodes))
+                {
+                    self.episodes.push(episode.clone());
+                }
             }
         }
     }

@@ -34,28 +34,20 @@ enum Resource {
     Leadership(Label),
 }
 
-const ACTOR: &str = "steadfast.failover.actor";
+/// The reachability assertions that hold after a failover. The first is followed by a type's name.
+const ACTOR: &str = "steadfast.failover.actor.";
 const LOCK: &str = "steadfast.failover.lock";
 const LEADERSHIP: &str = "steadfast.failover.leadership";
-
-impl Resource {
-    /// Returns the reachability assertion that holds after a failover.
-    const fn assertion(&self) -> &'static str {
-        match self {
-            Self::Actor(..) => ACTOR,
-            Self::Lock(_) => LOCK,
-            Self::Leadership(_) => LEADERSHIP,
-        }
-    }
-}
 
 /// Returns the warning for an assertion of this module that has held in no run.
 pub(super) fn warning(assertion: &str) -> Option<String> {
     let missing = match assertion {
-        ACTOR => "no actor handled a message after its node had crashed",
-        LOCK => "no lock was granted again after its holder had crashed",
-        LEADERSHIP => "no leader was elected after its predecessor had crashed",
-        _ => return None,
+        LOCK => "no lock was granted again after its holder had crashed".to_owned(),
+        LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
+        _ => format!(
+            "no actor of the type {:?} handled a message after its node had crashed",
+            assertion.strip_prefix(ACTOR)?
+        ),
     };
     Some(format!(
         "the workload never met a failover: {missing}\n  a failover takes up to twice the \
@@ -70,15 +62,28 @@ pub(super) struct Failovers {
     holders: SortedMap<Resource, NodeId>,
     /// The resources of crashed nodes, and whether the workload was running at the crash.
     interrupted: SortedMap<Resource, bool>,
+    /// The assertions of the actor types.
+    assertions: SortedMap<&'static str, &'static str>,
     is_healed: bool,
 }
 
 impl Failovers {
+    fn assertion(&mut self, resource: &Resource) -> &'static str {
+        match resource {
+            Resource::Actor(name, _) => self
+                .assertions
+                .entry(name)
+                .or_insert_with(|| format!("{ACTOR}{name}").leak()),
+            Resource::Lock(_) => LOCK,
+            Resource::Leadership(_) => LEADERSHIP,
+        }
+    }
+
     fn acquire(&mut self, resource: Resource, node: NodeId) {
         if let Some(had_workload) = self.interrupted.get(&resource) {
             // Without a workload, the nodes and the checkers make the test's assertions.
             let is_observed = HAS_WORKLOAD.get() || !had_workload && !self.is_healed;
-            record_assertion(resource.assertion(), is_observed);
+            record_assertion(self.assertion(&resource), is_observed);
         }
         self.holders.insert(resource, node);
     }
@@ -90,8 +95,13 @@ impl Failovers {
     }
 
     fn crash(&mut self, node: NodeId) {
-        for (resource, _) in self.holders.iter().filter(|(_, holder)| **holder == node) {
-            record_assertion(resource.assertion(), false);
+        for (resource, _) in self
+            .holders
+            .clone()
+            .iter()
+            .filter(|(_, holder)| **holder == node)
+        {
+            record_assertion(self.assertion(resource), false);
             self.interrupted
                 .entry(resource.clone())
                 .or_insert(HAS_WORKLOAD.get());

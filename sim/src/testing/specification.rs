@@ -16,7 +16,7 @@ use crate::run::{Quiet, catch};
 const NODES: u32 = 3;
 
 /// The number of other seeds that show which results of the user's functions are premises.
-const COMPARED_SEEDS: u64 = 32;
+const COMPARED_SEEDS: u64 = 128;
 
 type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
 

@@ -49,9 +49,11 @@ fn capsule_variable_replays_the_failure() {
     assert!(again.contains("clients: linearizable"), "{again}");
     let command = format!("STEADFAST_CAPSULE={capsule} cargo test");
     assert!(again.contains(&command), "{again}");
-    // Without the flaw the same run passes.
+    // Without the flaw that run and its neighbours pass.
     let fixed = replay(&[]).expect("the example runs");
     assert!(fixed.status.success(), "{fixed:?}");
     let stdout = String::from_utf8_lossy(&fixed.stdout);
-    assert!(stdout.starts_with("own_store: 1 run passed"), "{stdout}");
+    assert!(stdout.contains(" runs passed"), "{stdout}");
+    let stderr = String::from_utf8_lossy(&fixed.stderr);
+    assert!(stderr.contains("nearby runs"), "{stderr}");
 }

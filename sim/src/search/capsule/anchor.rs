@@ -6,13 +6,12 @@ use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Episode, Start, Target};
-use crate::plan::Premises;
+use crate::fault::{Start, Target};
 use crate::record::PlannedRun;
 use crate::trace::{DiskEvent, EventKind, FaultEvent, NetEvent, Record, TraceEvent};
 
 /// The maximum number of faults with anchors. They are the last ones before the failure.
-const FAULTS_MAX: usize = 2;
+const FAULTS_MAX: usize = 3;
 
 /// The maximum number of anchors of one fault.
 const ANCHORS_MAX: usize = 3;
@@ -36,8 +35,8 @@ pub(crate) struct Anchor {
 }
 
 impl Anchor {
-    /// Returns the anchors of the generated faults of a run with its trace.
-    pub(crate) fn of_run(PlannedRun { plan, run }: &PlannedRun, premises: &Premises) -> Vec<Self> {
+    /// Returns the anchors of the timed faults of a run with its trace.
+    pub(crate) fn of_run(PlannedRun { plan, run }: &PlannedRun) -> Vec<Self> {
         let faults = run
             .trace
             .iter()
@@ -51,11 +50,7 @@ impl Anchor {
                     return None;
                 };
                 let index = *episode as usize;
-                let episode @ Episode {
-                    start: Start::At(at),
-                    ..
-                } = plan.episodes.get(index)?
-                else {
+                let Start::At(at) = &plan.episodes.get(index)?.start else {
                     return None;
                 };
                 let node = if let Target::Node(node) = target {
@@ -63,7 +58,10 @@ impl Anchor {
                 } else {
                     None
                 };
-                (run.report.episodes.get(index)?.effective && !premises.has(episode))
+                run.report
+                    .episodes
+                    .get(index)?
+                    .effective
                     .then(|| Self::before(&run.trace[..position], record.time, *at, node))
             });
         faults.take(FAULTS_MAX).flatten().collect()

@@ -5,8 +5,9 @@ use steadfast::__private::collections::SortedSet;
 
 use super::anchor::{Anchor, pattern};
 use crate::explain::explain;
+use crate::fault::{Aim, Choice};
 use crate::plan::Plan;
-use crate::record::{InstalledFiles, Outcome, PlannedRun, Run};
+use crate::record::{InstalledFiles, Outcome, PlannedRun};
 use crate::run::Scenario;
 use crate::trace::render::{Domain, domain};
 use crate::trace::{EventKind, FaultEvent, NetEvent, Record, TraceEvent, without_locations};
@@ -31,6 +32,9 @@ pub struct CapsuleOrigin {
     /// The names of the first nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hosts: Vec<String>,
+    /// The number of faults that were premises.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scheduled: Option<usize>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) anchors: Vec<Anchor>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +76,7 @@ impl CapsuleOrigin {
     pub(super) fn of_plan(scenario: &dyn Scenario, plan: Plan) -> Self {
         let premises = scenario.premises(plan.seed);
         let nearby = premises.is_some().then(FailureRate::default);
+        let scheduled = premises.as_ref().map(|it| it.episodes.len());
         let hosts = premises.unwrap_or_default().hosts;
         Self {
             plan,
@@ -80,6 +85,7 @@ impl CapsuleOrigin {
             hosts: hosts.into_iter().map(str::to_owned).collect(),
             anchors: Vec::new(),
             nearby,
+            scheduled,
             failure: None,
         }
     }
@@ -87,17 +93,16 @@ impl CapsuleOrigin {
     /// Creates the origin from a failed run with its trace.
     pub(crate) fn of_run(scenario: &dyn Scenario, original: Plan, failed: &PlannedRun) -> Self {
         let run = &failed.run;
-        let premises = scenario.premises(failed.plan.seed).unwrap_or_default();
         let explanation = explain(&run.trace, &run.report.outcome);
         let is_relevant = |record: &Record| {
             matches!(record.event, TraceEvent::Net(NetEvent::Delivered { .. }))
                 || explanation.records().binary_search(&record.index).is_ok()
         };
-        let depends_on = preconditions(run, is_relevant).into_iter();
+        let depends_on = preconditions(failed, is_relevant).into_iter();
         Self {
             depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
             failure: Some(signature(&run.report.outcome)),
-            anchors: Anchor::of_run(failed, &premises),
+            anchors: Anchor::of_run(failed),
             ..Self::of_plan(scenario, original)
         }
     }
@@ -129,12 +134,19 @@ pub(crate) fn wording(message: &str) -> String {
 /// Returns the effective faults of a run, and the kinds of relevant events that preceded
 /// each, such as `disk.append before crash`. Later events are omitted, because a fix of the
 /// bug changes them.
-pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) -> SortedSet<String> {
+pub(crate) fn preconditions(
+    PlannedRun { plan, run }: &PlannedRun,
+    is_relevant: impl Fn(&Record) -> bool,
+) -> SortedSet<String> {
     let mut kinds = SortedSet::new();
     let mut notes = SortedSet::new();
     let mut preconditions = SortedSet::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
+            let aim = plan
+                .episodes
+                .get(episode as usize)
+                .and_then(|it| Aim::of(&it.start));
             let episode = run.report.episodes.get(episode as usize);
             if let Some(fault) = episode
                 .filter(|episode| episode.effective)
@@ -146,6 +158,13 @@ pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) ->
                     .chain(notes.iter().map(String::as_str));
                 preconditions.extend(events.map(|event| format!("{event} before {fault}")));
                 preconditions.insert(format!("an effective {fault}"));
+                if let Some(Aim {
+                    moment: Choice::Named(moment, _),
+                    ..
+                }) = aim
+                {
+                    preconditions.insert(format!("an effective {fault} after {moment}"));
+                }
             }
         } else if is_relevant(record) {
             if let Some(text) = record.note() {

@@ -38,11 +38,12 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
     let premises = scenario.premises(plan.seed)?;
     let nodes = plan_of_seed(scenario, plan.seed)?.topology.nodes;
     let mut hosts = stored.origin.iter().flat_map(|it| &it.hosts);
+    let scheduled = stored.origin.as_ref().and_then(|it| it.scheduled);
     let missing = if nodes != plan.topology.nodes {
         "another number of nodes"
     } else if hosts.any(|it| !premises.hosts.contains(&it.as_str())) {
         "other hosts"
-    } else if !premises.hold_in(plan) {
+    } else if !premises.hold_in(plan) || scheduled > Some(premises.episodes.len()) {
         "other scheduled faults"
     } else {
         return None;

@@ -105,6 +105,12 @@ pub fn replay_stored(
         });
     };
     let origin = stored.origin.as_ref();
+    // A test that has become longer may reach its bug later.
+    if let (Some(original), Some(now)) = (stored.original(), plan_of_seed(scenario, plan.seed))
+        && now.limits.safety > original.limits.safety
+    {
+        plan.limits.safety = now.limits.safety;
+    }
     let anchors = origin.map_or(&[][..], |it| &it.anchors);
     let mut search = Search {
         scenario,
@@ -161,19 +167,28 @@ impl Search<'_> {
         self.stored.origin.as_ref()?.nearby
     }
 
+    fn signature(&self) -> Option<&String> {
+        self.stored.origin.as_ref()?.failure.as_ref()
+    }
+
     fn find_failure(&mut self) -> Result<Option<(PlannedRun, String)>, IsolationError> {
         let original = self.stored.original().unwrap_or(&self.stored.plan);
         let current = plan_of_seed(self.scenario, original.seed).filter(|it| it != original);
         let mut plans = vec![(original.clone(), "its original plan".to_owned())];
         plans.extend(current.map(|plan| (plan, "the plan of its seed".to_owned())));
         plans.retain(|(plan, _)| *plan != self.stored.plan);
-        plans.extend(DELAYS.map(|it| self.near.delayed(it)));
+        // Without a signature, a failure of these runs cannot be compared with the recorded one.
+        let delayed = DELAYS.map(|it| self.near.delayed(it)).into_iter();
+        let (moved, unmoved): (Vec<_>, Vec<_>) = delayed.partition(|(plan, _)| {
+            self.signature().is_some() && plan.episodes != self.stored.plan.episodes
+        });
+        plans.extend(unmoved);
         for (plan, name) in plans {
             if let Some(failed) = self.fails(plan)? {
                 return Ok(Some((failed, name)));
             }
         }
-        for neighbour in self.near.anchored() {
+        for neighbour in [moved, self.near.anchored()].concat() {
             if let Some(failed) = self.fails_alike(neighbour)? {
                 return Ok(Some(failed));
             }
@@ -218,15 +233,19 @@ impl Search<'_> {
             return Ok(None);
         };
         let outcome = &failed.run.report.outcome;
-        let is_alike = match self
-            .stored
-            .origin
-            .as_ref()
-            .and_then(|it| it.failure.as_ref())
-        {
+        let is_alike = match self.signature() {
             Some(recorded) => signature(outcome) == *recorded,
             None => outcome.key() == self.key,
         };
+        if self.near.breaks_premises(&failed.plan) {
+            let doubt = || {
+                format!(
+                    "a scheduled fault may now miss the bug: {name} fails in the same way. Adjust the test's times"
+                )
+            };
+            self.other_failure = self.other_failure.take().or(is_alike.then(doubt));
+            return Ok(None);
+        }
         if is_alike && self.near.is_in_window(&failed.plan, self.stored.original()) {
             return Ok(Some((failed, name)));
         }
@@ -245,7 +264,7 @@ impl Search<'_> {
         }
         match self.near.run(plan, Keep::Trace) {
             Ok(traced) => {
-                let met = preconditions(&traced.run, |_| true);
+                let met = preconditions(&traced, |_| true);
                 self.missing.retain(|it| !met.contains(it));
             }
             // A trace that is too large to transfer proves nothing.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::fault::Start;
+use crate::fault::{Aim, Episode, Start};
 use crate::plan::{Key, Plan, Premises};
 use crate::record::PlannedRun;
 use crate::run::isolation::{IsolationError, Stopwatch, notify};
@@ -19,6 +19,12 @@ const SKIPS: [isize; 3] = [0, 1, -1];
 
 /// The number of seeds that show when a scenario starts its faults.
 const COMPARED_SEEDS: u64 = 64;
+
+/// The same for the event of a triggered or aimed fault.
+const RECOUNTS: [i32; 6] = [0, 1, -1, 2, -2, 3];
+
+/// The least move of a fault. Each poll of a task shifts later events by some nanoseconds.
+const MOVE_MIN: Duration = Duration::from_micros(1);
 
 /// A start that no run reaches.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -73,7 +79,7 @@ impl<'a> Neighbourhood<'a> {
     /// Returns the plan with another task schedule, and its faults `millis` later.
     pub(super) fn delayed(&self, millis: u64) -> Neighbour {
         let delay = Duration::from_millis(millis);
-        let mut plan = self.moved(self.plan, Duration::ZERO, delay);
+        let mut plan = self.moved(self.plan, None, delay);
         plan.scheduler_seed = Key::new(plan.scheduler_seed, "nearby").with(millis).bits();
         if plan.episodes == self.plan.episodes {
             return (plan, "a different task schedule".to_owned());
@@ -92,13 +98,62 @@ impl<'a> Neighbourhood<'a> {
             .anchors
             .chunk_by(|one, other| one.fault_at == other.fault_at)
         {
-            for neighbour in self.following(self.plan, anchors, &SKIPS) {
+            // A scheduled fault moves only as far as the program has.
+            let skips = if self.is_scheduled(&anchors[0]) {
+                &[0][..]
+            } else {
+                &SKIPS
+            };
+            for neighbour in self.following(self.plan, anchors, skips) {
                 if neighbour.0 != *self.plan && neighbours.iter().all(|it| it.0 != neighbour.0) {
                     neighbours.push(neighbour);
                 }
             }
         }
+        let recounted = RECOUNTS
+            .map(|by| self.recounted(self.plan, by))
+            .into_iter()
+            .filter(|it| it != self.plan);
+        let name = "a nearby schedule (a fault at another occurrence of its event)";
+        neighbours.extend(recounted.map(|plan| (plan, name.to_owned())));
         neighbours
+    }
+
+    /// Returns `true` if a neighbour has moved a scheduled fault.
+    pub(super) fn breaks_premises(&self, plan: &Plan) -> bool {
+        plan.seed == self.plan.seed
+            && self
+                .premises
+                .as_ref()
+                .is_some_and(|it| it.hold_in(self.plan) && !it.hold_in(plan))
+    }
+
+    fn is_premise(&self, episode: &Episode) -> bool {
+        self.premises.as_ref().is_some_and(|it| it.has(episode))
+    }
+
+    fn is_scheduled(&self, anchor: &Anchor) -> bool {
+        let start = Start::At(anchor.fault_at);
+        self.plan
+            .episodes
+            .iter()
+            .any(|it| it.start == start && self.is_premise(it))
+    }
+
+    /// Starts the generated faults that wait for an event at another of its occurrences.
+    fn recounted(&self, plan: &Plan, by: i32) -> Plan {
+        let mut plan = plan.clone();
+        for episode in plan.episodes.iter_mut().filter(|it| !self.is_premise(it)) {
+            // The moment may have left its window.
+            if let Some(mut aim) = Aim::of(&episode.start) {
+                aim.window.end = aim.window.end.max(plan.limits.safety);
+                episode.start = aim.to_start();
+            }
+            if let Start::On { count, .. } = &mut episode.start {
+                *count = count.saturating_add_signed(by).max(1);
+            }
+        }
+        plan
     }
 
     /// Returns a random neighbour. It shares no exact time with the recorded run, so its chance to
@@ -121,15 +176,17 @@ impl<'a> Neighbourhood<'a> {
             }
         }
         let mut anchored = None;
-        if number.is_multiple_of(2) && !self.anchors.is_empty() {
-            let anchor = &self.anchors[choose("anchor", self.anchors.len())];
+        let plan = self.recounted(&plan, RECOUNTS[choose("count", RECOUNTS.len())]);
+        let anchors = Vec::from_iter(self.anchors.iter().filter(|it| !self.is_scheduled(it)));
+        if number.is_multiple_of(2) && !anchors.is_empty() {
+            let anchor = anchors[choose("anchor", anchors.len())];
             let skip = SKIPS[choose("skip", SKIPS.len())];
             anchored = self
                 .following(&plan, std::slice::from_ref(anchor), &[skip])
                 .pop();
         }
         let delay = Duration::from_millis(DELAYS[DELAYS.len() - 1]).mul_f64(key.unit());
-        let plan = anchored.map_or_else(|| self.moved(&plan, Duration::ZERO, delay), |it| it.0);
+        let plan = anchored.map_or_else(|| self.moved(&plan, None, delay), |it| it.0);
         (
             plan,
             "a nearby run (with other random decisions)".to_owned(),
@@ -158,7 +215,7 @@ impl<'a> Neighbourhood<'a> {
 
     /// Runs `plan` without the fault of the `anchors`, to find the times of their events.
     fn following(&mut self, plan: &Plan, anchors: &[Anchor], skips: &[isize]) -> Vec<Neighbour> {
-        let from = anchors[0].fault_at;
+        let from = Some(&anchors[0]);
         // A trace can be too large to transfer. Any other error recurs in the next run.
         let Ok(probe) = self.run(&self.moved(plan, from, NEVER), Keep::Trace) else {
             return Vec::new();
@@ -166,10 +223,10 @@ impl<'a> Neighbourhood<'a> {
         let mut neighbours = Vec::new();
         for skip in skips {
             for anchor in anchors {
-                if let Some(to) = anchor
-                    .start_in(&probe.run.trace, *skip)
-                    .filter(|it| *it < plan.limits.safety)
-                {
+                if let Some(to) = anchor.start_in(&probe.run.trace, *skip).filter(|it| {
+                    *it < plan.limits.safety
+                        && (plan != self.plan || it.abs_diff(anchor.fault_at) >= MOVE_MIN)
+                }) {
                     let name = format!(
                         "a nearby schedule (a fault moved to {to:?}, after `{}`)",
                         anchor.event
@@ -181,11 +238,14 @@ impl<'a> Neighbourhood<'a> {
         neighbours
     }
 
-    /// Moves the generated faults that start at `from` to `to`, and the later ones with them.
-    fn moved(&self, plan: &Plan, from: Duration, to: Duration) -> Plan {
+    /// Moves the fault of an anchor to `to`, and the later ones with it. Without an anchor, `to` is the
+    /// delay of all. Scheduled faults move only with an anchor of their own.
+    fn moved(&self, plan: &Plan, anchor: Option<&Anchor>, to: Duration) -> Plan {
+        let from = anchor.map_or(Duration::ZERO, |it| it.fault_at);
+        let moves_all = anchor.is_some_and(|it| self.is_scheduled(it));
         let mut plan = plan.clone();
         for episode in &mut plan.episodes {
-            if !self.premises.as_ref().is_some_and(|it| it.has(episode))
+            if (moves_all || !self.is_premise(episode))
                 && let Start::At(at) = &mut episode.start
                 && let Some(distance) = at.checked_sub(from)
             {

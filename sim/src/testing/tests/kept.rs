@@ -9,7 +9,7 @@ use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
 use super::failure;
-use crate::fault::{Episode, Fault, Target};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::SimulationModel;
 use crate::run::isolation::Separation;
 use crate::run::{Scenario, ScenarioBuilder, TestError, World};
@@ -138,23 +138,60 @@ fn format_1_capsule_runs_under_its_model_and_is_rewritten_in_format_1() {
     assert_eq!(rewritten.get("origin"), None);
 }
 
+/// Adds a program whose next start fails after a crash between its two steps.
+fn with_booking(test: Test, warm_up: u64) -> Test {
+    test.boot(move |node| async move {
+        let runtime = node.runtime();
+        let is_open = runtime.shared_state::<AtomicBool>();
+        assert!(!is_open.load(Ordering::Relaxed), "half a booking");
+        runtime.sleep(millis(warm_up)).await;
+        runtime.note("debited");
+        is_open.store(true, Ordering::Relaxed);
+        runtime.sleep(millis(2)).await;
+        is_open.store(false, Ordering::Relaxed);
+        Ok(())
+    })
+}
+
+#[test]
+fn scheduled_fault_that_misses_its_event_is_a_warning() {
+    let booking =
+        |warm_up| with_booking(crashing(&[]).crash("n1", millis(301)..millis(310)), warm_up);
+    let capsule = capsule_of(&failure(|| booking(300).run_programs()));
+    let text = warnings(&*booking(250).into_program_scenario(), &capsule);
+    assert!(
+        text.contains("a scheduled fault may now miss the bug"),
+        "{text}"
+    );
+}
+
+#[test]
+fn triggered_fault_is_tried_at_other_occurrences() {
+    let crash = Episode {
+        fault: Fault::Crash { wipe_disk: false },
+        target: Target::Node(NodeId(1)),
+        start: Start::On {
+            event: Trigger::Note("debited".into()),
+            count: 1,
+        },
+        duration: Some(millis(5)),
+    };
+    let found = test("kept")
+        .nodes(1)
+        .faults(move |seed| Vec::from_iter((seed == 0).then(|| crash.clone())));
+    let capsule = capsule_of(&failure(|| with_booking(found, 3_000).run_programs()));
+    let text = failure(|| {
+        with_booking(crashing(&[]).replay(&capsule), 3_000).run(|world| async move {
+            world.note("debited elsewhere");
+            Ok(())
+        });
+    });
+    assert!(text.contains("another occurrence"), "{text}");
+}
+
 #[test]
 fn kept_fault_follows_its_event() {
-    // A crash between the two steps fails the next start.
-    let booking = |test: Test, warm_up| {
-        test.boot(move |node| async move {
-            let runtime = node.runtime();
-            let is_open = runtime.shared_state::<AtomicBool>();
-            assert!(!is_open.load(Ordering::Relaxed), "half a booking");
-            runtime.sleep(millis(warm_up)).await;
-            runtime.note("debited");
-            is_open.store(true, Ordering::Relaxed);
-            runtime.sleep(millis(2)).await;
-            is_open.store(false, Ordering::Relaxed);
-            Ok(())
-        })
-        .run_programs();
-    };
+    let booking = |test, warm_up| with_booking(test, warm_up).run_programs();
     let capsule = capsule_of(&failure(|| booking(crashing(&[301, 900]), 300)));
     for warm_up in [520, 777] {
         let text = failure(|| booking(crashing(&[]).replay(&capsule), warm_up));

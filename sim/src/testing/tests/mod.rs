@@ -82,7 +82,7 @@ fn panic_in_the_test_body_fails_the_test() {
         });
     });
     assert!(
-        text.starts_with("panics seed 4: panicked (shrunk run)\n  n1 is up\n  at "),
+        text.starts_with("panics seed 4: panicked\n  n1 is up\n  at "),
         "{text}"
     );
 }
@@ -402,7 +402,7 @@ fn unobserved_panic_fails_the_test_with_its_location() {
     for (site, expected) in expected {
         let text = run_with_panic(site).unwrap_or_else(|| panic!("{site:?} passes"));
         assert!(
-            text.starts_with("beside seed 0: panicked (shrunk run)\n  on purpose\n  in "),
+            text.starts_with("beside seed 0: panicked\n  on purpose\n  in "),
             "{site:?}: {text}"
         );
         for part in [expected, concat!("\n  at ", file!(), ":")] {

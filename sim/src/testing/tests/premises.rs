@@ -47,6 +47,17 @@ fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
             }]
         }),
         test("several").faults(move |seed| (seed..=seed + seed % 3).map(crash).collect()),
+        test("with another").faults(move |seed| {
+            let other = Episode {
+                target: Target::Node(NodeId(1)),
+                ..crash(0)
+            };
+            (seed == 0)
+                .then_some(other)
+                .into_iter()
+                .chain([crash(seed)])
+                .collect()
+        }),
         test("planned").plan(move |plan| plan.episodes.push(crash(0))),
     ] {
         let plan = shrunk(test);
