@@ -332,17 +332,7 @@ impl Annotation {
             }
             ProgramEvent::Wrote {
                 peer, len, start, ..
-            } => {
-                let mut shown = start.as_slice();
-                if !f.alternate() || !is_text(shown) {
-                    shown = &shown[..shown.len().min(BRIEF_BYTES_MAX)];
-                }
-                write!(f, "sends to {}: {}", style.name(peer), payload(shown))?;
-                if *len > shown.len() as u64 {
-                    write!(f, "… ({len} bytes)")?;
-                }
-                Ok(())
-            }
+            } => write_sent(f, &style.name(peer), *len, start),
             ProgramEvent::Datagram { peer, start } => write!(
                 f,
                 "receives a datagram from {}: {}",
@@ -390,11 +380,8 @@ impl Annotation {
                 remainder.write(f, *len, &path, ext4)
             }
             ProgramEvent::DiskFailed { call, path, error } => {
-                write!(
-                    f,
-                    "disk `{call}` of \"{}\" failed: {error}",
-                    style.name(path)
-                )
+                let path = style.name(path);
+                write!(f, "disk `{call}` of \"{path}\" failed: {error}")
             }
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
                 write!(f, "{}", OneLine(text))
@@ -405,6 +392,19 @@ impl Annotation {
             | ProgramEvent::ActorStep(_) => Ok(()),
         }
     }
+}
+
+/// Writes the line of a TCP write of `len` bytes, which begin with `start`.
+fn write_sent(f: &mut fmt::Formatter<'_>, peer: &str, len: u64, start: &[u8]) -> fmt::Result {
+    let mut shown = start;
+    if !f.alternate() || !is_text(shown) {
+        shown = &shown[..shown.len().min(BRIEF_BYTES_MAX)];
+    }
+    write!(f, "sends to {peer}: {}", payload(shown))?;
+    if len > shown.len() as u64 {
+        write!(f, "… ({len} bytes)")?;
+    }
+    Ok(())
 }
 
 fn is_text(bytes: &[u8]) -> bool {

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use steadfast_sim::fault::Fault;
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::{Test, TestError, assert_trace_snapshot, this_test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, debug, info, info_span, warn};
 
@@ -235,4 +236,30 @@ fn snapshot_selects_logs_by_target() {
     "#);
     let error = failure(|| drop(test("shop::order").event_log(1)));
     assert!(error.contains("no event has the target"), "{error}");
+}
+
+#[test]
+fn report_shows_a_datagram_and_unsynced_data_that_has_survived() {
+    let server = || async {
+        let stored = tokio::fs::read("/state").await.unwrap_or_default();
+        assert_ne!(stored, b"x");
+        let socket = UdpSocket::bind("0.0.0.0:80").await?;
+        socket.send_to(b"ping", "server:80").await?;
+        socket.recv_from(&mut [0; 4]).await?;
+        tokio::fs::write("/state", "x").await?;
+        std::future::pending::<Result<(), TestError>>().await
+    };
+    let test = quick().seeds(0..100).host("server", server).inject(
+        Fault::TornTail,
+        "server",
+        Duration::ZERO..3 * SECOND,
+    );
+    let report = report(test.crash("server", SECOND..2 * SECOND));
+    for part in [
+        "receives a datagram",
+        "kept the unsynced changes of /state",
+        "2 planned, 2 effective",
+    ] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
 }
