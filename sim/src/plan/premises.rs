@@ -1,7 +1,7 @@
 //! The parts of a plan that the author of a test has specified.
 
 use super::definition::{Operation, Plan};
-use super::fault::{Aim, Episode};
+use super::fault::{Aim, Episode, Start};
 
 /// The premises of a test for one seed. Its assertions may rely on them, as on its nodes and its
 /// duration, so a correct program can fail a plan that lacks one.
@@ -38,10 +38,15 @@ impl Premises {
             |a, b| a.fault.word() == b.fault.word(),
             |_, _| true,
         ];
+        let is_due = |it: &&Episode| !matches!(it.start, Start::At(at) if at > plan.limits.safety);
         for is_alike in groupings {
-            for episode in &plan.episodes {
+            for episode in plan.episodes.iter().filter(is_due) {
                 let count = |episodes: &[Episode]| {
-                    episodes.iter().filter(|it| is_alike(it, episode)).count()
+                    episodes
+                        .iter()
+                        .filter(is_due)
+                        .filter(|it| is_alike(it, episode))
+                        .count()
                 };
                 if !self.has(episode)
                     && others

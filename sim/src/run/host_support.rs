@@ -34,7 +34,8 @@ pub use super::phases::{
 };
 pub use super::runtime::is_normal;
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
-pub use crate::run::isolation::{call_site, record_external_kill, warn_once};
+pub use crate::run::isolation::external_kill::record_external_kill;
+pub use crate::run::isolation::{call_site, warn_once};
 pub use crate::trace::render::text::{printable, without_controls};
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at

@@ -15,7 +15,7 @@
 
 pub(crate) mod allocator;
 mod child;
-mod external_kill;
+pub(super) mod external_kill;
 mod hints;
 mod isolate;
 mod libc_io;
@@ -27,7 +27,6 @@ mod tests;
 
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
-pub use external_kill::record_external_kill;
 pub(crate) use external_kill::{is_external_signal, take_external_kill};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_with};

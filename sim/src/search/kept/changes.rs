@@ -1,6 +1,6 @@
 //! The inputs of a kept failure that have changed since it was recorded.
 
-use super::neighbourhood::plan_of_seed;
+use super::generated::{generated_plans, plan_of_seed};
 use crate::record::Build;
 use crate::run::Scenario;
 use crate::search::capsule::StoredRun;
@@ -50,5 +50,22 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
     };
     Some(format!(
         "the capsule has {missing} than the test: if the test relies on them, record it again"
+    ))
+}
+
+/// Returns a remark if a test's capsule has a kind of fault that the test no longer generates.
+pub(super) fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> {
+    stored.origin.as_ref()?.scheduled?;
+    let generated = generated_plans(scenario, stored.original()?.seed);
+    let known = Vec::from_iter(
+        generated
+            .iter()
+            .flat_map(|it| &it.episodes)
+            .map(|it| it.fault.word()),
+    );
+    let mut kinds = stored.plan.episodes.iter().map(|it| it.fault.word());
+    let kind = kinds.find(|it| !known.contains(it))?;
+    Some(format!(
+        "the capsule has the fault `{kind}`, which the test no longer generates"
     ))
 }

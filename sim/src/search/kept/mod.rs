@@ -4,14 +4,16 @@
 //! `neighbourhood` does. `recording` measures how many of those runs that takes.
 
 mod changes;
+mod generated;
 mod neighbourhood;
 mod recording;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedSet;
 
-use self::changes::{changed_inputs, missing_premises};
-use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood, plan_of_seed};
+use self::changes::{changed_inputs, foreign_fault, missing_premises};
+use self::generated::plan_of_seed;
+use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;
 use super::work::Budget;
@@ -82,7 +84,9 @@ pub fn replay_stored(
             )?),
             remarks: remark
                 .into_iter()
-                .chain(missing_premises(scenario, stored))
+                .chain(
+                    missing_premises(scenario, stored).or_else(|| foreign_fault(scenario, stored)),
+                )
                 .collect(),
         })
     };
@@ -120,7 +124,7 @@ pub fn replay_stored(
         missing: origin.map(|it| it.depends_on.clone()).unwrap_or_default(),
         reports,
         samples: 0,
-        other_failure: None,
+        doubt: None,
     };
     search.find_preconditions(&plan);
     match search.find_failure()? {
@@ -159,7 +163,8 @@ struct Search<'a> {
     reports: Vec<RunReport>,
     /// The number of random neighbours that have passed.
     samples: u32,
-    other_failure: Option<String>,
+    /// The first run that has neither passed nor confirmed the bug.
+    doubt: Option<String>,
 }
 
 impl Search<'_> {
@@ -237,24 +242,19 @@ impl Search<'_> {
             Some(recorded) => signature(outcome) == *recorded,
             None => outcome.key() == self.key,
         };
-        if self.near.breaks_premises(&failed.plan) {
-            let doubt = || {
-                format!(
-                    "a scheduled fault may now miss the bug: {name} fails in the same way. Adjust the test's times"
-                )
-            };
-            self.other_failure = self.other_failure.take().or(is_alike.then(doubt));
-            return Ok(None);
-        }
-        if is_alike && self.near.is_in_window(&failed.plan, self.stored.original()) {
+        let doubt = if is_alike && self.near.breaks_premises(&failed.plan) {
+            format!(
+                "a scheduled fault may now miss the bug: {name} fails in the same way. Adjust the test's times"
+            )
+        } else if is_alike && self.near.is_in_window(&failed.plan, self.stored.original()) {
             return Ok(Some((failed, name)));
-        }
-        self.other_failure.get_or_insert_with(|| {
+        } else {
             format!(
                 "{name} fails in another way, or with a fault at an unusual time: {}",
                 headline(&failed)
             )
-        });
+        };
+        self.doubt.get_or_insert(doubt);
         Ok(None)
     }
 
@@ -267,8 +267,12 @@ impl Search<'_> {
                 let met = preconditions(&traced, |_| true);
                 self.missing.retain(|it| !met.contains(it));
             }
-            // A trace that is too large to transfer proves nothing.
-            Err(_) => self.missing.clear(),
+            Err(error) => {
+                self.missing.clear();
+                self.doubt.get_or_insert(format!(
+                    "its events could not be compared with the recorded ones: {error}"
+                ));
+            }
         }
     }
 
@@ -283,7 +287,7 @@ impl Search<'_> {
             self.missing
                 .extend(episodes.map(|it| format!("an effective {}", it.fault)));
         }
-        let mut doubts = Vec::from_iter(self.other_failure.take());
+        let mut doubts = Vec::from_iter(self.doubt.take());
         doubts.extend(missing_premises(self.scenario, self.stored));
         doubts.extend((!self.missing.is_empty()).then(|| missing_events(&self.missing)));
         doubts.extend(self.rate().and_then(|it| weak_evidence(it, self.samples)));

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use super::generated::{generated_plans, plan_of_seed, starts_within};
 use crate::fault::{Aim, Episode, Start};
 use crate::plan::{Key, Plan, Premises};
 use crate::record::PlannedRun;
 use crate::run::isolation::{IsolationError, Stopwatch, notify};
-use crate::run::{Keep, Quiet, Scenario, Source, Watchdog, catch, run_isolated};
+use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
 use crate::search::capsule::Anchor;
 use crate::search::work::{PROGRESS_INTERVAL, Work};
 
@@ -16,9 +17,6 @@ pub(super) const DELAYS: [u64; 5] = [1, 3, 10, 30, 100];
 
 /// The occurrences of an anchor's event to try, relative to the recorded one.
 const SKIPS: [isize; 3] = [0, 1, -1];
-
-/// The number of seeds that show when a scenario starts its faults.
-const COMPARED_SEEDS: u64 = 64;
 
 /// The same for the event of a triggered or aimed fault.
 const RECOUNTS: [i32; 6] = [0, 1, -1, 2, -2, 3];
@@ -110,10 +108,10 @@ impl<'a> Neighbourhood<'a> {
                 }
             }
         }
-        let recounted = RECOUNTS
-            .map(|by| self.recounted(self.plan, by))
-            .into_iter()
-            .filter(|it| it != self.plan);
+        let variants = [false, true].map(|scheduled| {
+            RECOUNTS.map(|by| self.recounted(self.plan, by, |it| self.is_premise(it) == scheduled))
+        });
+        let recounted = variants.into_iter().flatten().filter(|it| it != self.plan);
         let name = "a nearby schedule (a fault at another occurrence of its event)";
         neighbours.extend(recounted.map(|plan| (plan, name.to_owned())));
         neighbours
@@ -140,10 +138,10 @@ impl<'a> Neighbourhood<'a> {
             .any(|it| it.start == start && self.is_premise(it))
     }
 
-    /// Starts the generated faults that wait for an event at another of its occurrences.
-    fn recounted(&self, plan: &Plan, by: i32) -> Plan {
+    /// Starts the selected faults that wait for an event at another of its occurrences.
+    fn recounted(&self, plan: &Plan, by: i32, selects: impl Fn(&Episode) -> bool) -> Plan {
         let mut plan = plan.clone();
-        for episode in plan.episodes.iter_mut().filter(|it| !self.is_premise(it)) {
+        for episode in plan.episodes.iter_mut().filter(|it| selects(it)) {
             // The moment may have left its window.
             if let Some(mut aim) = Aim::of(&episode.start) {
                 aim.window.end = aim.window.end.max(plan.limits.safety);
@@ -176,7 +174,9 @@ impl<'a> Neighbourhood<'a> {
             }
         }
         let mut anchored = None;
-        let plan = self.recounted(&plan, RECOUNTS[choose("count", RECOUNTS.len())]);
+        let plan = self.recounted(&plan, RECOUNTS[choose("count", RECOUNTS.len())], |it| {
+            !self.is_premise(it)
+        });
         let anchors = Vec::from_iter(self.anchors.iter().filter(|it| !self.is_scheduled(it)));
         if number.is_multiple_of(2) && !anchors.is_empty() {
             let anchor = anchors[choose("anchor", anchors.len())];
@@ -196,21 +196,10 @@ impl<'a> Neighbourhood<'a> {
     /// Returns `true` if the faults of a neighbour start when the scenario's own do. A test may rely on
     /// calm at other times.
     pub(super) fn is_in_window(&self, plan: &Plan, original: Option<&Plan>) -> bool {
-        let generated = Vec::from_iter(
-            (0..COMPARED_SEEDS).filter_map(|seed| plan_of_seed(self.scenario, seed)),
-        );
-        let known = Vec::from_iter(
-            generated
-                .iter()
-                .chain([self.plan])
-                .chain(original)
-                .flat_map(starts),
-        );
-        let slack = Duration::from_millis(DELAYS[DELAYS.len() - 1]);
-        starts(plan).all(|(kind, at)| {
-            let mut times = known.iter().filter(|it| it.0 == kind).map(|it| it.1);
-            times.clone().any(|it| it <= at) && times.any(|it| at <= it.saturating_add(slack))
-        })
+        let generated = generated_plans(self.scenario, self.plan.seed);
+        // Another seed's premises may be outside the range that the test supports.
+        self.scenario.premises(plan.seed) == self.premises
+            && starts_within(plan, generated.iter().chain([self.plan]).chain(original))
     }
 
     /// Runs `plan` without the fault of the `anchors`, to find the times of their events.
@@ -254,18 +243,4 @@ impl<'a> Neighbourhood<'a> {
         }
         plan
     }
-}
-
-/// Returns the kinds and times of the timed faults.
-fn starts(plan: &Plan) -> impl Iterator<Item = (&'static str, Duration)> {
-    plan.episodes.iter().filter_map(|it| match it.start {
-        Start::At(at) => Some((it.fault.word(), at)),
-        Start::On { .. } => None,
-    })
-}
-
-/// Returns the plan that the scenario now generates for a seed, unless that panics.
-pub(super) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
-    let _quiet = Quiet::new();
-    catch(|| scenario.plan(seed)).ok()
 }

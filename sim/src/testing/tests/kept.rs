@@ -167,26 +167,30 @@ fn scheduled_fault_that_misses_its_event_is_a_warning() {
 
 #[test]
 fn triggered_fault_is_tried_at_other_occurrences() {
-    let crash = Episode {
+    let crash = |count| Episode {
         fault: Fault::Crash { wipe_disk: false },
         target: Target::Node(NodeId(1)),
         start: Start::On {
             event: Trigger::Note("debited".into()),
-            count: 1,
+            count,
         },
         duration: Some(millis(5)),
     };
-    let found = test("kept")
-        .nodes(1)
-        .faults(move |seed| Vec::from_iter((seed == 0).then(|| crash.clone())));
-    let capsule = capsule_of(&failure(|| with_booking(found, 3_000).run_programs()));
-    let text = failure(|| {
-        with_booking(crashing(&[]).replay(&capsule), 3_000).run(|world| async move {
+    let check = |counts: &'static [u32]| {
+        let booking = || {
+            let faults = move |seed| Vec::from_iter(counts.get(seed as usize).copied().map(crash));
+            with_booking(test("kept").nodes(1).seeds(0..1).faults(faults), 3_000)
+        };
+        let capsule = capsule_of(&failure(|| booking().run_programs()));
+        booking().replay(&capsule).run(|world| async move {
             world.note("debited elsewhere");
             Ok(())
         });
-    });
+    };
+    let text = failure(|| check(&[1, 3]));
     assert!(text.contains("another occurrence"), "{text}");
+    // No seed crashes at the second occurrence, so that failure is only a warning.
+    check(&[1]);
 }
 
 #[test]
