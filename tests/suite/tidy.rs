@@ -198,6 +198,7 @@ const SIM_LAYERS: &[&str] = &[
     "search/coverage",
     "search/guided",
     "search/sweep",
+    "search/examination",
     "search/work",
     "search/shrink",
     "search/kept",

@@ -17,6 +17,7 @@ pub(crate) mod coordination;
 mod fixture;
 pub(crate) mod framework;
 pub mod linearizability;
+pub(crate) mod ownership;
 pub(crate) mod process;
 #[cfg(not(steadfast_minimal))]
 mod raft;

@@ -6,6 +6,7 @@
 //! | `comparison` | repeating a failed run to check that it is deterministic |
 //! | `coverage`, `guided` | the features that runs reach, and plans that reach new ones |
 //! | `sweep` | parallel runs over many seeds |
+//! | `examination` | the further runs that find the leaks and orphans of a test |
 //! | `work` | the budget of a search |
 //! | `shrink` | minimization of failing plans |
 //! | `kept` | replaying a stored run, and searching its neighbourhood |
@@ -18,6 +19,7 @@ pub(crate) mod capsule;
 mod comparison;
 pub mod coverage;
 mod curve;
+pub(crate) mod examination;
 pub mod guided;
 pub(crate) mod kept;
 mod nearest;

@@ -2,13 +2,11 @@
 
 #[cfg(not(steadfast_minimal))]
 mod actors;
-mod census;
 mod clients;
 mod determinism;
 mod failovers;
 mod failure;
 mod failure_directory;
-mod findings;
 mod programs;
 mod replay;
 mod runs;

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use super::Test;
 use super::failure::failure_text;
-use super::findings::warnings;
 use super::runs::{Runs, plan_digest};
 use super::summary::warn;
 use super::test_id::TestId;
@@ -16,6 +15,7 @@ use crate::run::isolation::relay_with_digest;
 use crate::run::runtime::Verbosity;
 use crate::run::{BoxFuture, Quiet, Scenario, TestError, World, catch, run_annotated};
 use crate::search::AnnotatedRun;
+use crate::search::examination::findings::warnings;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;
 use crate::trace::annotation::{Annotation, ProgramEvent};

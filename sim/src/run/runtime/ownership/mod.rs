@@ -18,15 +18,15 @@ mod actors;
 mod census;
 pub(crate) mod census_run;
 mod finding;
-mod growth;
 pub(crate) mod leaks;
 mod orphans;
 mod samples;
-mod site;
 mod tasks;
 mod tracked;
 mod verdict;
 mod wait;
+
+use crate::check::ownership::{growth, site};
 
 pub(crate) use actors::check_encodings;
 pub(super) use actors::{Actors, on_evidence, on_exit, on_mode, on_register, on_spawn};

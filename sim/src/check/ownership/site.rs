@@ -40,7 +40,7 @@ impl Site {
     }
 
     /// Returns `true` if `pattern` is the end of the place, of its file or of the function.
-    pub(super) fn matches(&self, pattern: &str) -> bool {
+    pub(crate) fn matches(&self, pattern: &str) -> bool {
         let names = [Some(&*self.place), Some(&*self.function), self.file()];
         let mut starts = names
             .into_iter()

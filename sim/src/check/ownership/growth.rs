@@ -23,17 +23,17 @@ pub(crate) struct Repetitions {
 }
 
 impl Repetitions {
-    pub(super) fn start(&self) -> u64 {
+    pub(crate) fn start(&self) -> u64 {
         self.early.first().copied().unwrap_or(u64::MAX)
     }
 
     /// Returns the end of the wait, or `now` during it.
-    pub(super) fn wait_end(&self, now: u64) -> u64 {
+    pub(crate) fn wait_end(&self, now: u64) -> u64 {
         self.late.first().copied().unwrap_or(now)
     }
 
     /// Returns the start of the last repetition.
-    pub(super) fn last_start(&self) -> u64 {
+    pub(crate) fn last_start(&self) -> u64 {
         let start = |ends: &[u64]| Some(ends[ends.len().checked_sub(2)?]);
         let last = start(&self.late).or_else(|| start(&self.early));
         last.unwrap_or_else(|| self.start())
@@ -42,25 +42,25 @@ impl Repetitions {
 
 /// The live tasks of one site on one host. Each list is in ascending order.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Population {
+pub(crate) struct Population {
     /// For each level of the count, the time since which it has not been below that level.
-    pub(super) rises: Vec<u64>,
+    pub(crate) rises: Vec<u64>,
     /// The times at which the tasks were spawned.
-    pub(super) spawns: Vec<u64>,
+    pub(crate) spawns: Vec<u64>,
     /// The times at which their handles were dropped, unless they serve a connection or peer of their
     /// own.
-    pub(super) unowned: Vec<u64>,
+    pub(crate) unowned: Vec<u64>,
     /// The last time at which the code that spawns them ran.
-    pub(super) spawner_ran_at: u64,
+    pub(crate) spawner_ran_at: u64,
     /// Whether later work reaches them, as it does the workers of a pool.
-    pub(super) is_in_use: bool,
+    pub(crate) is_in_use: bool,
     /// The time that separates two rounds of work.
-    pub(super) pause_min: u64,
+    pub(crate) pause_min: u64,
 }
 
 /// The evidence of a leak.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Growth {
+pub(crate) enum Growth {
     /// The counts at equal intervals after the workload.
     Time { counts: Vec<usize>, interval: u64 },
     /// The counts after each run of the workload.
@@ -72,7 +72,7 @@ pub(super) enum Growth {
 }
 
 impl Population {
-    pub(super) fn growth(&self, repetitions: &Repetitions, now: u64) -> Option<Growth> {
+    pub(crate) fn growth(&self, repetitions: &Repetitions, now: u64) -> Option<Growth> {
         self.over_time(*repetitions.early.last()?, repetitions.wait_end(now))
             .or_else(|| self.over_repetitions(repetitions))
             .or_else(|| self.over_rounds(repetitions))
@@ -103,7 +103,7 @@ impl Population {
     }
 
     /// Returns the counts after each round of spawns, if there are enough to suggest a leak.
-    pub(super) fn suspicious_counts(&self, repetitions: &Repetitions) -> Option<Vec<usize>> {
+    pub(crate) fn suspicious_counts(&self, repetitions: &Repetitions) -> Option<Vec<usize>> {
         self.spawns
             .first()
             .filter(|time| **time <= repetitions.start())?;
@@ -114,7 +114,7 @@ impl Population {
 
     /// Returns `true` if the early repetitions have raised the count, and some of their tasks remain.
     /// Tasks that are replaced as fast as they end keep the count up, but leave no survivor.
-    pub(super) fn has_kept_growth(&self, repetitions: &Repetitions) -> bool {
+    pub(crate) fn has_kept_growth(&self, repetitions: &Repetitions) -> bool {
         let start = repetitions.start();
         let end = repetitions.early.last().copied().unwrap_or(0);
         let has_grown = |times| count_until(times, end) > count_until(times, start);

@@ -17,14 +17,14 @@ const CHECKED_SEEDS_MAX: usize = 8;
 /// The factor by which a census run may exceed the timeout of a run.
 const TIMEOUT_FACTOR: u32 = 5;
 
-pub(super) const fn for_census(mut watchdog: Watchdog) -> Watchdog {
+pub(crate) const fn for_census(mut watchdog: Watchdog) -> Watchdog {
     watchdog.limit = watchdog.limit.saturating_mul(TIMEOUT_FACTOR);
     watchdog.is_extensible = false;
     watchdog.silent()
 }
 
 /// The result of a test's census runs.
-pub(super) enum Leaks {
+pub(crate) enum Leaks {
     /// Any leak is among the test's findings.
     Allowed,
     Denied(Box<PlannedRun>),
@@ -33,7 +33,7 @@ pub(super) enum Leaks {
 }
 
 /// Returns the seeds that ended with the most live tasks, one for each number.
-pub(super) fn seeds_to_examine(policy: &Policy) -> Result<Vec<u64>, String> {
+pub(crate) fn seeds_to_examine(policy: &Policy) -> Result<Vec<u64>, String> {
     let mut seeds = Vec::new();
     for (seed, observation) in observations(policy)? {
         if let Observation::LiveTasks(count) = observation {
@@ -52,7 +52,7 @@ pub(super) fn seeds_to_examine(policy: &Policy) -> Result<Vec<u64>, String> {
 
 /// Runs the plans as census runs, up to the first that finds a leak. The first plan also runs without
 /// its faults, because most leaks need none.
-pub(super) fn find_leaks(
+pub(crate) fn find_leaks(
     policy: &Policy,
     scenario: &dyn Scenario,
     mut plans: Vec<Plan>,

@@ -15,7 +15,7 @@ const SEEDS_PER_REPLAY: usize = 8;
 const REPLAYS_MIN: usize = 4;
 const REPLAYS_MAX: usize = 16;
 
-pub(super) fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
+pub(crate) fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
     let Some(list) = &policy.observations else {
         return Ok(Vec::new());
     };
@@ -30,7 +30,7 @@ pub(super) fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, S
 /// Replays the runs that ended with the most suspects, and gives those time to finish. Doing so in the
 /// runs themselves would change their digests. `source` returns the run of a seed. Returns a
 /// warning if a replay fails.
-pub(super) fn confirm_suspects<'a>(
+pub(crate) fn confirm_suspects<'a>(
     policy: &Policy,
     scenario: &dyn Scenario,
     source: impl Fn(u64) -> Source<'a>,
@@ -120,7 +120,7 @@ fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
 }
 
 /// Returns the finding of the lowest seed for each problem and site, among the selected seeds.
-pub(super) fn first_findings(
+pub(crate) fn first_findings(
     policy: &Policy,
     is_selected: impl Fn(u64) -> bool,
 ) -> Result<Vec<(u64, Finding)>, String> {
@@ -138,7 +138,7 @@ pub(super) fn first_findings(
 }
 
 /// Returns the warnings of a test that has passed.
-pub(super) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
+pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let warning = |(seed, finding): (u64, Finding)| {
         let method = if finding.problem == Problem::ExitError {
             "allow_failure"

@@ -1,0 +1,4 @@
+//! The pure rules for leaks.
+
+pub(crate) mod growth;
+pub(crate) mod site;
