@@ -15,7 +15,7 @@ use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::audit::{
-    ActorEvidence, ActorFact, EncodedValue, Evidence, ExtendedEvidence, STEPS_TARGET,
+    ActorEvidence, ActorFact, EncodedValue, Evidence, ExtendedEvidence, STEPS_TARGET, StepPart,
     UpgradeEvidence,
 };
 use crate::runtime::{AnyRuntime, Identity as _, Observer as _};
@@ -120,14 +120,14 @@ pub(super) fn request_failed<A>(runtime: &AnyRuntime, key: &str, error: &ActorEr
     }
     let step = Step::on(runtime);
     if step.is_wanted() {
-        step.value("fails a request:", &error.to_string())
+        step.value(StepPart::RequestFailed, &error.to_string())
             .attest_as::<A>(runtime, key);
     }
 }
 
 /// The description of one step of an actor, for a failure report. It is empty unless a report is
 /// being prepared.
-pub(super) struct Step(Option<Vec<(&'static str, Vec<u8>)>>);
+pub(super) struct Step(Option<Vec<(StepPart, Vec<u8>)>>);
 
 impl Step {
     pub(super) fn new(context: &Context) -> Self {
@@ -144,16 +144,16 @@ impl Step {
         self.0.is_some()
     }
 
-    pub(super) fn text(mut self, phrase: &'static str) -> Self {
+    pub(super) fn part(mut self, part: StepPart) -> Self {
         if let Some(parts) = &mut self.0 {
-            parts.push((phrase, Vec::new()));
+            parts.push((part, Vec::new()));
         }
         self
     }
 
-    pub(super) fn value(mut self, phrase: &'static str, value: &impl Serialize) -> Self {
+    pub(super) fn value(mut self, part: StepPart, value: &impl Serialize) -> Self {
         if let Some(parts) = &mut self.0 {
-            parts.push((phrase, rmp_serde::to_vec_named(value).unwrap_or_default()));
+            parts.push((part, rmp_serde::to_vec_named(value).unwrap_or_default()));
         }
         self
     }
@@ -164,11 +164,14 @@ impl Step {
 
     fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
         if let Some(parts) = self.0 {
+            let (actor, key) = (type_name::<A>(), Label::from(key.to_owned()));
+            let phrases = parts.iter().map(|(it, value)| (it.phrase(), value.clone()));
             let step = ActorEvidence::Step {
-                actor: type_name::<A>(),
-                key: key.to_owned().into(),
-                parts,
+                actor,
+                key: key.clone(),
+                parts: phrases.collect(),
             };
+            runtime.audit_extended(&ExtendedEvidence::ActorStep { actor, key, parts });
             runtime.audit(&Evidence::Actor(step));
         }
     }

@@ -28,7 +28,7 @@ use crate::cluster::{Activity, Body, Ending, Report, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
-use crate::runtime::audit::ActorFact;
+use crate::runtime::audit::{ActorFact, StepPart};
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::Value;
 
@@ -236,9 +236,9 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn start(&mut self) -> ActorResult {
         let origin = match self.runner.context.resumed() {
-            Resumed::New => "starts without a stored state, as",
-            Resumed::Handover => "starts from a handover, as",
-            Resumed::Checkpoint => "starts from its last checkpoint, as",
+            Resumed::New => StepPart::StartsNew,
+            Resumed::Handover => StepPart::StartsFromHandover,
+            Resumed::Checkpoint => StepPart::StartsFromCheckpoint,
         };
         self.step()
             .value(origin, &self.actor)
@@ -352,7 +352,7 @@ impl<A: ClusterActor> Instance<A> {
         self.activity.report(Report::Handles(request.origin));
         let process = self.runner.context.id();
         attest(&self.runner.context, ActorFact::Handles(process));
-        let step = self.step().value("handles", &request.message);
+        let step = self.step().value(StepPart::Handles, &request.message);
         step.attest(&self.runner.context);
         let mut result = {
             let context = &mut self.runner.context;
@@ -374,9 +374,9 @@ impl<A: ClusterActor> Instance<A> {
             && let Ok(reply) = &result
         {
             check_encoding::<A, _>(self.runner.context.runtime(), reply);
-            let mut step = self.step().value("replies", reply);
+            let mut step = self.step().value(StepPart::Replies, reply);
             if step.is_wanted() && !self.is_stored() {
-                step = step.text("with unsaved changes");
+                step = step.part(StepPart::Unsaved);
             }
             step.attest(&self.runner.context);
         }
@@ -503,11 +503,11 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn finish(&mut self) -> Result<(), ExitReason> {
         let step = if self.runner.context.has_timers() {
-            "stops, and drops its timers"
+            StepPart::StopsWithTimers
         } else {
-            "stops"
+            StepPart::Stops
         };
-        self.step().text(step).attest(&self.runner.context);
+        self.step().part(step).attest(&self.runner.context);
         // The hook may fail or hang. It may also shrink a state that is too large to store.
         if self.activity.is_saved() || self.can_be_stored() {
             self.save_for_handover().await?;

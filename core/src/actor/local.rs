@@ -17,7 +17,7 @@ use crate::cluster::Origin;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Loss, Node, ProcessId};
-use crate::runtime::audit::Concern;
+use crate::runtime::audit::{Concern, StepPart};
 use crate::supervision::{
     Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartHints, RestartLimit,
 };
@@ -224,12 +224,12 @@ async fn run<A: Actor>(
             break;
         };
         let step = if request.reply.has_caller() {
-            "handles a call"
+            StepPart::HandlesCall
         } else {
-            "handles a message"
+            StepPart::HandlesMessage
         };
         Step::new(&runner.context)
-            .text(step)
+            .part(step)
             .attest(&runner.context);
         let result = {
             let mut handler = pin!(actor.handle(request.message, &mut runner.context));

@@ -13,6 +13,7 @@ use crate::cluster::{Activity, Report, STATE_LEN_MAX};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Clock as _;
+use crate::runtime::audit::StepPart;
 use crate::store::Value;
 
 /// The size of a state from which a warning is reported.
@@ -194,7 +195,7 @@ impl<A: ClusterActor> ActorContext<A> {
             value,
             fingerprint,
             layout,
-            step: Step::new(self).value("has saved", actor),
+            step: Step::new(self).value(StepPart::Saved, actor),
         })
     }
 
@@ -224,7 +225,7 @@ impl<A: ClusterActor> ActorContext<A> {
                 saved.map(|()| Some(step))
             }
             Write::Delete => {
-                let step = Step::new(self).text("has deleted its state");
+                let step = Step::new(self).part(StepPart::Deleted);
                 let storage = self.storage();
                 storage.layout = None;
                 storage.absence = Absence::Deleted;
@@ -236,7 +237,7 @@ impl<A: ClusterActor> ActorContext<A> {
             Ok(None) => {}
             Ok(Some(step)) => step.attest(self),
             Err(error) => {
-                let step = Step::new(self).value("cannot save:", &error.to_string());
+                let step = Step::new(self).value(StepPart::SaveFailed, &error.to_string());
                 step.attest(self);
                 return Err(error.into());
             }

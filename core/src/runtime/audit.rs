@@ -65,6 +65,72 @@ pub enum ExtendedEvidence {
         /// Whether it has failed or was cancelled.
         is_error: bool,
     },
+    /// The typed form of the [`ActorEvidence::Step`] that follows.
+    ActorStep {
+        /// The name of the actor's Rust type.
+        actor: &'static str,
+        /// The key of a cluster actor.
+        key: Label,
+        /// The parts, each with a value in MessagePack, which may be empty.
+        parts: Vec<(StepPart, Vec<u8>)>,
+    },
+}
+
+/// A part of an actor's step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StepPart {
+    /// The initial state of a new actor.
+    StartsNew,
+    /// The initial state after a handover.
+    StartsFromHandover,
+    /// The initial state after a failure.
+    StartsFromCheckpoint,
+    /// The message that a cluster actor handles.
+    Handles,
+    /// A local actor handles a call.
+    HandlesCall,
+    /// A local actor handles a message without a caller.
+    HandlesMessage,
+    /// The reply.
+    Replies,
+    /// The state is not stored at the time of the reply.
+    Unsaved,
+    /// The state that was stored.
+    Saved,
+    /// The error of a checkpoint.
+    SaveFailed,
+    /// The stored state was deleted.
+    Deleted,
+    /// The error of a call or a send.
+    RequestFailed,
+    /// The instance stops.
+    Stops,
+    /// The instance stops with pending timers.
+    StopsWithTimers,
+}
+
+impl StepPart {
+    /// Returns the text before the part's value. Users' snapshots contain it, so it must not change.
+    #[must_use]
+    pub const fn phrase(self) -> &'static str {
+        match self {
+            Self::StartsNew => "starts without a stored state, as",
+            Self::StartsFromHandover => "starts from a handover, as",
+            Self::StartsFromCheckpoint => "starts from its last checkpoint, as",
+            Self::Handles => "handles",
+            Self::HandlesCall => "handles a call",
+            Self::HandlesMessage => "handles a message",
+            Self::Replies => "replies",
+            Self::Unsaved => "with unsaved changes",
+            Self::Saved => "has saved",
+            Self::SaveFailed => "cannot save:",
+            Self::Deleted => "has deleted its state",
+            Self::RequestFailed => "fails a request:",
+            Self::Stops => "stops",
+            Self::StopsWithTimers => "stops, and drops its timers",
+        }
+    }
 }
 
 /// Evidence about the compatibility of two releases of the user's service.

@@ -37,7 +37,7 @@ impl StoreHealth {
         if let Some(coordinator) = sources.coordinator.get() {
             let store = coordinator.store().within(READ_LIMIT);
             let problem = etcd_problem(&store, &coordinator.client().root);
-            let (read, problem) = join(store.get("system"), problem).await;
+            let (read, problem) = join(store.probe(), problem).await;
             let error = read.err();
             unavailable = error.map(|error| format!("the store is unavailable: {error}").into());
             let bytes = store.stored_bytes().map(|bytes| bytes as u64);

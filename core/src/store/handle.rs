@@ -245,6 +245,13 @@ impl Store {
         result
     }
 
+    /// Checks that the store serves reads. Unlike a user's read, this is absent from failure reports.
+    pub(crate) async fn probe(&self) -> Result<(), ReadError> {
+        let read = Read::new(KeyRange::key("system"));
+        let send = || self.engine.read(read, self.limit);
+        self.request("read", send).await.map(drop)
+    }
+
     /// Reads all keys of a range at one revision, in pages. Also returns that revision.
     pub(crate) async fn read_all(
         &self,

@@ -216,7 +216,7 @@ impl Components {
             let interval = deadline.since(node.runtime().now()).min(PROBE_INTERVAL);
             let end = node.runtime().now() + interval;
             // The read returns as soon as the store is available.
-            let Err(error) = store.within(interval).get(SYSTEM).await else {
+            let Err(error) = store.within(interval).probe().await else {
                 // The leader serves the reads of a node that lags, but not its watches.
                 #[cfg(feature = "raft")]
                 if let Some(raft) = &self.raft {

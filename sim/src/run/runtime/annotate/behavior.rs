@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use rmpv::Value;
-use steadfast::__private::audit::ActorEvidence;
+use steadfast::__private::audit::StepPart;
 use steadfast::Label;
 
 use super::{Scope, annotate};
@@ -39,21 +39,23 @@ pub(crate) fn annotate_step(
     state: &mut State,
     now: u64,
     instance: &NodeInstance,
-    evidence: &ActorEvidence,
+    actor: &str,
+    key: &str,
+    parts: &[(StepPart, Vec<u8>)],
 ) {
-    let (true, ActorEvidence::Step { actor, key, parts }) = (is_wanted(state), evidence) else {
+    if !is_wanted(state) {
         return;
-    };
-    let action = match parts.as_slice() {
-        [("has saved", state)] => ActorAction::Saved(decode(state).unwrap_or_default()),
-        [("has deleted its state", _)] => ActorAction::Deleted,
+    }
+    let action = match parts {
+        [(StepPart::Saved, state)] => ActorAction::Saved(decode(state).unwrap_or_default()),
+        [(StepPart::Deleted, _)] => ActorAction::Deleted,
         // The library's error messages name nodes and processes.
-        [("fails a request:", _)] => ActorAction::RequestFailed,
-        [("cannot save:", _)] => ActorAction::Other("cannot save".to_owned()),
+        [(StepPart::RequestFailed, _)] => ActorAction::RequestFailed,
+        [(StepPart::SaveFailed, _)] => ActorAction::Other("cannot save".to_owned()),
         parts => {
             let words = parts
                 .iter()
-                .flat_map(|(phrase, value)| [Some((*phrase).to_owned()), decode(value)]);
+                .flat_map(|(part, value)| [Some(part.phrase().to_owned()), decode(value)]);
             ActorAction::Other(Vec::from_iter(words.flatten()).join(" "))
         }
     };

@@ -18,9 +18,7 @@ pub(crate) fn on_store_call(
     is_error: bool,
 ) {
     let caller = state.polled_task(node);
-    // A starting system reads this key to wait for its store, in the task that has started it.
-    let is_probe = caller == "boot" && *key == "system";
-    if state.findings.policy.is_some() && !is_library_process(&caller) && !is_probe {
+    if state.findings.policy.is_some() && !is_library_process(&caller) {
         annotate(state, now, node, || ProgramEvent::StoreCall {
             caller,
             key: key.clone(),

@@ -270,7 +270,6 @@ impl Observer for SimRuntime {
             let now = shared.now();
             let mut state = shared.lock();
             if let Evidence::Actor(evidence) = evidence {
-                annotate_step(&mut state, now, &self.0, evidence);
                 on_evidence(&mut state, now, self.0.node, evidence);
             } else {
                 state.journal.audit(now, evidence);
@@ -285,6 +284,8 @@ impl Observer for SimRuntime {
             let mut state = shared.lock();
             if let ExtendedEvidence::Mode(mode) = evidence {
                 on_mode(&mut state, now, self.0.node, mode);
+            } else if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
+                annotate_step(&mut state, now, &self.0, actor, key, parts);
             } else if let ExtendedEvidence::StoreCall {
                 key,
                 text,
