@@ -86,3 +86,11 @@ fn shards_with_different_scripts_are_not_merged() {
     assert_eq!(steadfast.run("merge 1.j 2.j").code, 0);
     steadfast.assert_rejected("merge 1.j edited.j", &["client.sh", "edited.j"]);
 }
+
+#[test]
+fn journal_with_too_many_missing_paths_resumes_with_a_warning() {
+    let steadfast = project();
+    steadfast.write("client.sh", "for i in $(seq 1001); do test ! -e no$i; done");
+    assert_exit(&steadfast, "--journal j", 0, "");
+    assert_exit(&steadfast, "--journal j", 0, "missing paths");
+}

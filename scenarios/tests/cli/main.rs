@@ -13,6 +13,7 @@ mod harness;
 mod history_models;
 mod integration;
 mod journal_inputs;
+mod kept;
 mod list;
 mod real_processes;
 mod replay;

@@ -1,12 +1,14 @@
 //! The cost of a search in simulated work, which is the same on every machine.
 
+use std::fmt;
 use std::time::Duration;
 
 use crate::plan::Premises;
 use crate::record::{RunReport, StallBound};
+use crate::run::isolation::{Stopwatch, notify};
 
 /// The minimum time between two progress lines.
-pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The cost of starting a run, in records.
 const START: u64 = 500;
@@ -24,6 +26,7 @@ pub(super) struct Work {
     pub(super) runs: u64,
     records: u64,
     hangs: u64,
+    since_progress: Stopwatch,
 }
 
 /// A limit on [`Work`].
@@ -47,6 +50,7 @@ impl Work {
             runs: 0,
             records: 0,
             hangs: 0,
+            since_progress: Stopwatch::start(),
         }
     }
 
@@ -57,6 +61,14 @@ impl Work {
             .known_digest()
             .map_or(START_OF_PROCESSES, |_| self.start + report.records);
         self.hangs += u64::from(report.outcome.is_stalled_on(StallBound::WallClock));
+    }
+
+    /// Prints a progress line, if one is due.
+    pub(super) fn report_progress(&mut self, activity: fmt::Arguments<'_>) {
+        if self.since_progress.elapsed() >= PROGRESS_INTERVAL {
+            self.since_progress = Stopwatch::start();
+            notify(&format!("{activity}, at run {}", self.runs));
+        }
     }
 
     pub(super) const fn exceeds(&self, budget: Budget) -> bool {

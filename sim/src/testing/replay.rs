@@ -9,7 +9,7 @@ use super::summary::warn;
 use super::test_id::TestId;
 use crate::plan::Plan;
 use crate::run::Scenario;
-use crate::run::isolation::{Separation, relay_with_digest};
+use crate::run::isolation::{Separation, is_echo, relay_with_digest};
 use crate::search::capsule::StoredRun;
 use crate::search::kept::{Replayed, replay_stored};
 use crate::sweep::Watchdog;
@@ -61,6 +61,10 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 }
 
 #[track_caller]
+#[expect(
+    clippy::print_stdout,
+    reason = "the output of a test belongs to its harness"
+)]
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
     let id = TestId::current(Location::caller());
     let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
@@ -79,7 +83,10 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
         Err(error) => panic!("the plan could not be run: {error}"),
     };
     let text = match kept {
-        Replayed::Passed { warnings, .. } => {
+        Replayed::Passed { note, warnings, .. } => {
+            if let Some(note) = note.filter(|_| !is_echo()) {
+                println!("note: {note}");
+            }
             for text in &warnings {
                 warn(text);
             }

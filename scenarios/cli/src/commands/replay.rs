@@ -67,23 +67,9 @@ pub(super) fn replay(
     }
     let (scenario, source) = target.runnable(&arguments.target)?;
     let watchdog = arguments.watchdog.build().with_model(target.model());
-    let run = || run_once(scenario, source, Keep::Trace, watchdog);
-    let mut first = run()?;
-    let mut difference = None;
-    // A timeout depends on the machine, so it is no evidence of nondeterminism.
-    if !has_timed_out(&first) {
-        let second = match first.run.report.known_digest() {
-            Some(_) => run_in_new_process(&first, arguments)?,
-            // Without a trace, only the outcomes can be compared.
-            None => run()?,
-        };
-        if has_timed_out(&second) {
-            // There is nothing to compare, so the timeout is the result.
-            first = second;
-        } else {
-            difference = compare(&first, &second);
-        }
-    }
+    let (mut first, mut difference) = run_twice(arguments, || {
+        run_once(scenario, source, Keep::Trace, watchdog)
+    })?;
     // An aborted run has no digest to compare, and its outcome already gives the reason.
     let has_digest = first.run.report.known_digest().is_some();
     if let Target::Stored {
@@ -118,13 +104,42 @@ pub(super) fn replay(
     let annotated = has_failed
         .then(|| annotate(scenario, &first, watchdog))
         .transpose()?;
+    let failed = target
+        .stored()
+        .filter(|_| first.run.report.outcome != Outcome::Passed);
+    let remark = failed.and_then(|it| it.mismatch_with(scenario));
     Ok(write_result(
         arguments,
         &mut first,
         annotated.as_ref(),
         difference,
+        remark,
         output,
     ))
+}
+
+/// Returns a run, and its difference from a repetition.
+fn run_twice(
+    arguments: &ReplayArguments,
+    run: impl Fn() -> Result<PlannedRun, CommandError>,
+) -> Result<(PlannedRun, Option<Outcome>), CommandError> {
+    let mut first = run()?;
+    let mut difference = None;
+    // A timeout depends on the machine, so it is no evidence of nondeterminism.
+    if !has_timed_out(&first) {
+        let second = match first.run.report.known_digest() {
+            Some(_) => run_in_new_process(&first, arguments)?,
+            // Without a trace, only the outcomes can be compared.
+            None => run()?,
+        };
+        if has_timed_out(&second) {
+            // There is nothing to compare, so the timeout is the result.
+            first = second;
+        } else {
+            difference = compare(&first, &second);
+        }
+    }
+    Ok((first, difference))
 }
 
 /// Checks a stored run that seems to pass, as a test does. Returns an exit code if it has reported
@@ -158,8 +173,16 @@ fn confirm_pass(
             output.line(text);
             return Ok(Some(ExitCode::Unknown));
         }
-        Replayed::Failed { planned, .. } if planned.plan == first.plan => {}
-        Replayed::Failed { planned, remarks } => {
+        Replayed::Failed {
+            planned,
+            mut remarks,
+        } => {
+            if planned.plan == first.plan {
+                if first.run.report.outcome != Outcome::Passed {
+                    return Ok(None);
+                }
+                remarks.push("the same plan has also passed, so the run is not repeatable".into());
+            }
             return report_neighbour(scenario, stored, &planned, &remarks, watchdog, output)
                 .map(Some);
         }
@@ -278,6 +301,7 @@ fn write_result(
     first: &mut PlannedRun,
     annotated: Option<&Replay>,
     difference: Option<Outcome>,
+    remark: Option<String>,
     output: &mut Output,
 ) -> ExitCode {
     let is_same = difference.is_none();
@@ -313,7 +337,7 @@ fn write_result(
         let plan = &first.plan;
         let stem = format!("{}-{}", test_file::stem(&plan.scenario), plan.seed);
 
-        let mut more = Vec::new();
+        let mut more = Vec::from_iter(remark);
         // The other commands need a trace.
         if first.run.report.known_digest().is_some() {
             more.push(format!("shrink: {program} shrink {target}"));

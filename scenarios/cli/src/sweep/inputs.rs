@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use steadfast_sim::__private::host::InputState;
+use steadfast_sim::__private::host::{InputLog, InputState};
+
+use crate::output::warn;
 
 /// The state of each path at its first use.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -24,6 +26,22 @@ impl Inputs {
 
     pub(crate) fn absorb(&mut self, other: Self) {
         self.add(other.0);
+    }
+
+    /// Warns if the runs may have looked up more missing paths than were recorded.
+    pub(crate) fn warn_if_incomplete(&self, journal: &Path) {
+        let missing = self
+            .0
+            .values()
+            .filter(|it| **it == InputState::Missing)
+            .count();
+        if missing >= InputLog::MISSING_MAX {
+            warn(&format!(
+                "journal {} lists only the first {missing} missing paths that its runs have looked \
+                 up: delete it if you have added a file since",
+                journal.display()
+            ));
+        }
     }
 
     /// Returns the first path whose current state differs.

@@ -263,6 +263,7 @@ impl JournalContents {
             differ.then(|| describe_mismatch("the shard", names, &existing.shard, &current.shard))
         });
         let difference = difference.or_else(|| {
+            self.results.inputs.warn_if_incomplete(path);
             let changed = self.results.inputs.first_changed()?;
             Some(format!(
                 "{changed:?}, which its runs have used, has changed"

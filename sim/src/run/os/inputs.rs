@@ -16,9 +16,6 @@ use super::shared_file::SharedList;
 use crate::record::file_hash;
 use crate::sync::Mutex;
 
-/// The maximum number of missing paths. Programs can look up new names in every run.
-const MISSING_MAX: usize = 1_000;
-
 type List = SharedList<(String, InputState)>;
 
 /// The list of the current collection, which forked processes inherit.
@@ -71,6 +68,9 @@ pub struct InputLog {
 }
 
 impl InputLog {
+    /// The maximum number of missing paths. Programs can look up new names in every run.
+    pub const MISSING_MAX: usize = 1_000;
+
     /// Starts a collection, and ends any earlier one. Call it before the sweep starts.
     ///
     /// # Errors
@@ -105,7 +105,7 @@ pub(crate) fn log_inputs(mut paths: BTreeSet<PathBuf>) -> io::Result<()> {
     for path in paths.iter().filter_map(|path| path.to_str()) {
         let state = InputState::of(Path::new(path));
         missing += usize::from(state == InputState::Missing);
-        if state != InputState::Missing || missing <= MISSING_MAX {
+        if state != InputState::Missing || missing <= InputLog::MISSING_MAX {
             list.push(&(path.to_owned(), state))?;
         }
     }

@@ -5,6 +5,14 @@ use crate::record::Build;
 use crate::run::Scenario;
 use crate::search::capsule::StoredRun;
 
+impl StoredRun {
+    /// Returns a remark for a failure if the test could not generate this plan today.
+    #[must_use]
+    pub fn mismatch_with(&self, scenario: &dyn Scenario) -> Option<String> {
+        missing_premises(scenario, self).or_else(|| foreign_fault(scenario, self))
+    }
+}
+
 /// Returns a phrase for each changed input.
 pub(super) fn changed_inputs(scenario: &dyn Scenario, stored: &StoredRun) -> Vec<&'static str> {
     let mut changed = Vec::new();
@@ -54,7 +62,7 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
 }
 
 /// Returns a remark if a test's capsule has a kind of fault that the test no longer generates.
-pub(super) fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> {
+fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> {
     stored.origin.as_ref()?.scheduled?;
     let generated = generated_plans(scenario, stored.original()?.seed);
     let known = Vec::from_iter(

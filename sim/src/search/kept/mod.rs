@@ -11,7 +11,7 @@ mod recording;
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedSet;
 
-use self::changes::{changed_inputs, foreign_fault, missing_premises};
+use self::changes::{changed_inputs, missing_premises};
 use self::generated::plan_of_seed;
 use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
@@ -84,9 +84,7 @@ pub fn replay_stored(
             )?),
             remarks: remark
                 .into_iter()
-                .chain(
-                    missing_premises(scenario, stored).or_else(|| foreign_fault(scenario, stored)),
-                )
+                .chain(stored.mismatch_with(scenario))
                 .collect(),
         })
     };
@@ -126,7 +124,7 @@ pub fn replay_stored(
         samples: 0,
         doubt: None,
     };
-    search.find_preconditions(&plan);
+    search.find_preconditions(&plan)?;
     match search.find_failure()? {
         Some((planned, variant)) => failed(planned, Some(variant)),
         None => Ok(search.into_pass(&name)),
@@ -193,7 +191,7 @@ impl Search<'_> {
                 return Ok(Some((failed, name)));
             }
         }
-        for neighbour in [moved, self.near.anchored()].concat() {
+        for neighbour in [moved, self.near.anchored()?].concat() {
             if let Some(failed) = self.fails_alike(neighbour)? {
                 return Ok(Some(failed));
             }
@@ -207,7 +205,7 @@ impl Search<'_> {
             if self.near.work.exceeds(BUDGET) {
                 break;
             }
-            let neighbour = self.near.sample(number);
+            let neighbour = self.near.sample(number)?;
             if let Some(failed) = self.fails_alike(neighbour)? {
                 return Ok(Some(failed));
             }
@@ -225,7 +223,7 @@ impl Search<'_> {
             return Ok(Some(planned));
         }
         self.reports.push(planned.run.report);
-        self.find_preconditions(&plan);
+        self.find_preconditions(&plan)?;
         Ok(None)
     }
 
@@ -258,22 +256,16 @@ impl Search<'_> {
         Ok(None)
     }
 
-    fn find_preconditions(&mut self, plan: &Plan) {
-        if self.missing.is_empty() {
-            return;
+    fn find_preconditions(&mut self, plan: &Plan) -> Result<(), IsolationError> {
+        if !self.missing.is_empty() {
+            let met = self
+                .near
+                .traced(plan)?
+                .map(|it| preconditions(&it, |_| true));
+            self.missing
+                .retain(|it| met.as_ref().is_some_and(|met| !met.contains(it)));
         }
-        match self.near.run(plan, Keep::Trace) {
-            Ok(traced) => {
-                let met = preconditions(&traced, |_| true);
-                self.missing.retain(|it| !met.contains(it));
-            }
-            Err(error) => {
-                self.missing.clear();
-                self.doubt.get_or_insert(format!(
-                    "its events could not be compared with the recorded ones: {error}"
-                ));
-            }
-        }
+        Ok(())
     }
 
     fn into_pass(mut self, name: &str) -> Replayed {
@@ -288,6 +280,9 @@ impl Search<'_> {
                 .extend(episodes.map(|it| format!("an effective {}", it.fault)));
         }
         let mut doubts = Vec::from_iter(self.doubt.take());
+        if self.near.lacks_trace {
+            doubts.push("its trace is too large to find the recorded events in it".to_owned());
+        }
         doubts.extend(missing_premises(self.scenario, self.stored));
         doubts.extend((!self.missing.is_empty()).then(|| missing_events(&self.missing)));
         doubts.extend(self.rate().and_then(|it| weak_evidence(it, self.samples)));

@@ -7,10 +7,10 @@ use super::generated::{generated_plans, plan_of_seed, starts_within};
 use crate::fault::{Aim, Episode, Start};
 use crate::plan::{Key, Plan, Premises};
 use crate::record::PlannedRun;
-use crate::run::isolation::{IsolationError, Stopwatch, notify};
+use crate::run::isolation::IsolationError;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
 use crate::search::capsule::Anchor;
-use crate::search::work::{PROGRESS_INTERVAL, Work};
+use crate::search::work::Work;
 
 /// The delays of the faults in nearby schedules, in milliseconds.
 pub(super) const DELAYS: [u64; 5] = [1, 3, 10, 30, 100];
@@ -37,7 +37,8 @@ pub(super) struct Neighbourhood<'a> {
     anchors: &'a [Anchor],
     premises: Option<Premises>,
     pub(super) work: Work,
-    since_progress: Stopwatch,
+    /// Whether a trace was too large to transfer, so that its events are unknown.
+    pub(super) lacks_trace: bool,
 }
 
 impl<'a> Neighbourhood<'a> {
@@ -56,22 +57,28 @@ impl<'a> Neighbourhood<'a> {
             anchors,
             premises,
             work,
-            since_progress: Stopwatch::start(),
+            lacks_trace: false,
         }
     }
 
     pub(super) fn run(&mut self, plan: &Plan, keep: Keep) -> Result<PlannedRun, IsolationError> {
         let planned = run_isolated(self.scenario, Source::Plan(plan), keep, self.watchdog)?;
         self.work.add(&planned.run.report);
-        if self.since_progress.elapsed() >= PROGRESS_INTERVAL {
-            self.since_progress = Stopwatch::start();
-            let Plan { scenario, seed, .. } = self.plan;
-            notify(&format!(
-                "{scenario} seed {seed}: still trying nearby runs, at run {}",
-                self.work.runs
-            ));
-        }
+        let Plan { scenario, seed, .. } = self.plan;
+        self.work.report_progress(format_args!(
+            "{scenario} seed {seed}: still trying nearby runs"
+        ));
         Ok(planned)
+    }
+
+    /// Runs a plan for its trace. Returns `None` if that is too large.
+    pub(super) fn traced(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
+        let traced = self.run(plan, Keep::Trace);
+        if let Err(IsolationError::AnswerTooLong { .. }) = traced {
+            self.lacks_trace = true;
+            return Ok(None);
+        }
+        traced.map(Some)
     }
 
     /// Returns the plan with another task schedule, and its faults `millis` later.
@@ -90,7 +97,7 @@ impl<'a> Neighbourhood<'a> {
     }
 
     /// Returns the plans in which a fault follows the same event as in the recorded run.
-    pub(super) fn anchored(&mut self) -> Vec<Neighbour> {
+    pub(super) fn anchored(&mut self) -> Result<Vec<Neighbour>, IsolationError> {
         let mut neighbours = Vec::<Neighbour>::new();
         for anchors in self
             .anchors
@@ -102,7 +109,7 @@ impl<'a> Neighbourhood<'a> {
             } else {
                 &SKIPS
             };
-            for neighbour in self.following(self.plan, anchors, skips) {
+            for neighbour in self.following(self.plan, anchors, skips)? {
                 if neighbour.0 != *self.plan && neighbours.iter().all(|it| it.0 != neighbour.0) {
                     neighbours.push(neighbour);
                 }
@@ -114,7 +121,7 @@ impl<'a> Neighbourhood<'a> {
         let recounted = variants.into_iter().flatten().filter(|it| it != self.plan);
         let name = "a nearby schedule (a fault at another occurrence of its event)";
         neighbours.extend(recounted.map(|plan| (plan, name.to_owned())));
-        neighbours
+        Ok(neighbours)
     }
 
     /// Returns `true` if a neighbour has moved a scheduled fault.
@@ -156,7 +163,7 @@ impl<'a> Neighbourhood<'a> {
 
     /// Returns a random neighbour. It shares no exact time with the recorded run, so its chance to
     /// fail hardly depends on unrelated changes to the program.
-    pub(super) fn sample(&mut self, number: u32) -> Neighbour {
+    pub(super) fn sample(&mut self, number: u32) -> Result<Neighbour, IsolationError> {
         let key = Key::new(self.plan.seed, "neighbour").with(number.into());
         let choose = |what, len: usize| key.with_text(what).below(len as u64) as usize;
         let mut plan = self.plan.clone();
@@ -170,7 +177,7 @@ impl<'a> Neighbourhood<'a> {
                     ..plan.clone()
                 };
                 let plan = plan_of_seed(self.scenario, plan.seed).unwrap_or(own);
-                return (plan, "a nearby run".to_owned());
+                return Ok((plan, "a nearby run".to_owned()));
             }
         }
         let mut anchored = None;
@@ -182,15 +189,13 @@ impl<'a> Neighbourhood<'a> {
             let anchor = anchors[choose("anchor", anchors.len())];
             let skip = SKIPS[choose("skip", SKIPS.len())];
             anchored = self
-                .following(&plan, std::slice::from_ref(anchor), &[skip])
+                .following(&plan, std::slice::from_ref(anchor), &[skip])?
                 .pop();
         }
         let delay = Duration::from_millis(DELAYS[DELAYS.len() - 1]).mul_f64(key.unit());
         let plan = anchored.map_or_else(|| self.moved(&plan, None, delay), |it| it.0);
-        (
-            plan,
-            "a nearby run (with other random decisions)".to_owned(),
-        )
+        let name = "a nearby run (with other random decisions)";
+        Ok((plan, name.to_owned()))
     }
 
     /// Returns `true` if the faults of a neighbour start when the scenario's own do. A test may rely on
@@ -203,11 +208,15 @@ impl<'a> Neighbourhood<'a> {
     }
 
     /// Runs `plan` without the fault of the `anchors`, to find the times of their events.
-    fn following(&mut self, plan: &Plan, anchors: &[Anchor], skips: &[isize]) -> Vec<Neighbour> {
+    fn following(
+        &mut self,
+        plan: &Plan,
+        anchors: &[Anchor],
+        skips: &[isize],
+    ) -> Result<Vec<Neighbour>, IsolationError> {
         let from = Some(&anchors[0]);
-        // A trace can be too large to transfer. Any other error recurs in the next run.
-        let Ok(probe) = self.run(&self.moved(plan, from, NEVER), Keep::Trace) else {
-            return Vec::new();
+        let Some(probe) = self.traced(&self.moved(plan, from, NEVER))? else {
+            return Ok(Vec::new());
         };
         let mut neighbours = Vec::new();
         for skip in skips {
@@ -224,7 +233,7 @@ impl<'a> Neighbourhood<'a> {
                 }
             }
         }
-        neighbours
+        Ok(neighbours)
     }
 
     /// Moves the fault of an anchor to `to`, and the later ones with it. Without an anchor, `to` is the

@@ -60,9 +60,9 @@ impl CapsuleOrigin {
         let mut near = Neighbourhood::new(scenario, &failed.plan, &self.anchors, watchdog);
         let mut rate = FailureRate::default();
         while rate.failed < FAILURES_MAX && rate.runs < SAMPLES_MAX && !near.work.exceeds(BUDGET) {
-            let (plan, _) = near.sample(rate.runs);
+            let sample = near.sample(rate.runs);
             // An error only lowers the rate, which makes a replay more cautious.
-            let run = near.run(&plan, Keep::Report);
+            let run = sample.and_then(|(plan, _)| near.run(&plan, Keep::Report));
             rate.runs += 1;
             rate.failed += u32::from(run.is_ok_and(|it| is_same_failure(&it, failed)));
         }

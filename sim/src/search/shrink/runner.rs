@@ -11,8 +11,8 @@ use super::minimize::Oracle;
 use super::same_failure::Failure;
 use crate::plan::{Plan, Premises};
 use crate::run::Scenario;
-use crate::run::isolation::{IsolationError, Separation, Stopwatch, notify};
-use crate::search::work::{Budget, PROGRESS_INTERVAL, Work};
+use crate::run::isolation::{IsolationError, Separation, Stopwatch};
+use crate::search::work::{Budget, Work};
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
 
 /// The number of explanation lines for the final failure.
@@ -46,7 +46,6 @@ pub(super) struct Runner<'a> {
     limits: ShrinkLimits,
     watchdog: Watchdog,
     since: Stopwatch,
-    since_progress: Stopwatch,
     work: Work,
     budget: Budget,
     /// The duration of the longest run that was not killed.
@@ -82,7 +81,6 @@ impl<'a> Runner<'a> {
             limits,
             watchdog,
             since: Stopwatch::start(),
-            since_progress: Stopwatch::start(),
             work: Work::new(premises),
             budget: premises.map_or(BUDGET, |_| TEST_BUDGET),
             longest: Duration::ZERO,
@@ -141,15 +139,10 @@ impl<'a> Runner<'a> {
     /// Counts a run, and returns it if it fails in the same way.
     fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
         self.work.add(&timed.planned.run.report);
-        if let Some(name) = &self.limits.progress
-            && self.since_progress.elapsed() >= PROGRESS_INTERVAL
-        {
-            self.since_progress = Stopwatch::start();
+        if let Some(name) = &self.limits.progress {
             let seconds = self.since.elapsed().as_secs();
-            notify(&format!(
-                "{name}: still shrinking after {seconds}s, at run {}",
-                self.work.runs
-            ));
+            self.work
+                .report_progress(format_args!("{name}: still shrinking after {seconds}s"));
         }
         let failure = Failure::from_run(&timed.planned);
         if !failure.as_ref().is_some_and(Failure::is_hang) {

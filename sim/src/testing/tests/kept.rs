@@ -8,9 +8,10 @@ use std::time::Duration;
 use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
-use super::failure;
+use super::{failure, output_of};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::SimulationModel;
+use crate::run::host_support::record_external_kill;
 use crate::run::isolation::Separation;
 use crate::run::{Scenario, ScenarioBuilder, TestError, World};
 use crate::search::capsule::Capsule;
@@ -291,4 +292,33 @@ fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
         text.contains("other scheduled faults") && text.contains("without shrinking"),
         "{text}"
     );
+}
+
+#[test]
+fn external_kill_of_a_probe_fails_the_replay() {
+    let capsule = shrunk_capsule();
+    let scenario = ScenarioBuilder::new("kept", "is killed").drive(|world| async move {
+        // Only a probe postpones the fault beyond the run.
+        if matches!(world.plan().episodes[0].start, Start::At(at) if at > millis(1_000_000)) {
+            record_external_kill("db");
+        }
+        Ok(())
+    });
+    let text = failure(|| replay(&*scenario.build(), &capsule));
+    assert!(text.contains("killed from outside"), "{text}");
+}
+
+#[test]
+fn fixed_failure_passes() {
+    let fixed = ScenarioBuilder::new("kept", "keeps a value").drive(|world| async move {
+        world.note("the value is stored");
+        Ok(())
+    });
+    replay(&*fixed.build(), &shrunk_capsule());
+}
+
+#[test]
+fn passing_replay_prints_the_runs_that_were_tried() {
+    let text = output_of("kept::fixed_failure_passes");
+    assert_eq!(text.matches("nearby runs, with").count(), 1, "{text}");
 }

@@ -43,6 +43,14 @@ pub(super) fn failure(run: impl FnOnce()) -> String {
     text.unwrap().trim().to_owned()
 }
 
+/// Runs another test, and returns its stdout and stderr.
+fn output_of(name: &str) -> String {
+    let mut command = process::Command::new(std::env::current_exe().unwrap());
+    let output = command.args([name, "--show-output"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
 #[test]
 fn correct_test_passes() {
     test("holds").nodes(2).seeds(0..5).run(|world| async move {

@@ -165,5 +165,34 @@ fn digest_ignores_source_locations() {
         first,
         digests("failed at /srv/shop-0.1/src/moved.rs:120:14 with 1")
     );
+    assert_eq!(first, digests("failed at /My Old Shop/a.rs:9:1 with 1"));
+    assert_eq!(first, digests("failed at my shop/src/a.rs:9:1 with 1"));
+    assert_ne!(digests("task 1 src/a.rs:9"), digests("task 2 src/a.rs:9"));
     assert_ne!(first, digests("failed at src/a.rs:9:1 with 2"));
+}
+
+#[test]
+fn shrinking_ends_when_its_work_exceeds_the_budget() {
+    let report = |notes| {
+        let pause = |at| {
+            Episode::during(
+                Fault::Pause,
+                Target::Node(NodeId(1)),
+                SECOND * at / 10..SECOND * (at + 1) / 10,
+            )
+        };
+        let faults = move |seed| (0..40).filter(|_| seed == 0).map(pause).collect();
+        let test = test("budget").nodes(1).seeds(0..1).faults(faults);
+        failure(|| {
+            test.run(move |world| async move {
+                (0..notes).for_each(|_| world.note("work"));
+                world.sleep(SECOND * 5).await;
+                assert!(world.plan().episodes.len() < 40);
+                Ok(())
+            })
+        })
+    };
+    assert!(!report(0).contains("not shrunk"));
+    let text = report(5_000);
+    assert!(text.contains("not shrunk within 51 runs"), "{text}");
 }
