@@ -112,15 +112,12 @@ impl Target {
                 "export the trace with --format json",
             ));
         }
-        let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
-        let (input, is_same_build) = match Capsule::read_bare_plan(path).map_err(unusable)? {
-            Some(_) => (format!("plan {name}: scenario"), false),
-            None => (
-                format!("capsule {name}: plan.scenario"),
-                !any_build && is_of_this_build(path)?,
-            ),
+        let stored = StoredRun::read(path).map_err(|error| unreadable(path, &error, any_build))?;
+        let input = match stored.capsule {
+            Some(_) => format!("capsule {name}: plan.scenario"),
+            None => format!("plan {name}: scenario"),
         };
-        let stored = StoredRun::read(path).map_err(unusable)?;
+        let is_same_build = !any_build && is_of_this_build(path, &stored)?;
         let scenario = catalogue
             .find(&stored.plan.scenario, &input)?
             .scenario
@@ -134,20 +131,26 @@ impl Target {
     }
 }
 
-/// Returns whether this build wrote a capsule. Prints a note if another build did.
-fn is_of_this_build(path: &Path) -> Result<bool, CommandError> {
-    let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
-    let mismatch = match Capsule::read(path, Some(&current_build()?)) {
-        Ok(_) => return Ok(true),
-        Err(error @ CapsuleError::OtherBuild { .. }) => error,
-        Err(error) => return Err(unusable(error)),
+/// Returns the error for an invalid file. If another build wrote it, that is the likely cause.
+fn unreadable(path: &Path, error: &CapsuleError, any_build: bool) -> CommandError {
+    let build = current_build().ok().filter(|_| !any_build);
+    let message = match Capsule::read(path, build.as_ref()) {
+        Err(other @ CapsuleError::OtherBuild { .. }) => {
+            format!("{other}, which cannot read it: {error}")
+        }
+        Ok(_) | Err(_) => error.to_string(),
     };
-    let capsule = Capsule::read(path, None).map_err(|error| {
-        CommandError::usage(
-            format!("{mismatch}, which cannot read it: {error}"),
-            error.remedy(),
-        )
-    })?;
+    CommandError::usage(message, error.remedy())
+}
+
+/// Returns whether this build wrote a capsule. Prints a note if another build did.
+fn is_of_this_build(path: &Path, stored: &StoredRun) -> Result<bool, CommandError> {
+    let Some(capsule) = &stored.capsule else {
+        return Ok(false);
+    };
+    let Some(mismatch) = stored.other_build(path, &current_build()?) else {
+        return Ok(true);
+    };
     note(&format!(
         "{mismatch}. Running its plan with this build: the digest may differ, as may the \
          outcome (recorded: {}).",

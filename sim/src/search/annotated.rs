@@ -106,10 +106,10 @@ impl AnnotatedRun {
         let remarks = self.omission.into_iter().chain(change).map(str::to_owned);
         let more: Vec<String> = remarks.chain(more.iter().cloned()).collect();
         let timeline = self.timeline();
-        if !timeline.has_program_events(&replay.outcome) {
+        let Some(steps) = timeline.program_steps(&replay.outcome) else {
             return report.text_with(&more);
-        }
-        let events = |max| relevant_lines(&timeline, &self.planned.run.report.outcome, max);
+        };
+        let events = |max| relevant_lines(&timeline, &steps, &replay.outcome, max);
         let report = FailureReport {
             planned: &self.planned,
             ..report

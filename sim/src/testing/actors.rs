@@ -52,13 +52,7 @@ pub(super) fn default_faults(plan: &Plan, with_clocks: bool) -> Vec<Episode> {
         .lengths(plan.limits.safety / 120, plan.limits.safety / 3);
     let mut episodes = swarm.draw(plan.seed, &plan.topology);
     // They are drawn regardless, so that a seed has the same other faults on every platform.
-    episodes.retain(|it| {
-        with_clocks
-            || !matches!(
-                it.fault,
-                Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
-            )
-    });
+    episodes.retain(|it| with_clocks || !it.fault.is_clock());
     for episode in &mut episodes {
         if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
             *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);

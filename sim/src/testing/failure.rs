@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::failure_directory::{FailureDirectory, FailureFiles};
 use super::test_id::{TestId, sanitize};
-use crate::record::{Build, InstalledFiles};
+use crate::record::Build;
 use crate::report::{FailureReport, headline};
 use crate::run::Scenario;
 use crate::run::isolation::{Monitor, Separation, notify};
@@ -42,7 +42,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
         remarks.extend(shrink_run(failure, &mut planned));
     }
     // The report must have only the files and hints of the replay, not those of the earlier runs.
-    failure.monitor.forget_installed_files();
+    failure.scenario.take_read_files();
     failure.monitor.hints.take();
     let replay = AnnotatedRun::replay(failure.scenario, &planned, failure.watchdog);
     if let Err(error) = &replay {
@@ -122,11 +122,10 @@ fn write_files(
             .and_then(StoredRun::original)
             .unwrap_or(&failure.planned.plan);
         let mut origin = CapsuleOrigin::of_run(failure.scenario, original.clone(), traced);
-        origin.installed_files = InstalledFiles::read(failure.monitor.installed_files());
-        origin.nearby = failure
-            .stored
-            .and_then(|it| it.origin.as_ref()?.nearby)
-            .or(origin.nearby);
+        if let Some(earlier) = failure.stored.and_then(|it| it.origin.as_ref()) {
+            origin.nearby = earlier.nearby.or(origin.nearby);
+            origin.shrunk = earlier.shrunk;
+        }
         if failure.shrink != Some(Duration::ZERO) {
             origin.measure_rate(failure.scenario, planned, failure.watchdog);
         }

@@ -14,14 +14,14 @@ use super::summary::Summary;
 use super::test_id::TestId;
 use crate::plan::Plan;
 use crate::record::Outcome;
+use crate::run::Scenario;
 use crate::run::isolation::{Monitor, Separation, notify};
 use crate::run::os::OperationLog;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
-use crate::run::{Quiet, Scenario, catch};
 use crate::search::capsule::StoredRun;
 use crate::search::examination::census::{Leaks, find_leaks, for_census, seeds_to_examine};
 use crate::search::examination::findings::{confirm_suspects, first_findings, warnings};
-use crate::search::kept::{Replayed, replay_stored};
+use crate::search::kept::{Replayed, plan_of_seed, replay_stored};
 use crate::shrink::PlanSize;
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
@@ -290,8 +290,7 @@ impl Runs {
 
 /// Returns a digest of the seed's plan.
 pub(super) fn plan_digest(scenario: &dyn Scenario, seed: u64) -> u128 {
-    let _quiet = Quiet::new();
     // A panic during plan generation is reported by the run itself.
-    let plan = catch(|| scenario.plan(seed)).ok();
+    let plan = plan_of_seed(scenario, seed);
     postcard::to_stdvec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
 }

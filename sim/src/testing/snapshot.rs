@@ -13,9 +13,10 @@ use crate::plan::SimulationModel;
 use crate::record::Outcome;
 use crate::run::isolation::relay_with_digest;
 use crate::run::runtime::Verbosity;
-use crate::run::{BoxFuture, Quiet, Scenario, TestError, World, catch, run_annotated};
+use crate::run::{BoxFuture, Scenario, TestError, World, run_annotated};
 use crate::search::AnnotatedRun;
 use crate::search::examination::findings::warnings;
+use crate::search::kept::plan_of_seed;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;
 use crate::trace::annotation::{Annotation, ProgramEvent};
@@ -283,17 +284,11 @@ fn check_logs(stable: &StableTrace, replay: &AnnotatedRun) -> Result<(), String>
 /// every timestamp. It is the first model, unless the plan has a fault whose effect differs
 /// between the models.
 fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
-    let differs = |episode: &Episode| {
-        matches!(
-            episode.fault,
-            Fault::Crash { .. } | Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
-        )
-    };
-    let _quiet = Quiet::new();
+    let differs = |it: &Episode| it.fault.is_clock() || matches!(it.fault, Fault::Crash { .. });
     // If the plan cannot be generated, the run reports why.
-    match catch(|| scenario.plan(seed).episodes.iter().any(differs)) {
-        Ok(false) => SimulationModel::V1,
-        Ok(true) | Err(_) => SimulationModel::V3,
+    match plan_of_seed(scenario, seed) {
+        Some(plan) if !plan.episodes.iter().any(differs) => SimulationModel::V1,
+        Some(_) | None => SimulationModel::V3,
     }
 }
 

@@ -21,7 +21,7 @@ use crate::trace::render::{Domains, Options, Renderer};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 
 /// A record of the application.
-pub(super) struct Step<'a> {
+pub(crate) struct Step<'a> {
     pub(super) position: usize,
     pub(super) record: &'a Record,
     pub(super) line: String,

@@ -105,9 +105,10 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Returns whether the outcome can be explained in the terms of the user's programs.
-    pub(crate) fn has_program_events(&self, outcome: &Outcome) -> bool {
-        !self.annotations.is_empty() || !application::steps(self, outcome).is_empty()
+    /// Returns the application's steps, if the outcome can be explained in the terms of the user's programs.
+    pub(crate) fn program_steps(&self, outcome: &Outcome) -> Option<Vec<application::Step<'a>>> {
+        let steps = application::steps(self, outcome);
+        (!self.annotations.is_empty() || !steps.is_empty()).then_some(steps)
     }
 
     /// Returns the position of the entry that shows a record.

@@ -12,7 +12,7 @@ use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, StoreEvent};
 use steadfast::failure::Severity;
 
-use super::application::{Step, steps, user_message};
+use super::application::{Step, user_message};
 use super::faults::rank_faults;
 use super::losses::{Effect, rank_losses};
 use super::output::{mentions_leader, severity};
@@ -132,14 +132,14 @@ pub(crate) fn relevant_entries(
     max: usize,
 ) -> Vec<usize> {
     let explanation = explanation(timeline, outcome);
-    if !timeline.has_program_events(outcome) {
+    let Some(steps) = timeline.program_steps(outcome) else {
         return explanation
             .records()
             .iter()
             .filter_map(|index| timeline.position(*index))
             .collect();
-    }
-    let selected = select(timeline, outcome, &explanation, max);
+    };
+    let selected = select(timeline, &steps, outcome, &explanation, max);
     selected
         .iter()
         .map(|candidate| candidate.position)
@@ -149,18 +149,19 @@ pub(crate) fn relevant_entries(
 /// Returns at most `max` lines: the relevant entries in order, and the number of the others.
 pub(crate) fn relevant_lines(
     timeline: &Timeline<'_>,
+    steps: &[Step<'_>],
     outcome: &Outcome,
     max: usize,
 ) -> Vec<String> {
     let explanation = explanation(timeline, outcome);
-    if !timeline.has_program_events(outcome) || max == 0 {
+    if max == 0 {
         return explanation.lines(max);
     }
     let explained: SortedMap<_, _> = explanation
         .ranked()
         .map(|(index, line, _)| (index, line))
         .collect();
-    let mut selected = select(timeline, outcome, &explanation, max - 1)
+    let mut selected = select(timeline, steps, outcome, &explanation, max - 1)
         .into_iter()
         .peekable();
     let mut renderer = Renderer::new(Options::STORY.only(Domains::ALL))
@@ -229,6 +230,7 @@ fn explanation(timeline: &Timeline<'_>, outcome: &Outcome) -> Explanation {
 
 fn select(
     timeline: &Timeline<'_>,
+    steps: &[Step<'_>],
     outcome: &Outcome,
     explanation: &Explanation,
     max: usize,
@@ -236,8 +238,7 @@ fn select(
     let single = Candidate::single;
     let mut focus = Focus::new(timeline, outcome, explanation);
     let faults = rank_faults(&timeline.entries[..focus.end], &focus.anchors, &focus.keys);
-    let mut steps = steps(timeline, outcome);
-    steps.retain(|step| step.position < focus.end);
+    let steps = &steps[..steps.partition_point(|step| step.position < focus.end)];
     let has_calls = !steps.is_empty() || timeline.annotations.iter().any(|it| key(it).is_some());
     let hides_library = has_calls && user_message(outcome).is_some();
     let retried = order_retries(retries(timeline, focus.end), &focus.anchors, max);
@@ -261,7 +262,7 @@ fn select(
         }
     }
     let taken = retried.iter().chain(&fatal).map(|it| it.position).collect();
-    let members = focus.members(timeline, &steps, &taken);
+    let members = focus.members(timeline, steps, &taken);
     classes.insert(Class::Retry, retried);
     classes.insert(Class::Fatal, fatal);
     for (class, members) in members {

@@ -100,7 +100,8 @@ impl Run {
             time: last.time,
         });
         let timeline = Timeline::new(&self.records, &self.annotations);
-        relevant_lines(&timeline, &outcome, max).join("\n")
+        let steps = timeline.program_steps(&outcome).unwrap();
+        relevant_lines(&timeline, &steps, &outcome, max).join("\n")
     }
 }
 

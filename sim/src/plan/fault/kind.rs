@@ -107,6 +107,10 @@ pub enum Fault {
 }
 
 impl Fault {
+    pub(crate) const fn is_clock(&self) -> bool {
+        matches!(self, Self::ClockOffset { .. } | Self::ClockDrift { .. })
+    }
+
     /// Returns a one-word name for tables and traces.
     #[must_use]
     pub const fn word(&self) -> &'static str {

@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub(crate) tokio: TokioRuntimes,
     /// Whether some tasks must determine what they are waiting for.
     pub(super) inspects_tasks: AtomicBool,
+    /// Whether the run collects annotations, for a check without the lock.
+    pub(super) is_annotated: bool,
     pub(super) backend: Backend,
     /// The cached time during a task poll, when time does not advance; otherwise 0.
     cached_time: AtomicU64,
@@ -39,6 +41,7 @@ impl Shared {
             shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
             inspects_tasks: AtomicBool::new(false),
+            is_annotated: state.annotator.is_some(),
             backend,
             cached_time: AtomicU64::new(0),
             state: Mutex::new(state),

@@ -284,7 +284,7 @@ pub(super) fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleErro
 
 /// Checks the build. This precedes decoding the plan, because another build may use
 /// different names in it.
-fn check_build(path: &Path, found: &Build, running: &Build) -> Result<(), CapsuleError> {
+pub(super) fn check_build(path: &Path, found: &Build, running: &Build) -> Result<(), CapsuleError> {
     let fields = [
         ("version", &found.version, &running.version),
         ("target", &found.target, &running.target),

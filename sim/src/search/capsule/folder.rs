@@ -93,7 +93,11 @@ impl CapsuleFolder {
         scenario: &dyn Scenario,
     ) -> Result<PathBuf, CapsuleWriteError> {
         let origin = CapsuleOrigin::of_plan(scenario, capsule.plan.clone());
-        self.write_as(capsule, Some(&origin).filter(|it| it.nearby.is_some()), "")
+        self.write_as(
+            capsule,
+            Some(&origin).filter(|it| it.scheduled.is_some()),
+            "",
+        )
     }
 
     fn write_as(

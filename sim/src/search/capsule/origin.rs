@@ -32,13 +32,16 @@ pub struct CapsuleOrigin {
     /// The names of the first nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hosts: Vec<String>,
-    /// The number of faults that were premises.
+    /// The number of faults that were premises. Only a test has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) scheduled: Option<usize>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) anchors: Vec<Anchor>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) nearby: Option<FailureRate>,
+    /// Whether the failure of a test was shrunk, even without a result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) shrunk: bool,
     /// The [`signature`] of the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failure: Option<String>,
@@ -85,12 +88,14 @@ impl CapsuleOrigin {
             hosts: hosts.into_iter().map(str::to_owned).collect(),
             anchors: Vec::new(),
             nearby,
+            shrunk: false,
             scheduled,
             failure: None,
         }
     }
 
-    /// Creates the origin from a failed run with its trace.
+    /// Creates the origin from a failed run with its trace, which is the only run since the last
+    /// [`Scenario::take_read_files`].
     pub(crate) fn of_run(scenario: &dyn Scenario, original: Plan, failed: &PlannedRun) -> Self {
         let run = &failed.run;
         let explanation = explain(&run.trace, &run.report.outcome);
@@ -103,6 +108,7 @@ impl CapsuleOrigin {
             depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
             failure: Some(signature(&run.report.outcome)),
             anchors: Anchor::of_run(failed),
+            installed_files: InstalledFiles::read(scenario.take_read_files()),
             ..Self::of_plan(scenario, original)
         }
     }

@@ -1,18 +1,19 @@
 //! A capsule or a bare plan, as the input of a replay.
 
 use std::path::Path;
+use std::sync::OnceLock;
 
 use serde_json::Value;
 use steadfast::runtime::NodeId;
 
 use super::error::CapsuleError;
 use super::file::{
-    Capsule, CapsuleFile, check_format, check_plan, decode, is_bare_plan, parse, read_bounded,
-    take_reaches,
+    Capsule, CapsuleFile, check_build, check_format, check_plan, decode, is_bare_plan, parse,
+    read_bounded, take_reaches,
 };
 use super::origin::CapsuleOrigin;
 use crate::plan::{Plan, SimulationModel};
-use crate::record::Outcome;
+use crate::record::{Build, Outcome};
 use crate::run::Scenario;
 
 /// A stored plan, with everything else in its file. For `steadfast-cli`; not public API.
@@ -25,6 +26,8 @@ pub struct StoredRun {
     pub(crate) origin: Option<CapsuleOrigin>,
     /// The reachability assertions that must hold in a run of the plan.
     pub(crate) reaches: Vec<String>,
+    /// Cached, because it hashes every program.
+    changed_files: OnceLock<Option<String>>,
 }
 
 impl StoredRun {
@@ -34,6 +37,7 @@ impl StoredRun {
             capsule: None,
             origin: None,
             reaches: Vec::new(),
+            changed_files: OnceLock::new(),
         }
     }
 
@@ -68,6 +72,7 @@ impl StoredRun {
                 capsule: Some(capsule),
                 origin,
                 reaches,
+                changed_files: OnceLock::new(),
             }
         };
         for plan in std::iter::once(&stored.plan).chain(stored.original()) {
@@ -94,14 +99,21 @@ impl StoredRun {
     /// Returns a sentence about the files of the recorded run that have changed, if any have.
     #[must_use]
     pub fn changed_files(&self) -> Option<String> {
-        self.origin.as_ref()?.installed_files.changes()
+        let files = &self.origin.as_ref()?.installed_files;
+        self.changed_files.get_or_init(|| files.changes()).clone()
+    }
+
+    /// Returns the difference between a capsule's build and the `running` one.
+    #[must_use]
+    pub fn other_build(&self, path: &Path, running: &Build) -> Option<CapsuleError> {
+        check_build(path, &self.capsule.as_ref()?.build, running).err()
     }
 
     /// Returns `true` if shrinking has run on the plan, even without a result.
     pub(crate) fn is_shrunk(&self) -> bool {
-        self.origin.as_ref().is_some_and(|origin| {
-            origin.plan != self.plan || origin.nearby.is_some_and(|it| it.runs > 0)
-        })
+        self.origin
+            .as_ref()
+            .is_some_and(|origin| origin.plan != self.plan || origin.shrunk)
     }
 
     /// Returns the capsule if it has recorded a failure.

@@ -8,7 +8,7 @@ use crate::run::{Quiet, Scenario, catch};
 const COMPARED_SEEDS: u64 = 64;
 
 /// Returns the plan that the scenario now generates for a seed, unless that panics.
-pub(super) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
+pub(crate) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
     let _quiet = Quiet::new();
     catch(|| scenario.plan(seed)).ok()
 }

@@ -2,7 +2,7 @@
 
 use super::neighbourhood::Neighbourhood;
 use crate::plan::Plan;
-use crate::record::{InstalledFiles, PlannedRun};
+use crate::record::PlannedRun;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
 use crate::search::capsule::{CapsuleOrigin, FailureRate};
 use crate::search::shrink::is_same_failure;
@@ -40,21 +40,18 @@ impl CapsuleOrigin {
             .ok()
         });
         let mut origin = Self::of_run(scenario, original, traced.as_ref().unwrap_or(shrunk));
-        origin.installed_files = InstalledFiles::read(scenario.take_read_files());
         origin.measure_rate(scenario, shrunk, watchdog);
         origin
     }
 
-    /// Measures how many random neighbours of a test's failure also fail.
+    /// Measures how many random neighbours of a test's shrunk failure also fail.
     pub(crate) fn measure_rate(
         &mut self,
         scenario: &dyn Scenario,
         failed: &PlannedRun,
         watchdog: Watchdog,
     ) {
-        if scenario.premises(failed.plan.seed).is_none()
-            || failed.run.report.known_digest().is_none()
-        {
+        if self.scheduled.is_none() || failed.run.report.known_digest().is_none() {
             return;
         }
         let mut near = Neighbourhood::new(scenario, &failed.plan, &self.anchors, watchdog);
@@ -67,5 +64,6 @@ impl CapsuleOrigin {
             rate.failed += u32::from(run.is_ok_and(|it| is_same_failure(&it, failed)));
         }
         self.nearby = Some(rate);
+        self.shrunk = true;
     }
 }

@@ -109,13 +109,7 @@ fn defaults_have_clock_faults_only_if_the_build_supports_them() {
     for with_clocks in [false, true] {
         let mut episodes =
             (0..20).flat_map(|seed| default_faults(&Plan::new("any", seed, 3), with_clocks));
-        let is_clock = |it: Episode| {
-            matches!(
-                it.fault,
-                Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
-            )
-        };
-        assert_eq!(episodes.any(is_clock), with_clocks);
+        assert_eq!(episodes.any(|it| it.fault.is_clock()), with_clocks);
     }
 }
 

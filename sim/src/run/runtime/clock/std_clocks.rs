@@ -19,7 +19,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use madsim::time::TimeHandle;
 
-use crate::fault::Fault;
 use crate::plan::{Plan, SimulationModel};
 use crate::run::runtime::task::current;
 
@@ -96,10 +95,7 @@ pub(crate) fn supports_clock_faults() -> bool {
 }
 
 fn reject_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {
-    let has_clock_fault = |plan: &Plan| {
-        let mut faults = plan.episodes.iter().map(|episode| episode.fault);
-        faults.any(|fault| matches!(fault, Fault::ClockOffset { .. } | Fault::ClockDrift { .. }))
-    };
+    let has_clock_fault = |plan: &Plan| plan.episodes.iter().any(|it| it.fault.is_clock());
     plans.find(has_clock_fault).map_or(Ok(()), |plan| {
         Err(format!(
             "seed {} has a clock fault, which cannot affect `SystemTime` and \
@@ -116,7 +112,7 @@ mod tests {
     use steadfast::runtime::Clock;
 
     use super::*;
-    use crate::fault::{Episode, Target};
+    use crate::fault::{Episode, Fault, Target};
     use crate::record::{Outcome, Run};
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;

@@ -230,7 +230,7 @@ impl Observer for SimRuntime {
         if !self.0.is_alive() {
             return;
         }
-        if let Event::Coordination(_) = event {
+        if self.0.shared.is_annotated && matches!(event, Event::Coordination(_)) {
             annotate_caller(&self.0);
         }
         self.record(TraceEvent::Core(event.clone()));
