@@ -230,15 +230,17 @@ impl State {
     }
 
     /// Returns the name of the task that is currently running on a host.
-    pub(crate) fn polled_task(&self, host: NodeId) -> Label {
+    pub(crate) fn running_task(&self, host: NodeId) -> Option<Label> {
         let state = self.node(host);
-        let polled = state
-            .instance
-            .as_ref()
-            .map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
-        let task = state.tasks.get(&polled).map(|task| task.name.clone());
-        let other = if state.booting { "boot" } else { "workload" };
-        task.unwrap_or_else(|| other.into())
+        let polled = state.instance.as_ref()?.polled.load(Ordering::Relaxed);
+        Some(state.tasks.get(&polled)?.name.clone())
+    }
+
+    /// The same, with a name for the code outside any task.
+    pub(crate) fn polled_task(&self, host: NodeId) -> Label {
+        let is_booting = self.node(host).booting;
+        let other = if is_booting { "boot" } else { "workload" };
+        self.running_task(host).unwrap_or_else(|| other.into())
     }
 
     /// Records an event and schedules the episode starts and ends that it triggers.

@@ -1,10 +1,7 @@
 //! The annotations that only a snapshot needs.
 
-use std::sync::atomic::Ordering;
-
 use rmpv::Value;
 use steadfast::__private::audit::StepPart;
-use steadfast::Label;
 
 use super::{Scope, annotate};
 use crate::run::runtime::{NodeInstance, State};
@@ -15,18 +12,12 @@ fn is_wanted(state: &State) -> bool {
     annotator.is_some_and(|annotator| annotator.scope == Scope::Behavior)
 }
 
-fn running_task(state: &mut State, instance: &NodeInstance) -> Option<Label> {
-    let polled = instance.polled.load(Ordering::Relaxed);
-    let task = state.node_mut(instance.node).tasks.get(&polled)?;
-    Some(task.name.clone())
-}
-
 /// Attributes the next record to the running task. Coordination events name only their session.
 pub(crate) fn annotate_caller(instance: &NodeInstance) {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
     if is_wanted(&state)
-        && let Some(task) = running_task(&mut state, instance)
+        && let Some(task) = state.running_task(instance.node)
     {
         annotate(&mut state, now, instance.node, || {
             ProgramEvent::Caller(task)
@@ -67,7 +58,7 @@ pub(crate) fn annotate_step(
         } else {
             format!("{name}/{key}")
         },
-        task: running_task(state, instance),
+        task: state.running_task(instance.node),
         action,
     };
     annotate(state, now, instance.node, || ProgramEvent::ActorStep(step));
