@@ -1,5 +1,6 @@
 //! The settings that determine a test's plans: the user's premises, and what each seed generates.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 #[cfg(not(steadfast_minimal))]
@@ -10,7 +11,7 @@ use super::scheduled::{ScheduledFault, WorkloadSchedule};
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Swarm};
 use crate::plan::{Key, Plan, Premises};
-use crate::run::{Quiet, catch};
+use crate::search::kept::plans_of;
 
 /// The default number of nodes.
 const NODES: u32 = 3;
@@ -87,6 +88,7 @@ impl Settings {
             hosts,
             has_processes,
             settings: self,
+            compared: Default::default(),
         }
     }
 }
@@ -98,6 +100,8 @@ pub(super) struct Specification {
     has_processes: bool,
     scheduled: Vec<Episode>,
     settings: Settings,
+    /// The plans of the [`COMPARED_SEEDS`], without and with their random inputs.
+    compared: [OnceLock<Vec<Plan>>; 2],
 }
 
 impl Specification {
@@ -112,21 +116,19 @@ impl Specification {
     }
 
     pub(super) fn premises(&self, name: &'static str, seed: u64) -> Premises {
-        let _quiet = Quiet::new();
-        // The user's functions may support only the test's seeds, or rely on the random inputs.
-        let inputs = |seed, with_random| {
-            let mut plan = Plan::new(name, seed, self.nodes);
-            catch(|| self.add_inputs(&mut plan, with_random))
-                .ok()
-                .map(|()| plan)
-        };
+        // The user's functions may panic without the random inputs.
         let common = [false, true].into_iter().find_map(|with_random| {
-            let plan = inputs(seed, with_random)?;
-            let others = (0..COMPARED_SEEDS).filter_map(|other| inputs(other, with_random));
-            let others = Vec::from_iter(others);
-            let mut premises = Premises::common(&plan, &others);
+            let inputs = |seed| {
+                let mut plan = Plan::new(name, seed, self.nodes);
+                self.add_inputs(&mut plan, with_random);
+                plan
+            };
+            let plan = plans_of([seed], inputs).pop()?;
+            let others = self.compared[usize::from(with_random)]
+                .get_or_init(|| plans_of(0..COMPARED_SEEDS, inputs));
+            let mut premises = Premises::common(&plan, others);
             if !self.settings.is_test_file {
-                premises.add_minimum(&plan, &others);
+                premises.add_minimum(&plan, others);
             }
             Some(premises)
         });

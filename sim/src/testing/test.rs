@@ -231,7 +231,8 @@ impl Test {
     /// should derive from the seed, for example through a [`Key`](crate::Key). A second call replaces the
     /// function, with a warning.
     ///
-    /// Shrinking keeps the episodes that all seeds have, and as many others as every seed has.
+    /// Shrinking keeps the episodes that all seeds have, and as many others as every seed has. To
+    /// find them, it calls the function for other seeds, in a separate process.
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
         self.set_once("`faults`");
         self.settings.faults = Some(Box::new(draw));
@@ -767,8 +768,10 @@ impl Test {
         let monitor = Monitor::new(self.real_io);
         self.policy.observations = SharedList::new().ok();
         let policy = Arc::new(std::mem::take(&mut self.policy));
-        let mut runs = Runs {
-            stored: Vec::new(),
+        let hosts = self.programs.host_names();
+        let nodes = self.settings.node_count(hosts.len() as u32);
+        Runs {
+            stored: Vec::from_iter(stored.into_iter().map(|it| it.for_hosts(&hosts, nodes))),
             seeds,
             jobs: self.jobs,
             watchdog: self.watchdog,
@@ -785,13 +788,7 @@ impl Test {
             scenario: self.into_scenario(monitor.clone(), policy.clone()),
             policy,
             monitor,
-        };
-        runs.stored.extend(
-            stored
-                .into_iter()
-                .map(|it| it.for_hosts_of(&*runs.scenario)),
-        );
-        runs
+        }
     }
 
     /// Runs every seed, continuing after failures, and returns the trace digests in seed

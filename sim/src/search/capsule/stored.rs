@@ -126,23 +126,26 @@ impl StoredRun {
     /// Renumbers the nodes, so that each fault hits the host with the recorded name. The faults of
     /// a removed host are dropped. Call it once.
     #[must_use]
-    pub fn for_hosts_of(mut self, scenario: &dyn Scenario) -> Self {
+    pub fn for_hosts_of(self, scenario: &dyn Scenario) -> Self {
+        let hosts = scenario.premises(self.plan.seed).unwrap_or_default().hosts;
+        self.for_hosts(&hosts, scenario.nodes_min())
+    }
+
+    pub(crate) fn for_hosts(mut self, new: &[&str], nodes: u32) -> Self {
         let Some(origin) = self.origin.as_mut().filter(|it| !it.hosts.is_empty()) else {
             return self;
         };
-        let new = scenario.premises(self.plan.seed).unwrap_or_default().hosts;
         let old = &origin.hosts;
         if new.is_empty() || *old == new {
             return self;
         }
-        let nodes = scenario.nodes_min();
         let members = 1..=self.plan.topology.nodes;
         let renumber = |node: NodeId| {
             // A disk, or a placeholder that is resolved during the run.
             if !members.contains(&node.0) {
                 return Some(node);
             }
-            let index = position(node.0 as usize - 1, old, &new)?;
+            let index = position(node.0 as usize - 1, old, new)?;
             Some(NodeId(index as u32 + 1)).filter(|it| it.0 <= nodes)
         };
         for plan in [&mut self.plan, &mut origin.plan] {

@@ -1,11 +1,17 @@
 //! The faults that a scenario generates today, which a correct program must survive.
 
+use std::time::Duration;
+
 use crate::fault::{Aim, Episode, Start};
 use crate::plan::Plan;
+use crate::run::isolation::{Ending, isolate};
 use crate::run::{Quiet, Scenario, catch};
 
 /// The number of seeds that stand for all.
 const COMPARED_SEEDS: u64 = 64;
+
+/// The time limit for generating the plans of other seeds.
+const GENERATION_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns the plan that the scenario now generates for a seed, unless that panics.
 pub(crate) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
@@ -13,12 +19,30 @@ pub(crate) fn plan_of_seed(scenario: &dyn Scenario, seed: u64) -> Option<Plan> {
     catch(|| scenario.plan(seed)).ok()
 }
 
+/// Generates the plans of seeds that the test may not support, in a process of their own if possible.
+/// Omits those that panic, and returns none after a hang or an exit.
+pub(crate) fn plans_of(
+    seeds: impl IntoIterator<Item = u64>,
+    generate: impl Fn(u64) -> Plan + Sync,
+) -> Vec<Plan> {
+    let seeds = Vec::from_iter(seeds);
+    let all = || {
+        let _quiet = Quiet::new();
+        Vec::from_iter(seeds.iter().filter_map(|it| catch(|| generate(*it)).ok()))
+    };
+    match isolate(GENERATION_LIMIT, all) {
+        Ok(Ending::Returned(plans)) => plans,
+        Ok(_) => Vec::new(),
+        // Without a fork, the runs share this process too.
+        Err(_) => all(),
+    }
+}
+
 /// Returns the plans of the first seeds and of `seed`.
 pub(super) fn generated_plans(scenario: &dyn Scenario, seed: u64) -> Vec<Plan> {
-    let seeds = (0..COMPARED_SEEDS).chain([seed]);
-    seeds
-        .filter_map(|seed| plan_of_seed(scenario, seed))
-        .collect()
+    let mut plans = plans_of(0..COMPARED_SEEDS, |it| scenario.plan(it));
+    plans.extend(plan_of_seed(scenario, seed));
+    plans
 }
 
 /// Returns `true` if each fault of `plan` starts between two of its kind in the `known` plans.

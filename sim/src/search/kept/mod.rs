@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedSet;
 
 use self::changes::{changed_inputs, missing_premises};
-pub(crate) use self::generated::plan_of_seed;
+pub(crate) use self::generated::{plan_of_seed, plans_of};
 use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::generated::{generated_plans, plan_of_seed, starts_within};
+use super::generated::{generated_plans, plans_of, starts_within};
 use crate::fault::{Aim, Episode, Start};
 use crate::plan::{Key, Plan, Premises};
 use crate::record::PlannedRun;
@@ -176,8 +176,8 @@ impl<'a> Neighbourhood<'a> {
                     seed: self.plan.seed,
                     ..plan.clone()
                 };
-                let plan = plan_of_seed(self.scenario, plan.seed).unwrap_or(own);
-                return Ok((plan, "a nearby run".to_owned()));
+                let plan = plans_of([plan.seed], |it| self.scenario.plan(it)).pop();
+                return Ok((plan.unwrap_or(own), "a nearby run".to_owned()));
             }
         }
         let mut anchored = None;

@@ -190,3 +190,12 @@ fn shrinking_ends_when_its_work_exceeds_the_budget() {
     let text = report(5_000);
     assert!(text.contains("not shrunk within 51 runs"), "{text}");
 }
+
+#[test]
+fn function_that_exits_for_other_seeds_does_not_end_the_test() {
+    let faults = |seed| match seed {
+        0 => Vec::new(),
+        _ => std::process::exit(1),
+    };
+    assert_eq!(shrunk(test("exits").faults(faults)).episodes, []);
+}
