@@ -45,8 +45,8 @@ pub(super) struct Runs {
     pub(super) has_processes: bool,
     pub(super) id: TestId,
     pub(super) policy: Arc<Policy>,
-    /// The kinds of the faults that the test scheduled by name.
-    pub(super) scheduled: Vec<&'static str>,
+    /// The kinds and starts of the faults that the test scheduled by name.
+    pub(super) scheduled: Vec<(&'static str, Duration)>,
 }
 
 /// The result of a test's runs.
@@ -151,7 +151,7 @@ impl Runs {
                 .filter_map(|it| failovers::warning(it))
                 .map(|it| format!("{} passed, but {it}", self.scenario.name())),
         );
-        summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
+        summary.scheduled = self.scheduled.iter().map(|it| it.0.to_owned()).collect();
         summary.run_warnings = self.monitor.warnings();
         let seeds = seeds_to_examine(&self.policy)?.into_iter();
         let plans = seeds.map(|seed| self.source(seed).plan(&*self.scenario));
@@ -229,6 +229,7 @@ impl Runs {
         let mut failed = None;
         self.run_seeds(seeds, watchdog, |planned| {
             summary.add(&planned.run.report);
+            summary.add_starts(&self.scheduled, &planned);
             summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
             if planned.run.report.outcome == Outcome::Passed {
                 return ControlFlow::Continue(());

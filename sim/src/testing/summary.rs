@@ -3,13 +3,15 @@
 use std::cell::Cell;
 use std::fmt;
 use std::io::{self, Write as _};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::clients::{CountsByName, OperationCounts};
+use crate::fault::Start;
 use crate::fault::{ExtendedFault, Fault};
-use crate::record::RunReport;
+use crate::record::{PlannedRun, RunReport};
 use crate::run::isolation::{Separation, has_case_generator, is_echo};
 use crate::run::os::{self, MomentCounts, RunCounts};
 
@@ -28,6 +30,8 @@ pub(super) struct Summary {
     effective: SortedMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
     pub(super) scheduled: SortedSet<String>,
+    /// Whether each of those faults has started in any run, by kind and time.
+    starts: SortedMap<(String, Duration), bool>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
     pub(super) operations: CountsByName,
@@ -62,6 +66,17 @@ impl Summary {
         self.planned += report.episodes.len() as u64;
         for episode in report.episodes.iter().filter(|episode| episode.effective) {
             *self.effective.entry(episode.fault.clone()).or_default() += 1;
+        }
+    }
+
+    pub(super) fn add_starts(&mut self, scheduled: &[(&str, Duration)], planned: &PlannedRun) {
+        let PlannedRun { plan, run } = planned;
+        for (episode, report) in plan.episodes.iter().zip(&run.report.episodes) {
+            if let Start::At(at) = episode.start
+                && scheduled.contains(&(episode.fault.word(), at))
+            {
+                *self.starts.entry((report.fault.clone(), at)).or_default() |= report.fired;
+            }
         }
     }
 
@@ -121,6 +136,14 @@ impl Summary {
                 warnings.push(format!(
                     "{name} passed, but its scheduled {fault} had no effect: check that it \
                      overlaps with the workload, and that its target exists at that time"
+                ));
+            }
+        }
+        for ((fault, at), has_started) in &self.starts {
+            if !has_started && self.effective.contains_key(fault) {
+                warnings.push(format!(
+                    "{name} passed, but its scheduled {fault} at {at:?} never started: check that \
+                     the run lasts that long, and that its target exists at that time"
                 ));
             }
         }

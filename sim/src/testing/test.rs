@@ -783,7 +783,7 @@ impl Test {
                 .settings
                 .scheduled
                 .iter()
-                .map(|scheduled| scheduled.fault.word())
+                .map(|it| (it.fault.word(), it.time.start))
                 .collect(),
             scenario: self.into_scenario(monitor.clone(), policy.clone()),
             policy,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::{NodeId, Observer as _};
 
 use super::kept::capsule_of;
-use super::{SECOND, failure};
+use super::{SECOND, failure, output_of};
 use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm, Target};
 use crate::plan::Plan;
 use crate::search::capsule::StoredRun;
@@ -198,4 +198,17 @@ fn function_that_exits_for_other_seeds_does_not_end_the_test() {
         _ => std::process::exit(1),
     };
     assert_eq!(shrunk(test("exits").faults(faults)).episodes, []);
+}
+
+#[test]
+fn fault_beyond_the_duration_does_not_fail_the_test() {
+    let test = test("late").seeds(0..1).crash("n1", SECOND..SECOND * 2);
+    test.crash("n2", SECOND * 90..SECOND * 91).run_programs();
+}
+
+#[test]
+fn second_fault_beyond_the_duration_gets_a_warning() {
+    let text = output_of("fault_beyond_the_duration_does_not_fail_the_test");
+    assert!(text.contains("crash at 90s never started"), "{text}");
+    assert_eq!(text.matches("warning").count(), 1, "{text}");
 }
