@@ -17,7 +17,8 @@ use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
 use crate::{
-    BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Scenario, SimRuntime, Test, World,
+    BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Plan, Scenario, SimRuntime, Test,
+    World,
 };
 
 // For `assert_trace_snapshot!`, whose callers need not depend on insta.
@@ -84,6 +85,10 @@ pub use crate::search::{AnnotatedRun, CurvePoint, chance_after, curve, guided, s
 
 pub fn into_program_scenario(test: Test) -> Arc<dyn Scenario> {
     test.into_program_scenario()
+}
+
+pub fn with_generator(test: Test, generate: impl Fn(&mut Plan) + Send + Sync + 'static) -> Test {
+    test.with_generator(generate)
 }
 
 pub const fn aimed_at_rare_calls(swarm: Swarm) -> Swarm {

@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 
 use super::test::Test;
 use crate::fault::{Episode, Fault, Target};
-use crate::plan::Operation;
+use crate::plan::{Operation, Plan};
 
 /// The name of the node that leads the replicated store when a fault starts.
 const LEADER: &str = "leader";
@@ -59,6 +59,15 @@ pub(super) struct WorkloadSchedule {
 }
 
 impl Test {
+    /// Sets a function that adds random faults, which shrinking may remove.
+    pub(crate) fn with_generator(
+        mut self,
+        generate: impl Fn(&mut Plan) + Send + Sync + 'static,
+    ) -> Self {
+        self.settings.generator = Some(Box::new(generate));
+        self
+    }
+
     /// Lets scheduled faults name the next selector of a workload.
     pub(crate) fn with_selector(mut self, name: &'static str) -> Self {
         self.settings.by_workload.selectors.push(name);

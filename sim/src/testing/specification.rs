@@ -34,8 +34,8 @@ pub(super) struct Settings {
     /// Like `change`, it can contribute both premises and random faults.
     pub(super) faults: Option<Box<FaultsFn>>,
     pub(super) change: Option<Box<ChangeFn>>,
-    /// The `change` of a test file promises no random fault, however many it draws.
-    pub(super) is_test_file: bool,
+    /// Adds the random faults of a test file, none of which is a premise.
+    pub(super) generator: Option<Box<ChangeFn>>,
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
     /// Whether the test gets the faults of `run_actor`, unless it chooses its own random ones.
@@ -127,9 +127,7 @@ impl Specification {
             let others = self.compared[usize::from(with_random)]
                 .get_or_init(|| plans_of(0..COMPARED_SEEDS, inputs));
             let mut premises = Premises::common(&plan, others);
-            if !self.settings.is_test_file {
-                premises.add_minimum(&plan, others);
-            }
+            premises.add_minimum(&plan, others);
             Some(premises)
         });
         Premises {
@@ -154,6 +152,9 @@ impl Specification {
         }
         plan.operations
             .extend_from_slice(&settings.by_workload.operations);
+        if with_random && let Some(generate) = &settings.generator {
+            generate(plan);
+        }
         if let Some(change) = &settings.change {
             change(plan);
         }

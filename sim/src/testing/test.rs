@@ -872,7 +872,6 @@ impl Test {
     /// Returns the scenario that [`run_programs`](Self::run_programs) runs.
     pub(crate) fn into_program_scenario(self) -> Arc<dyn Scenario> {
         let mut test = self.driven(|_world| async { Ok(()) });
-        test.settings.is_test_file = true;
         let monitor = Monitor::new(test.real_io);
         let policy = Arc::new(std::mem::take(&mut test.policy));
         let shared = monitor.clone();

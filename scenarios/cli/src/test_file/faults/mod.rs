@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use steadfast_host::__private::expect_effect;
 use steadfast_host::Workload;
+use steadfast_sim::__private::with_generator;
 use steadfast_sim::fault::{Episode, ExtendedFaultKind, FaultKind, Start, Target};
 use steadfast_sim::{NodeId, Test};
 
@@ -88,11 +89,11 @@ impl Faults {
             episodes.push(episode);
         }
         let Self { random, late, .. } = self;
-        let test = test.nodes(self.nodes).plan(move |plan| {
-            plan.episodes.extend_from_slice(&episodes);
-            if let Some(random) = &random {
-                random.add_to(plan);
-            }
+        if let Some(random) = random {
+            test = with_generator(test, move |plan| random.add_to(plan));
+        }
+        let test = test.nodes(self.nodes).faults(move |_| episodes.clone());
+        let test = test.plan(move |plan| {
             (plan.episodes).retain(|episode| !late.iter().any(|host| precedes(episode, host)));
         });
         (test, workload)
