@@ -239,6 +239,17 @@ fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
 }
 
 #[test]
+fn named_assertion_that_was_never_evaluated_makes_a_sweep_inconclusive() {
+    let steadfast = Steadfast::new();
+    for line in ["run journal --seeds 1 --journal j", "merge j"] {
+        let output = steadfast.run(&format!("{line} --require-assertions=rare"));
+        assert_eq!(output.code, 14, "{output:?}");
+        output.assert_stderr_contains("\"rare\" held in no run");
+    }
+    assert_eq!(steadfast.run("merge --require-assertions j").code, 0);
+}
+
+#[test]
 fn assertions_are_required_of_resumed_and_merged_journals() {
     let steadfast = Steadfast::new();
     // The first shard has the run of `lock_model`, and the second that of `journal`.

@@ -24,9 +24,10 @@ pub(crate) struct MergeArguments {
     /// Journals of all parts of one sweep, as written by `run --journal`.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Exit with 14 if a reachability assertion held in no run of any journal.
-    #[arg(long)]
-    require_assertions: bool,
+    /// Exit with 14 if a reachability assertion held in no run of any journal. Name one to require it
+    /// even if it is never evaluated (repeatable).
+    #[arg(long, value_name = "NAME", num_args = 0..=1, require_equals = true)]
+    require_assertions: Option<Vec<String>>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -60,8 +61,8 @@ pub(super) fn merge(
         .any(|scenario| is_test_file(&scenario.name));
     let missed = arguments
         .require_assertions
-        .then(|| require_assertions(&mut totals, &catalogue.builtins))
-        .flatten();
+        .as_ref()
+        .and_then(|named| require_assertions(&mut totals, named, &catalogue.builtins));
     let error = if has_test_file {
         inconclusive(&totals).or(missed)
     } else {
@@ -106,7 +107,7 @@ fn check_parts(
             ));
         }
         inputs.absorb(part.results.inputs.clone());
-        if arguments.require_assertions && !part.header.has_assertions {
+        if arguments.require_assertions.is_some() && !part.header.has_assertions {
             return Err(CommandError::usage(
                 format!(
                     "{} is from a release that did not record all assertions",

@@ -25,7 +25,7 @@ use crate::catalogue::{Builtins, Catalogue};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
-use crate::output::Output;
+use crate::output::{Output, note};
 use junit::JunitFile;
 use results::Totals;
 use summary::Summary;
@@ -65,15 +65,20 @@ pub(crate) fn write_summary(
 }
 
 /// Returns the error of `--require-assertions`, if no run failed and an assertion never held, or there
-/// was no run. Adds the built-in assertions that no run has evaluated to `totals`.
-pub(crate) fn require_assertions(totals: &mut Totals, builtins: &Builtins) -> Option<CommandError> {
-    let names: Vec<&str> = totals.scenarios.iter().map(|it| it.name.as_str()).collect();
-    let declared = (builtins.assertions_of)(&names);
-    for name in declared.into_iter().flatten() {
-        totals.assertions.entry((*name).to_owned()).or_default();
+/// was no run. Adds the built-in and `named` assertions that no run has evaluated to `totals`.
+pub(crate) fn require_assertions(
+    totals: &mut Totals,
+    named: &[String],
+    builtins: &Builtins,
+) -> Option<CommandError> {
+    let scenarios: Vec<&str> = totals.scenarios.iter().map(|it| it.name.as_str()).collect();
+    let declared = (builtins.assertions_of)(&scenarios);
+    let built_in = declared.into_iter().flatten().copied();
+    for name in named.iter().map(String::as_str).chain(built_in) {
+        totals.assertions.entry(name.to_owned()).or_default();
     }
     // The user has not written these, and files from before they existed must keep their exit code.
-    let is_required = |name: &String| !crate::test_file::is_advisory(name);
+    let is_required = |name: &String| named.contains(name) || !crate::test_file::is_advisory(name);
     let mut error = if totals.sum().runs == 0 {
         let (message, hint) = EMPTY_SHARD;
         CommandError::usage(message, hint)
@@ -83,7 +88,15 @@ pub(crate) fn require_assertions(totals: &mut Totals, builtins: &Builtins) -> Op
             "run more seeds, or omit --require-assertions if the scenarios have none",
         )
     } else {
-        let first = totals.never_held().into_iter().find(is_required)?;
+        let Some(first) = totals.never_held().into_iter().find(is_required) else {
+            if declared.is_none() && named.is_empty() {
+                note(
+                    "all evaluated assertions have held; to require one that may never be evaluated, \
+                     pass --require-assertions=NAME",
+                );
+            }
+            return None;
+        };
         CommandError::usage(
             format!("the reachability assertion {first:?} held in no run"),
             "run more seeds, or make a scenario generate that case",
@@ -107,7 +120,7 @@ mod tests {
         let mut totals = Totals::of(vec![results::Results::new(runs, ["scenario"])]);
         totals.scenarios[0].runs = 1;
         totals.assertions = held.iter().map(|name| ((*name).to_owned(), true)).collect();
-        require_assertions(&mut totals, builtins).is_none()
+        require_assertions(&mut totals, &[], builtins).is_none()
     }
 
     #[test]

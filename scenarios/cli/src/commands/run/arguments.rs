@@ -64,9 +64,11 @@ pub(crate) struct RunArguments {
     /// Stop at the first failing run.
     #[arg(long, conflicts_with = "specimens")]
     pub(crate) fail_fast: bool,
-    /// Exit with 14 if a reachability assertion held in no run.
+    /// Exit with 14 if a reachability assertion held in no run. Name one to require it
+    /// even if it is never evaluated (repeatable).
+    #[arg(value_name = "NAME", num_args = 0..=1, require_equals = true)]
     #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable", "world"])]
-    pub(crate) require_assertions: bool,
+    pub(crate) require_assertions: Option<Vec<String>>,
     /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
     /// [default: a budget of simulated work]. With --specimens: also shrink one run of each specimen and report
     /// its plan size before and after.

@@ -130,8 +130,9 @@ pub(super) fn run_seeds(
         let inconclusive = test_file.and_then(|_| test::inconclusive(&totals));
         let missed = arguments
             .require_assertions
-            .then(|| require_assertions(&mut totals, builtins));
-        error = inconclusive.or(missed.flatten());
+            .as_ref()
+            .and_then(|named| require_assertions(&mut totals, named, builtins));
+        error = inconclusive.or(missed);
     }
     if let Some(error) = &error {
         // Still report the results collected before the error.
