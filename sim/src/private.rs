@@ -25,9 +25,10 @@ use crate::{
 
 pub use insta;
 
-// The result of a hidden method of `Scenario`.
+// The results of hidden methods of `Scenario`.
 
 pub use crate::plan::Premises;
+pub use crate::run::runtime::ownership::Policy;
 
 // For `steadfast-tokio`, which runs tokio's tasks and timers on a simulated node.
 
@@ -79,7 +80,9 @@ pub use crate::diagnose::explain::{Divergence, parting, story_between};
 pub use crate::diagnose::report::description::describe_key;
 #[cfg(not(steadfast_minimal))]
 pub use crate::run::real;
+pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::search::capsule::StoredRun;
+pub use crate::search::examination::{Examination, examine, for_census};
 pub use crate::search::kept::{Replayed, replay_stored};
 pub use crate::search::{AnnotatedRun, CurvePoint, chance_after, curve, guided, steepest};
 

@@ -488,6 +488,7 @@ const BANS: &[Ban] = &[
             "sim/src/run/isolation/child.rs",
             "sim/src/run/isolation/libc_io.rs",
             "sim/src/run/runtime/clock/libc_clocks.rs",
+            "sim/src/run/runtime/ownership/process.rs",
             "sim/src/run/runtime/ownership/wait.rs",
             SELF,
         ],

@@ -4,6 +4,7 @@
 
 mod availability;
 mod bad_input;
+mod census;
 mod check;
 mod coverage;
 mod explain;

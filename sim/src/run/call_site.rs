@@ -36,6 +36,9 @@ const LIBRARIES: &Crates = &[
     ("steadfast_tokio", "/sim/tokio/src/"),
 ];
 
+/// The crates through which other libraries open their sockets.
+const SOCKETS: [&str; 4] = ["futures", "mio", "socket2", "tokio"];
+
 struct Frame<'a> {
     /// With only line tables as debug information, it may lack its module path.
     function: &'a str,
@@ -58,6 +61,18 @@ impl Frame<'_> {
             return directory.join(relative).display().to_string();
         }
         self.place.to_owned()
+    }
+
+    /// Returns the name of its crate, if the backtrace shows it.
+    fn crate_name(&self) -> Option<&str> {
+        if let Some((_, path)) = self.place.split_once("/registry/src/") {
+            return Some(path.split('/').nth(1)?.rsplit_once('-')?.0);
+        }
+        let (root, _) = self
+            .function
+            .trim_start_matches(['<', '&'])
+            .split_once("::")?;
+        Some(root).filter(|root| !root.contains([' ', '<']))
     }
 
     fn is_in(&self, crates: &Crates) -> bool {
@@ -137,6 +152,22 @@ pub(crate) fn is_caught_within_task(backtrace: &str) -> bool {
     })
 }
 
+/// Returns the crates that have led to the opening of a socket, innermost first.
+pub(crate) fn calling_crates(backtrace: &str) -> Vec<String> {
+    let mut names = Vec::new();
+    for frame in frames(backtrace) {
+        if let Some(name) = frame
+            .crate_name()
+            .filter(|_| !frame.is_in(STANDARD) && !frame.is_in(LIBRARIES))
+            && !SOCKETS.contains(&name)
+            && !names.iter().any(|known| known == name)
+        {
+            names.push(name.to_owned());
+        }
+    }
+    names
+}
+
 /// Returns one line for each of the innermost frames of `backtrace`, in the format of
 /// [`std::backtrace::Backtrace`]. Of the standard library's frames, only the function that
 /// other code called is kept.
@@ -178,5 +209,15 @@ mod tests {
    8: shop::main";
         let expected = "  std::fs::write\n  save at shop/src/lib.rs:7:9\n  shop::main";
         assert_eq!(call_site(backtrace), expected);
+    }
+
+    #[test]
+    fn crates_behind_a_socket_are_named_with_or_without_debug_information() {
+        let backtrace = "   0: socket2::sys::socket
+   1: connect
+             at /c/registry/src/index/hyper-util-0.1.2/src/client.rs:1:1
+   2: <reqwest::Pending as core::future::future::Future>::poll
+   3: reqwest::get";
+        assert_eq!(calling_crates(backtrace), ["hyper-util", "reqwest"]);
     }
 }

@@ -16,8 +16,9 @@ use steadfast::runtime::TaskEnd;
 
 use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
-use super::runtime::ownership::track_program;
+use super::runtime::ownership::{Problem, Site, report, track_program};
 use super::runtime::{SimRuntime, annotate_node, sockets, start_detached};
+use crate::plan::SimulationModel;
 use crate::record::{Outcome, target_directory};
 use crate::trace::annotation::ProgramEvent;
 
@@ -33,7 +34,9 @@ pub use super::phases::{
     sometimes, start_faults, world,
 };
 pub use super::runtime::is_normal;
+pub use super::runtime::ownership::process::{ProcessTasks, TASK_REPORT};
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
+pub use crate::check::ownership::{Holding, Member, Resource};
 pub use crate::run::isolation::external_kill::record_external_kill;
 pub use crate::run::isolation::{call_site, warn_once};
 pub use crate::trace::render::text::{printable, without_controls};
@@ -82,6 +85,55 @@ pub fn clocks(runtime: &SimRuntime) -> (u64, Duration) {
     let state = shared.lock();
     let clock = &state.node(node).clock;
     (clock.read(now), clock.wall(now))
+}
+
+/// Returns the simulated time since the start of the run, in nanoseconds.
+#[must_use]
+pub fn run_time(runtime: &SimRuntime) -> u64 {
+    runtime.0.shared.now()
+}
+
+/// Sets the function that lists the resources of all processes. It must not affect the run.
+pub fn set_inventory(runtime: &SimRuntime, inventory: fn() -> Vec<Holding>) {
+    runtime.0.shared.census.inventory.get_or_init(|| inventory);
+}
+
+/// Returns whether a census run has completed the test's own workload, and only repeats it.
+#[must_use]
+pub fn is_repeating(runtime: &SimRuntime) -> bool {
+    runtime.0.shared.lock().journal.ownership.is_repeating()
+}
+
+/// A finding about a process, other than a leak.
+#[derive(Debug, Clone, Copy)]
+pub enum ProcessProblem {
+    /// It is a child, and has died of a signal that neither a fault nor another process has sent.
+    Killed,
+    /// Its runtime has printed the uncaught exception or panic of a thread.
+    FailedThread,
+    /// It runs tasks of tokio without reporting them.
+    UnexaminedTasks,
+}
+
+/// Reports a finding about the process `name`, unless it is being stopped.
+pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem, detail: &str) {
+    let (shared, node) = (&runtime.0.shared, runtime.0.node);
+    let mut state = shared.lock();
+    let checks_tasks = shared.policy.as_ref().is_some_and(|it| it.checks_tasks);
+    let (problem, part, applies) = match problem {
+        ProcessProblem::Killed => (Problem::KilledChild, "signals", true),
+        ProcessProblem::FailedThread => (
+            Problem::FailedThread,
+            "exceptions",
+            !state.ignores_lost_panics,
+        ),
+        ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", checks_tasks),
+    };
+    let is_stopping = state.is_stopping || state.node(node).program.is_stopping;
+    // Stored capsules keep their results.
+    if applies && runtime.0.is_alive() && !is_stopping && state.model >= SimulationModel::V4 {
+        report(&mut state, problem, &Site::within(name, part), node, detail);
+    }
 }
 
 /// Returns whether the incarnation is still running.

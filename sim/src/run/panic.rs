@@ -28,6 +28,9 @@ const THREAD_REFUSED: &str = "the code spawns a thread, which the simulator does
 use a task instead, or replace this work in the test; MADSIM_ALLOW_SYSTEM_THREAD has no effect
 libraries spawn threads too: to resolve host names, and for `spawn_blocking` or `fs` of the real tokio";
 
+const SOCKET_REFUSED: &str = "a library uses a socket of the real tokio, which a simulated node does not have
+run the program on a process host (`steadfast-host`), where libraries work unchanged and the tasks of `steadfast-tokio` are still checked";
+
 /// A caught panic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caught {
@@ -51,6 +54,10 @@ fn reason<'a>(text: &'a str, place: Option<&str>) -> &'a str {
     let is_in_std = |place: &str| place.contains("/sys/thread/");
     if place.is_some_and(is_in_std) && text.contains("left: -1") {
         return THREAD_REFUSED;
+    }
+    // The advice in tokio's message is for a runtime that the user builds.
+    if text.contains("Call `enable_io` on the runtime builder") {
+        return SOCKET_REFUSED;
     }
     text
 }

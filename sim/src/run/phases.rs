@@ -26,6 +26,9 @@ pub fn node(runtime: &SimRuntime) -> NodeId {
 pub fn start_faults(runtime: &SimRuntime) {
     let now = runtime.0.shared.now();
     let mut state = runtime.0.shared.lock();
+    if let Some(run) = &mut state.journal.ownership.census_run {
+        run.clients_started_at = now;
+    }
     arm_episodes(&mut state, now, now);
     state.event_queue.wake_pump();
 }

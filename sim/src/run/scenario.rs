@@ -11,6 +11,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 
 use super::runtime::SimRuntime;
+use super::runtime::ownership::Policy;
 use super::world::World;
 use crate::check::{Checker, standard};
 use crate::plan::{Plan, Premises};
@@ -89,6 +90,12 @@ pub trait Scenario: Send + Sync + 'static {
     /// Returns the premises of a test. Any other scenario must pass every valid plan.
     #[doc(hidden)]
     fn premises(&self, _seed: u64) -> Option<Premises> {
+        None
+    }
+
+    /// Returns a test's settings for leaks and swallowed errors. Other scenarios have no such findings.
+    #[doc(hidden)]
+    fn policy(&self) -> Option<Arc<Policy>> {
         None
     }
 
@@ -184,6 +191,7 @@ pub(crate) struct ClosureScenario {
     take_hints: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     take_read_files: Box<dyn Fn() -> BTreeSet<PathBuf> + Send + Sync>,
     premises: Option<Box<dyn Fn(u64) -> Premises + Send + Sync>>,
+    policy: Option<Arc<Policy>>,
     ignores_lost_panics: bool,
     start_date: Option<Duration>,
     nodes_min: u32,
@@ -211,6 +219,7 @@ impl ScenarioBuilder {
             take_hints: Box::new(Vec::new),
             take_read_files: Box::new(BTreeSet::new),
             premises: None,
+            policy: None,
             ignores_lost_panics: false,
             start_date: None,
             nodes_min: 1,
@@ -286,6 +295,11 @@ impl ScenarioBuilder {
         of_seed: impl Fn(u64) -> Premises + Send + Sync + 'static,
     ) -> Self {
         self.0.premises = Some(Box::new(of_seed));
+        self
+    }
+
+    pub(crate) fn policy(mut self, policy: Arc<Policy>) -> Self {
+        self.0.policy = Some(policy);
         self
     }
 
@@ -440,6 +454,10 @@ impl Scenario for ClosureScenario {
 
     fn premises(&self, seed: u64) -> Option<Premises> {
         self.premises.as_ref().map(|of_seed| of_seed(seed))
+    }
+
+    fn policy(&self) -> Option<Arc<Policy>> {
+        self.policy.clone()
     }
 
     fn ignores_lost_panics(&self) -> bool {

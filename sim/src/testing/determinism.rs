@@ -91,7 +91,7 @@ fn describe(
          process id, an environment variable, a file or a thread"
             .to_owned(),
     );
-    if runs.has_processes {
+    if runs.policy.has_processes {
         lines.push(RDRAND.to_owned());
     }
     lines.push("reproduce with:".to_owned());

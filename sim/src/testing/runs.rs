@@ -12,15 +12,13 @@ use super::failovers;
 use super::failure::{Failure, describe};
 use super::summary::Summary;
 use super::test_id::TestId;
-use crate::plan::Plan;
 use crate::record::Outcome;
 use crate::run::Scenario;
 use crate::run::isolation::{Monitor, Separation, notify};
 use crate::run::os::OperationLog;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::search::capsule::StoredRun;
-use crate::search::examination::census::{Leaks, find_leaks, for_census, seeds_to_examine};
-use crate::search::examination::findings::{confirm_suspects, first_findings, warnings};
+use crate::search::examination::{Examiner, first_findings, for_census};
 use crate::search::kept::{Replayed, plan_of_seed, replay_stored};
 use crate::shrink::PlanSize;
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
@@ -41,8 +39,6 @@ pub(super) struct Runs {
     pub(super) shrink: Option<Duration>,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
-    /// Whether the test has process hosts.
-    pub(super) has_processes: bool,
     pub(super) id: TestId,
     pub(super) policy: Arc<Policy>,
     /// The kinds and starts of the faults that the test scheduled by name.
@@ -72,7 +68,9 @@ impl Runs {
         let mut summary = Summary::new(self.scenario.name(), separation);
         // On threads, the process is shared with other tests.
         let reachability = (separation == Separation::Process).then(Reachability::collect);
-        let mut log = (reachability.is_some() && self.has_processes).then(OperationLog::collect);
+        let mut log =
+            (reachability.is_some() && self.policy.has_processes).then(OperationLog::collect);
+        let needs_logs = |it: &PlannedRun| self.policy.starts_reading_logs(&it.run.report.outcome);
         for stored in &self.stored {
             let changes = stored.changed_files();
             let replayed = replay_stored(&*self.scenario, stored, watchdog);
@@ -94,6 +92,9 @@ impl Runs {
                     }
                 }
                 Replayed::Unreached(text) => return Ok(TestResult::Failed(text)),
+                Replayed::Failed { planned, .. } if needs_logs(&planned) => {
+                    return self.run(separation);
+                }
                 Replayed::Failed { planned, remarks } => {
                     let is_shrunk = stored.is_shrunk()
                         && PlanSize::of(&stored.plan) == PlanSize::of(&planned.plan);
@@ -112,12 +113,15 @@ impl Runs {
         if let Some(seeds) = self.seeds
             && let Some(planned) = self.first_failure(seeds, watchdog, log, &mut summary)?
         {
+            if needs_logs(&planned) {
+                return self.run(separation);
+            }
             // The remedy for a single orphan, such as keepalive, would leave a leak in place.
             if is_orphan(&planned.run.report.outcome)
-                && let Leaks::Denied(leak) =
-                    self.find_leaks(vec![planned.plan.clone()], watchdog)?
+                && separation == Separation::Process
+                && let Some(leak) = self.examine(watchdog, |it| it.leak_of(&planned.plan))?
             {
-                return Ok(self.leak_failure(*leak, watchdog));
+                return Ok(self.leak_failure(leak, watchdog));
             }
             let seed = planned.plan.seed;
             let mut failure = self.failure(planned, Some(seed), watchdog);
@@ -153,36 +157,27 @@ impl Runs {
         );
         summary.scheduled = self.scheduled.iter().map(|it| it.0.to_owned()).collect();
         summary.run_warnings = self.monitor.warnings();
-        let seeds = seeds_to_examine(&self.policy)?.into_iter();
-        let plans = seeds.map(|seed| self.source(seed).plan(&*self.scenario));
         // A kept failure must fail again, even if it was recorded as a single orphan.
         let kept = self.stored.iter().filter(|_| self.policy.checks_tasks);
-        let plans = plans.chain(kept.map(|stored| stored.plan.clone()));
-        match self.find_leaks(plans.collect(), watchdog)? {
-            Leaks::Allowed => {}
-            Leaks::Denied(leak) => return Ok(self.leak_failure(*leak, watchdog)),
-            Leaks::Unknown(warning) => summary.run_warnings.push(warning),
+        let kept = kept.map(|stored| stored.plan.clone()).collect();
+        let first = self.seeds.map(|seeds| seeds.range().start);
+        let first = first.or(self.stored.first().map(|it| it.plan.seed));
+        let examined = self.examine(watchdog, |it| it.examine(first.unwrap_or(0), kept))?;
+        if let Some(leak) = examined.leak {
+            return Ok(self.leak_failure(leak, watchdog));
         }
-        // A replay on a thread would repeat the test's side effects in its own process.
-        if watchdog.separation == Separation::Process {
-            let failure = confirm_suspects(
-                &self.policy,
-                &*self.scenario,
-                |seed| self.source(seed),
-                watchdog,
-            )?;
-            summary.run_warnings.extend(failure);
-        }
-        summary.run_warnings.extend(warnings(&self.policy)?);
+        summary.run_warnings.extend(examined.warnings);
+        summary.notes.extend(examined.notes);
         Ok(TestResult::Passed(Box::new(summary)))
     }
 
-    fn find_leaks(&self, plans: Vec<Plan>, watchdog: Watchdog) -> Result<Leaks, String> {
-        // On a thread, the repetitions would have side effects in the test's own process.
-        if watchdog.separation == Separation::Thread || self.has_processes {
-            return Ok(Leaks::Allowed);
-        }
-        find_leaks(&self.policy, &*self.scenario, plans, watchdog)
+    fn examine<T>(&self, watchdog: Watchdog, work: impl FnOnce(Examiner<'_>) -> T) -> T {
+        work(Examiner {
+            scenario: &*self.scenario,
+            policy: &self.policy,
+            watchdog,
+            source: &|seed| self.source(seed),
+        })
     }
 
     fn leak_failure(&self, planned: PlannedRun, watchdog: Watchdog) -> TestResult {
@@ -271,10 +266,9 @@ impl Runs {
             findings
                 .iter()
                 .take(FINDINGS_MAX)
-                .map(|(_, finding)| finding.to_string()),
+                .map(|(_, finding)| finding.heading()),
         );
-        let warnings = warnings.iter().filter_map(|text| text.lines().next());
-        let remarks = warnings.map(|line| format!("warning: {line}"));
+        let remarks = warnings.iter().map(|text| format!("warning: {text}"));
         Failure {
             scenario: &*self.scenario,
             planned,

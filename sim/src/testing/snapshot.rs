@@ -15,7 +15,7 @@ use crate::run::isolation::relay_with_digest;
 use crate::run::runtime::Verbosity;
 use crate::run::{BoxFuture, Scenario, TestError, World, run_annotated};
 use crate::search::AnnotatedRun;
-use crate::search::examination::findings::warnings;
+use crate::search::examination::warnings;
 use crate::search::kept::plan_of_seed;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;

@@ -40,7 +40,7 @@ pub(super) struct Summary {
     moments: MomentCounts,
     /// The operations whose errors the test allows.
     pub(super) may_fail: Vec<String>,
-    /// The searches for kept failures.
+    /// The searches for kept failures, and what was not checked.
     pub(super) notes: Vec<String>,
     /// Warnings that a pass may not mean what it should, which hold even for a single run.
     pub(super) warnings: Vec<String>,
@@ -199,8 +199,9 @@ impl Summary {
     }
 }
 
-/// Warns once if a test's runs share its process, unless it is a property test, whose runs always do.
-pub(super) fn warn_if_not_isolated(name: &str, separation: Separation) {
+/// Warns once if a test's runs share its process. Those of a property test always do, so it gets a
+/// warning only if it `checks_tasks`.
+pub(super) fn warn_if_not_isolated(name: &str, separation: Separation, checks_tasks: bool) {
     thread_local! {
         static WAS_CHECKED: Cell<bool> = const { Cell::new(false) };
     }
@@ -208,6 +209,11 @@ pub(super) fn warn_if_not_isolated(name: &str, separation: Separation) {
         return;
     }
     WAS_CHECKED.set(true);
+    if checks_tasks {
+        warn(&format!(
+            "{name} runs on threads, where `.check_tasks()` finds orphans and swallowed errors, but counts no leaks"
+        ));
+    }
     if !has_case_generator() {
         warn(&format!(
             "{name} runs on threads instead of processes, because a second execution of the test \

@@ -34,6 +34,7 @@ use super::variables::{named_capsule, named_seed};
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::plan::Plan;
+use crate::record::Syntax;
 use crate::run::isolation::{Monitor, RealIo, RelayError, relay_with_digest, test_name};
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
@@ -739,7 +740,7 @@ impl Test {
             }
         }
         let run = |separation| {
-            warn_if_not_isolated(runs.scenario.name(), separation);
+            warn_if_not_isolated(runs.scenario.name(), separation, runs.policy.checks_tasks);
             runs.run(separation)
         };
         match relay_with_digest(digest, run) {
@@ -766,8 +767,7 @@ impl Test {
         seeds: Option<Seeds>,
     ) -> Runs {
         let monitor = Monitor::new(self.real_io);
-        self.policy.observations = SharedList::new().ok();
-        let policy = Arc::new(std::mem::take(&mut self.policy));
+        let policy = self.take_policy();
         let hosts = self.programs.host_names();
         let nodes = self.settings.node_count(hosts.len() as u32);
         Runs {
@@ -778,7 +778,6 @@ impl Test {
             shrink: self.shrink,
             tally: self.tally.clone(),
             id,
-            has_processes: self.services.has_processes,
             scheduled: self
                 .settings
                 .scheduled
@@ -869,11 +868,26 @@ impl Test {
         )
     }
 
+    fn take_policy(&mut self) -> Arc<Policy> {
+        if self.policy.checks_tasks && self.services.is_snapshot {
+            let name = self.name;
+            warn(&format!(
+                "{name} takes a snapshot, for which `.check_tasks()` counts no leaks"
+            ));
+        }
+        self.policy.observations = SharedList::new().ok();
+        self.policy.has_processes = self.services.has_processes;
+        Arc::new(std::mem::take(&mut self.policy))
+    }
+
     /// Returns the scenario that [`run_programs`](Self::run_programs) runs.
     pub(crate) fn into_program_scenario(self) -> Arc<dyn Scenario> {
         let mut test = self.driven(|_world| async { Ok(()) });
         let monitor = Monitor::new(test.real_io);
-        let policy = Arc::new(std::mem::take(&mut test.policy));
+        test.policy.syntax = Syntax::TestFile;
+        // The output of a process is always read.
+        test.policy.reads_logs = true.into();
+        let policy = test.take_policy();
         let shared = monitor.clone();
         test.scenario = test.scenario.hints(move || shared.take_remarks());
         test.into_scenario(monitor, policy)
@@ -903,6 +917,7 @@ impl Test {
             .plan(move |plan| planner.complete(plan))
             .premises(move |seed| specification.premises(name, seed))
             .nodes_min(nodes)
+            .policy(policy)
             .read_files(move || {
                 let read = files.installed_files();
                 files.forget_installed_files();
@@ -915,7 +930,6 @@ impl Test {
         let file_system = self.file_system;
         let prepare = move |runtime: &SimRuntime| {
             monitor.install();
-            runtime.0.shared.lock().findings.policy = Some(policy.clone());
             if file_system != FileSystem::default() {
                 runtime.files().set_file_system(file_system);
             }

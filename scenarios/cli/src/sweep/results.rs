@@ -121,6 +121,13 @@ impl BatchBuilder {
         self.failed.extend(failed);
     }
 
+    /// Returns a batch with only a failed census run. It has no place in the order of the seeds.
+    pub(crate) fn census_batch(&mut self, result: &SeedResult, failed: Option<FailedRun>) -> Batch {
+        self.figures.add(result);
+        self.failed.extend(failed);
+        self.take_batch(Duration::ZERO)
+    }
+
     pub(crate) fn add_counts(&mut self, counts: RunCounts) {
         accumulate_operations(&mut self.operations, counts.operations);
         self.moments.absorb(counts.moments);

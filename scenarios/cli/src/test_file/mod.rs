@@ -85,12 +85,18 @@ fn scenario(
     let names = Names::of(file)?;
     let faults = Faults::of(file, &names)?;
     let workload = programs::workload(file, &names, directory)?.duration(file.workload.duration());
-    let (test, mut workload) = faults.add_to(steadfast_sim::test(name), workload);
+    let (mut test, mut workload) = faults.add_to(steadfast_sim::test(name), workload);
     if let Some(timeout) = file.workload.timeout {
         workload = workload.timeout(timeout.0);
     }
     if file.workload.allow_unavailability {
         workload = workload.allow_unavailability();
+    }
+    if file.workload.check_tasks {
+        test = test.check_tasks();
+    }
+    for site in &file.workload.allow_sites {
+        test = test.allow_site(site.clone().leak());
     }
     let workload = model::add(workload, &file.workload)?;
     let test = workload.add_to(test).map_err(|error| {

@@ -18,7 +18,8 @@ pub(super) const MARKER: u64 = 0x5354_4541_4446_4153;
 /// constructors of libraries may see, separated by spaces.
 pub(super) const HIDDEN_VARIABLES: &str = "STEADFAST_HIDDEN";
 
-/// The numbers of the requests that are not system calls. Linux does not use them.
+/// The numbers of the requests that are not system calls. Linux does not use them. The next one is
+/// `TASK_REPORT`, which any program with `steadfast-tokio` can make.
 pub(super) mod request {
     /// The constructors are about to run. Argument: the function that sends a backtrace.
     pub(in crate::platform) const LOADED: i64 = 10_000;

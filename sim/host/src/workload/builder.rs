@@ -393,7 +393,7 @@ fn add_step(test: Test, schedule: &mut Schedule, step: Step) -> Result<Test, Wor
         UNRECORDED
     };
     let process = complete(name, step.process, reader)?;
-    schedule.steps.push((name, role));
+    schedule.steps.push((name, role, process.clone()));
     if role == Role::Client && step.has_history {
         schedule.recorded.push(name);
         schedule.repeatable.push((name, process.clone()));

@@ -10,7 +10,7 @@ use steadfast_sim::{SimRuntime, SimulationModel};
 use super::history::Role;
 use super::phases::{POLL_INTERVAL, current, finish_step, until};
 use super::progress::{Progress, incarnation};
-use super::repetition;
+use super::{census, repetition};
 use crate::{Process, platform};
 
 /// The variable that counts the starts of a client.
@@ -41,12 +41,20 @@ pub(super) async fn run_client(name: &'static str, process: Arc<Process>) -> Res
         select(ended, pin!(repetition::run_again(&runtime, name, &process))).await;
         repetition::with(&runtime, |repetition| repetition.due.remove(name));
     }
+    if !is_interrupted(&runtime, name) {
+        select(
+            pin!(census::serve(&runtime, name, &process)),
+            pin!(host::asked_to_end(&runtime)),
+        )
+        .await;
+    }
     Ok(())
 }
 
-/// Waits until the client must be repeated, or must not. Returns `false` if its node stops first.
+/// Waits until the client must be repeated, or must not. Returns `false` if its node stops or a
+/// census begins first.
 async fn await_repetition(runtime: &SimRuntime, name: &'static str, is_wanted: bool) -> bool {
-    while !is_interrupted(runtime, name) {
+    while !is_interrupted(runtime, name) && !host::is_repeating(runtime) {
         if repetition::with(runtime, |it| it.due.contains(name)).unwrap_or(false) == is_wanted {
             return true;
         }

@@ -7,6 +7,7 @@
 //! the `evidence` of each operation whether the system still serves, for which `repetition` runs the
 //! clients again. `models` adds transactions, queues and the user's `checker`, which reads the history
 //! as an `export`. `undecided` ends the runs that have no verdict, and `verdicts` describes those.
+//! `census` repeats the clients to find leaks.
 
 #![cfg_attr(
     not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
@@ -16,6 +17,7 @@
 mod assertion;
 mod availability;
 mod builder;
+mod census;
 mod checker;
 mod evidence;
 mod export;

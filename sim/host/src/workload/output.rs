@@ -136,6 +136,10 @@ impl Reader {
         stream: Stream,
         line: &str,
     ) -> bool {
+        // The repetitions of a census run are no part of the history.
+        if host::is_repeating(runtime) {
+            return false;
+        }
         if stream == Stream::Output {
             selector::collect(runtime, name, line);
         }

@@ -22,7 +22,7 @@ use super::readiness::{Startup, await_hosts};
 use super::rollout::{self, Upgrade};
 use super::selector::Selector;
 use super::verdicts::{ACKNOWLEDGED, OBSERVED, OVERLAPPED, UNIQUE, WRITTEN};
-use super::{models, repetition};
+use super::{census, models, repetition};
 use crate::{Process, invariants, platform};
 
 /// The names of the programs that a workload has at most once.
@@ -114,7 +114,7 @@ pub(super) async fn run_host(service: Arc<Service>) -> Result<(), String> {
             Progress::with(&runtime, |progress| progress.exited.insert(name));
             Ok(())
         }
-        (result, false) if repetition::has_resent(&runtime) => {
+        (result, false) if repetition::has_resent(&runtime) && !host::is_repeating(&runtime) => {
             let exit = result.err().unwrap_or_else(|| "exit code 0".to_owned());
             runtime.note(format!("{name} has not survived a repeated value: {exit}"));
             repetition::lose_host(&runtime);
@@ -161,6 +161,9 @@ pub(super) async fn run_step(
     process: Arc<Process>,
 ) -> Result<(), String> {
     let runtime = current()?;
+    if host::is_repeating(&runtime) {
+        return Ok(());
+    }
     until(&runtime, |progress| progress.released.contains(name)).await;
     let process = match role {
         Role::Client => next_start(&runtime, name, &process),
@@ -217,7 +220,7 @@ fn outage(runtime: &SimRuntime) -> Option<Violation> {
 #[derive(Default)]
 pub(super) struct Schedule {
     pub(super) hosts: Vec<Startup>,
-    pub(super) steps: Vec<(&'static str, Role)>,
+    pub(super) steps: Vec<(&'static str, Role, Arc<Process>)>,
     /// The clients whose operations form the history.
     pub(super) recorded: Vec<&'static str>,
     /// The clients that run again unless the history shows that the system has recovered.
@@ -238,6 +241,9 @@ impl Schedule {
     /// Runs all phases, and fails the run at the first violation.
     pub(super) async fn run(self: Arc<Self>) -> Result<(), String> {
         let runtime = current()?;
+        if host::is_repeating(&runtime) {
+            return census::repeat(&runtime, &self).await;
+        }
         let mut phases = pin!(self.phases(&runtime));
         let mut watch = pin!(async {
             loop {
@@ -333,8 +339,8 @@ impl Schedule {
     }
 
     pub(super) fn names(&self, role: Role) -> impl Iterator<Item = &'static str> {
-        let steps = self.steps.iter().filter(move |(_, own)| *own == role);
-        steps.map(|(name, _)| *name)
+        let steps = self.steps.iter().filter(move |(_, own, _)| *own == role);
+        steps.map(|(name, ..)| *name)
     }
 
     fn release(&self, runtime: &SimRuntime, role: Role) {

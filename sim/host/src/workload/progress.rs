@@ -7,6 +7,7 @@ use std::time::Duration;
 use steadfast_sim::__private::host;
 use steadfast_sim::{NodeId, SimRuntime};
 
+use super::census::Turns;
 use super::history::Tally;
 use super::repetition::Repetition;
 
@@ -37,6 +38,7 @@ pub(super) struct Progress {
     pub(super) history: Tally,
     /// Present once the history has ended, if the clients run again.
     pub(super) repetition: Option<Repetition>,
+    pub(super) turns: Turns,
     /// The messages of the reachability assertions.
     pub(super) assertions: BTreeSet<&'static str>,
     pub(super) bytes_printed: usize,

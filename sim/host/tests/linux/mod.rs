@@ -11,6 +11,7 @@
 )]
 
 mod calls;
+mod census;
 mod checkpoints;
 mod checkpoints_manual;
 mod commands;

@@ -47,6 +47,19 @@ fn denied_calls_fail_the_run_before_they_have_an_effect() {
 }
 
 #[test]
+fn socket_of_a_library_is_reported_with_its_name_and_the_remedy() {
+    let client = async || {
+        let listener =
+            steadfast_sim::__private::host::unmonitored(|| TcpListener::bind("127.0.0.1:0"))?;
+        let client = redis::Client::open(format!("redis://{}", listener.local_addr()?))?;
+        client.get_multiplexed_async_connection().await.map(drop)
+    };
+    let parts = ["these crates: redis", "on a process host"];
+    let report = assert_fails(test().client("client", client), &parts);
+    assert!(!report.contains("enable_io"), "{report}");
+}
+
+#[test]
 fn backtraces_are_not_reported() {
     let server = || async { drop(std::backtrace::Backtrace::force_capture().to_string()) };
     test().deny_real_io().host("server", server).run_programs();

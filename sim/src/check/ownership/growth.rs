@@ -1,81 +1,126 @@
-//! The pure rules that distinguish a leak from a bounded number of tasks. All times are in
-//! nanoseconds.
+//! The rules that distinguish a leak from a bounded number of tasks or resources.
 //!
-//! Only tasks that are still alive count, so each rule also requires that the count has not fallen.
+//! Only those that remain count, so each rule also requires that the count has not fallen.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 /// The number of separate increases from which a count is growing.
 const INCREASES_MIN: usize = 3;
 
+/// The number of rounds from which a count that then stays level gets a warning.
+const DOUBTFUL_ROUNDS: usize = 5;
+
+/// The time in which tasks can end by a timeout. It exceeds a lifetime of one day.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(48 * 3_600);
+
 /// The number of intervals into which the time after the workload is divided.
 const INTERVALS: u64 = 8;
 
-/// The times at which the runs of the workload ended, and their result.
+/// The progress of a census run, with the times at which its runs of the workload ended.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Repetitions {
+pub(crate) struct CensusRun {
+    pub(crate) has_faults: bool,
+    pub(crate) clients_started_at: u64,
     /// The first failure after the test's own workload.
     pub(crate) failure: Option<String>,
     /// The test's own run, and the first repetitions.
     pub(crate) early: Vec<u64>,
     /// The end of the wait that follows those, once it is over, and the repetitions after it.
     pub(crate) late: Vec<u64>,
+    /// The end of that wait, and of the pauses between further repetitions.
+    pub(crate) pauses: Vec<u64>,
 }
 
-impl Repetitions {
-    pub(crate) fn start(&self) -> u64 {
+impl CensusRun {
+    pub(super) fn start(&self) -> u64 {
         self.early.first().copied().unwrap_or(u64::MAX)
     }
 
     /// Returns the end of the wait, or `now` during it.
-    pub(crate) fn wait_end(&self, now: u64) -> u64 {
+    pub(super) fn wait_end(&self, now: u64) -> u64 {
         self.late.first().copied().unwrap_or(now)
     }
 
     /// Returns the start of the last repetition.
-    pub(crate) fn last_start(&self) -> u64 {
+    pub(super) fn last_start(&self) -> u64 {
         let start = |ends: &[u64]| Some(ends[ends.len().checked_sub(2)?]);
         let last = start(&self.late).or_else(|| start(&self.early));
         last.unwrap_or_else(|| self.start())
     }
 }
 
-/// The live tasks of one site on one host. Each list is in ascending order.
+/// The work that the repetitions are known to repeat, and so the meaning of a level count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Repeated {
+    /// That of the spawner, if it runs again.
+    #[default]
+    Spawner,
+    /// The requests for which the tasks were spawned, which the host may ignore the second time.
+    /// Dormant tasks have not run since, and hold no working connection.
+    Requests { is_dormant: bool },
+    /// Nothing is known about the code that creates the members of a process.
+    Unknown,
+}
+
+/// The live members of one group. Each list is in ascending order.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Population {
+pub(super) struct Population {
     /// For each level of the count, the time since which it has not been below that level.
-    pub(crate) rises: Vec<u64>,
+    pub(super) rises: Vec<u64>,
     /// The times at which the tasks were spawned.
-    pub(crate) spawns: Vec<u64>,
+    pub(super) spawns: Vec<u64>,
     /// The times at which their handles were dropped, unless they serve a connection or peer of their
     /// own.
-    pub(crate) unowned: Vec<u64>,
+    pub(super) unowned: Vec<u64>,
     /// The last time at which the code that spawns them ran.
-    pub(crate) spawner_ran_at: u64,
+    pub(super) spawner_ran_at: u64,
     /// Whether later work reaches them, as it does the workers of a pool.
-    pub(crate) is_in_use: bool,
+    pub(super) is_in_use: bool,
     /// The time that separates two rounds of work.
-    pub(crate) pause_min: u64,
+    pub(super) pause_min: u64,
+    pub(super) repeated: Repeated,
+    /// The count at which the simulator would end the run.
+    pub(super) limit: Option<usize>,
 }
 
 /// The evidence of a leak.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Growth {
+pub(super) enum Growth {
     /// The counts at equal intervals after the workload.
     Time { counts: Vec<usize>, interval: u64 },
     /// The counts after each run of the workload.
     Repetitions(Vec<usize>),
     /// The counts after each round of work that the program has done by itself.
     Rounds(Vec<usize>),
-    /// The [suspicious counts](Population::suspicious_counts) of a run that has failed.
+    /// The counts after each run of the workload and the pause that follows it.
+    Pauses(Vec<usize>),
+    /// The counts that raise a [doubt](Population::doubt).
     Unexamined(Vec<usize>),
 }
 
 impl Population {
-    pub(crate) fn growth(&self, repetitions: &Repetitions, now: u64) -> Option<Growth> {
-        self.over_time(*repetitions.early.last()?, repetitions.wait_end(now))
-            .or_else(|| self.over_repetitions(repetitions))
-            .or_else(|| self.over_rounds(repetitions))
+    pub(super) fn growth(&self, run: &CensusRun, now: u64) -> Option<Growth> {
+        self.over_time(*run.early.last()?, run.wait_end(now))
+            .or_else(|| self.over_repetitions(run))
+            .or_else(|| self.over_rounds(run))
+            .or_else(|| self.over_pauses(run))
+    }
+
+    fn over_pauses(&self, run: &CensusRun) -> Option<Growth> {
+        let counts = self.counts_at(&run.pauses);
+        let has_survivor = *self.spawns.first()? <= run.start();
+        (has_survivor && is_steady(&counts)).then_some(Growth::Pauses(counts))
+    }
+
+    /// Returns `true` if another repetition could reach the limit.
+    pub(super) fn is_crowded(&self, run: &CensusRun) -> bool {
+        let count = self.rises.len();
+        let added = count - count_until(&self.rises, run.clients_started_at);
+        let runs = (run.early.len() + run.late.len().saturating_sub(1)).max(1);
+        // The margin is for those that exist only during a repetition.
+        (self.limit).is_some_and(|limit| count + added / runs > limit * 9 / 10)
     }
 
     fn over_time(&self, start: u64, end: u64) -> Option<Growth> {
@@ -85,41 +130,60 @@ impl Population {
         is_steady(&counts).then_some(Growth::Time { counts, interval })
     }
 
-    fn over_repetitions(&self, repetitions: &Repetitions) -> Option<Growth> {
-        let Repetitions { early, late, .. } = repetitions;
-        let leaks = self.has_kept_growth(repetitions) && is_steady(&self.counts_at(late));
-        leaks.then(|| Growth::Repetitions(self.counts_at(&[&early[..], &late[1..]].concat())))
+    fn over_repetitions(&self, run: &CensusRun) -> Option<Growth> {
+        let ends = [&run.early[..], run.late.get(1..)?].concat();
+        let judged = if self.is_crowded(run) {
+            &[&[run.clients_started_at], &ends[..]].concat()
+        } else {
+            &run.late
+        };
+        let leaks = self.has_kept_growth(run) && is_steady(&self.counts_at(judged));
+        leaks.then(|| Growth::Repetitions(self.counts_at(&ends)))
     }
 
     /// Covers work that a repetition of the workload does not repeat. The count then stays level
     /// either way, so it shows a bound only if the spawner or the tasks have done further work.
-    fn over_rounds(&self, repetitions: &Repetitions) -> Option<Growth> {
+    fn over_rounds(&self, run: &CensusRun) -> Option<Growth> {
         let rounds = self.round_ends(&self.unowned);
         let (first, last) = (*rounds.first()?, *rounds.last()?);
-        let level_until = repetitions.last_start().min(last + (last - first));
-        let is_bounded = self.is_in_use || self.spawner_ran_at >= level_until;
+        let level_until = run.last_start().min(last + (last - first));
+        let is_bounded = self.is_in_use
+            || match self.repeated {
+                Repeated::Requests { is_dormant: true } => false,
+                Repeated::Requests { .. } | Repeated::Spawner => self.spawner_ran_at >= level_until,
+                Repeated::Unknown => true,
+            };
         let counts = rounds.iter().map(|end| count_until(&self.unowned, *end));
         (rounds.len() >= INCREASES_MIN && !is_bounded).then(|| Growth::Rounds(counts.collect()))
     }
 
-    /// Returns the counts after each round of spawns, if there are enough to suggest a leak.
-    pub(crate) fn suspicious_counts(&self, repetitions: &Repetitions) -> Option<Vec<usize>> {
-        self.spawns
-            .first()
-            .filter(|time| **time <= repetitions.start())?;
-        let mut counts = self.counts_at(&self.round_ends(&self.spawns));
+    /// Returns the counts after each round of spawns, if they suggest a leak that the repetitions
+    /// could neither confirm nor refute.
+    pub(super) fn doubt(&self, run: &CensusRun) -> Option<Vec<usize>> {
+        let has_failed = run.failure.is_some();
+        let (times, rounds_min) = match self.repeated {
+            Repeated::Unknown if self.is_crowded(run) => (&self.spawns, 1),
+            Repeated::Unknown if has_failed => (&self.unowned, INCREASES_MIN),
+            Repeated::Unknown | Repeated::Requests { .. } => (&self.unowned, DOUBTFUL_ROUNDS),
+            Repeated::Spawner if has_failed => (&self.spawns, INCREASES_MIN),
+            Repeated::Spawner => return None,
+        };
+        times.first().filter(|time| **time <= run.start())?;
+        let mut counts = self.counts_at(&self.round_ends(times));
         counts.dedup();
-        (counts.len() >= INCREASES_MIN && !self.is_in_use).then_some(counts)
+        (counts.len() >= rounds_min && !self.is_in_use).then_some(counts)
     }
 
     /// Returns `true` if the early repetitions have raised the count, and some of their tasks remain.
     /// Tasks that are replaced as fast as they end keep the count up, but leave no survivor.
-    pub(crate) fn has_kept_growth(&self, repetitions: &Repetitions) -> bool {
-        let start = repetitions.start();
-        let end = repetitions.early.last().copied().unwrap_or(0);
-        let has_grown = |times| count_until(times, end) > count_until(times, start);
+    pub(super) fn has_kept_growth(&self, run: &CensusRun) -> bool {
+        let start = run.start();
+        let end = run.early.last().copied().unwrap_or(0);
+        // The runtimes of processes often add a single thread, and examining a process is expensive.
+        let noise = usize::from(self.limit.is_some());
+        let has_grown = |times| count_until(times, end) > count_until(times, start) + noise;
         // A client that fails skips its cleanup, so the test's own run must have left tasks too.
-        let is_comparable = repetitions.failure.is_none() || count_until(&self.spawns, start) > 0;
+        let is_comparable = run.failure.is_none() || count_until(&self.spawns, start) > 0;
         is_comparable && has_grown(&self.rises) && has_grown(&self.spawns)
     }
 

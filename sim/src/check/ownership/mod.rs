@@ -1,4 +1,104 @@
-//! The pure rules for leaks.
+//! The checker for leaks, orphaned tasks and swallowed errors in code that no supervisor owns.
+//!
+//! It is pure: `run/runtime/ownership` passes it events with their times, in nanoseconds.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `tasks`, `actors` | the owner, connection and result of each task; the user's actors |
+//! | `counts` | the number of tasks, actors and operating-system resources of each site |
+//! | `growth` | the rules that distinguish a leak from a bounded number |
+//! | `leaks` | the application of those rules in a census run |
+//! | `orphans` | the rules for a single task whose purpose has ended |
+//! | `finding`, `site` | the results, and the code that each is about |
 
-pub(crate) mod growth;
-pub(crate) mod site;
+mod actors;
+mod counts;
+mod finding;
+mod growth;
+mod leaks;
+mod orphans;
+mod site;
+mod tasks;
+#[cfg(test)]
+mod tests;
+
+use steadfast::__private::collections::SortedMap;
+use steadfast::runtime::NodeId;
+
+use crate::trace::annotation::Source;
+
+pub(crate) use actors::actor_site;
+pub(crate) use counts::{Counts, Group, Kind};
+pub use counts::{Holding, Member, Resource};
+pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
+pub(crate) use growth::{CensusRun, WAIT_MAX};
+pub(crate) use leaks::Survey;
+pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};
+pub(crate) use site::Site;
+pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers};
+
+/// The facts about hosts and connections that no event reports.
+pub(crate) trait Surroundings {
+    fn source(&self, host: NodeId) -> Source;
+    fn connection(&self, end: EndpointId) -> ConnectionStatus;
+    /// Returns the program and the port at the other end of a connection.
+    fn peer(&self, end: EndpointId) -> Option<String>;
+    /// Returns the connections that a host holds.
+    fn connections(&self, host: NodeId) -> Vec<ConnectionStatus>;
+}
+
+/// The tasks, actors and resources of one run, and the findings about them.
+#[derive(Default)]
+pub(crate) struct Ownership {
+    pub(crate) tasks: tasks::Tasks,
+    pub(crate) actors: actors::Actors,
+    pub(crate) counts: Counts,
+    pub(crate) census_run: Option<CensusRun>,
+    /// The patterns of the sites that the test allows. Scenarios have no list, and no findings.
+    pub(crate) allowed: Option<Vec<&'static str>>,
+    found: SortedMap<(Problem, Site), Finding>,
+}
+
+impl Ownership {
+    pub(crate) const fn is_in_test(&self) -> bool {
+        self.allowed.is_some()
+    }
+
+    /// Returns `true` in a census run, once the test's own workload has ended.
+    pub(crate) fn is_repeating(&self) -> bool {
+        (self.census_run.as_ref()).is_some_and(|run| !run.early.is_empty())
+    }
+
+    fn examines(&self, site: &Site) -> bool {
+        (self.allowed.as_ref()).is_some_and(|allowed| !allowed.iter().any(|it| site.matches(it)))
+    }
+
+    /// Counts an occurrence of a problem.
+    pub(crate) fn report(&mut self, problem: Problem, site: &Site, source: Source, detail: &str) {
+        // The test's own runs report everything but leaks.
+        if self.examines(site) && self.census_run.is_none() {
+            let new = || Finding::new(problem, site.clone(), source, detail);
+            let entry = self.found.entry((problem, site.clone()));
+            entry.or_insert_with(new).count += 1;
+        }
+    }
+
+    /// Adds the findings of a census run. Of several hosts with the same site, the first is kept.
+    pub(crate) fn add(&mut self, findings: Vec<Finding>) {
+        for finding in findings {
+            let key = (finding.problem, finding.site.clone());
+            self.found.entry(key).or_insert(finding);
+        }
+    }
+
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> + use<> {
+        std::mem::take(&mut self.found).into_values()
+    }
+
+    /// Forgets a host that has crashed or exited.
+    pub(crate) fn remove_host(&mut self, host: NodeId) {
+        self.tasks.remove_host(host);
+        self.actors.remove_host(host);
+        self.counts.remove_host(host);
+    }
+}

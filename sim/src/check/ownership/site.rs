@@ -39,6 +39,15 @@ impl Site {
         }
     }
 
+    /// Creates the site `process/part`, which a pattern can also name by either half.
+    pub(crate) fn within(process: &str, part: &str) -> Self {
+        Self {
+            place: format!("{process}/{part}").into(),
+            function: process.into(),
+            kind: PlaceKind::Name,
+        }
+    }
+
     /// Returns `true` if `pattern` is the end of the place, of its file or of the function.
     pub(crate) fn matches(&self, pattern: &str) -> bool {
         let names = [Some(&*self.place), Some(&*self.function), self.file()];

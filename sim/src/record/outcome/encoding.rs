@@ -139,9 +139,33 @@ impl Origin {
     }
 }
 
+/// The language in which a test is written, for the remedies in its reports.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    #[default]
+    Rust,
+    TestFile,
+}
+
+impl Syntax {
+    /// Returns the text before and after a quoted site that allows it.
+    pub(crate) const fn allow_site(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Rust => ("`.allow_site(", ")`"),
+            Self::TestFile => ("`allow_sites = [", "]` to [workload]"),
+        }
+    }
+
+    pub(crate) const fn check_tasks(self) -> &'static str {
+        match self {
+            Self::Rust => "`.check_tasks()`",
+            Self::TestFile => "`check_tasks = true`",
+        }
+    }
+}
+
 impl Violation {
-    const REMEDY_START: &'static str = "if this is intended, add `.allow_site(";
-    const REMEDY_END: &'static str = ")`";
+    const REMEDY: &'static str = "if this is intended, add ";
 
     /// Returns the part of the run whose key the violation has, if any.
     pub(crate) fn origin(&self) -> Option<Origin> {
@@ -154,20 +178,18 @@ impl Violation {
     }
 
     /// Formats the detail of a [`Origin::Program`], whose last line names the finding's site.
-    pub(crate) fn format_finding(finding: &str, site: &str) -> String {
-        format!(
-            "{finding}\n{}{site:?}{}",
-            Self::REMEDY_START,
-            Self::REMEDY_END
-        )
+    pub(crate) fn format_finding(finding: &str, site: &str, syntax: Syntax) -> String {
+        let (start, end) = syntax.allow_site();
+        format!("{finding}\n{}{start}{site:?}{end}", Self::REMEDY)
     }
 
     /// Returns the site in a detail from [`format_finding`](Self::format_finding), still quoted.
     pub(crate) fn finding_site(&self) -> Option<&str> {
-        let remedy = self.detail.lines().last()?;
-        remedy
-            .strip_prefix(Self::REMEDY_START)?
-            .strip_suffix(Self::REMEDY_END)
+        let remedy = self.detail.lines().last()?.strip_prefix(Self::REMEDY)?;
+        let mut forms = [Syntax::Rust, Syntax::TestFile]
+            .map(Syntax::allow_site)
+            .into_iter();
+        forms.find_map(|(start, end)| remedy.strip_prefix(start)?.strip_suffix(end))
     }
 }
 
@@ -191,7 +213,7 @@ mod tests {
         let violation = Violation {
             checker: Origin::Program.key().to_owned(),
             invariant: String::new(),
-            detail: Violation::format_finding("one\ntwo", "cache.rs:7"),
+            detail: Violation::format_finding("one\ntwo", "cache.rs:7", Syntax::Rust),
             index: 0,
             time: 0,
         };

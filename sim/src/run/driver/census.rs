@@ -4,16 +4,17 @@ use std::task::Waker;
 use std::time::Duration;
 
 use futures_util::future::poll_fn;
+use steadfast::__private::collections::SortedMap;
 
 use super::director::{Aborted, Director, INSPECTION_TIME};
+use crate::check::ownership::{CensusRun, Group, Survey, WAIT_MAX};
 use crate::record::Outcome;
 use crate::run::panic::{catch, catch_poll};
-use crate::run::runtime::ownership::census_run::{CensusRun, WAIT_MAX};
-use crate::run::runtime::ownership::leaks::{
-    has_kept_growth, has_risen, inspect_growth, may_leak, report_leaks,
+use crate::run::runtime::ownership::{
+    Observation, annotate_counts, inspect, observe, report_growth,
 };
 use crate::run::runtime::sockets::Kernel;
-use crate::run::runtime::{State, heal_all};
+use crate::run::runtime::{arm_episodes, heal_all, nanoseconds};
 use crate::run::scenario::BoxFuture;
 
 /// The time after each run of the workload in which its tasks can end.
@@ -28,7 +29,7 @@ const EARLY_LEVEL: usize = 2;
 const LATE_LEVEL: usize = 4;
 
 /// The first step of a wait.
-const STEP_MIN: Duration = Duration::from_millis(100);
+pub(super) const STEP_MIN: Duration = Duration::from_millis(100);
 
 /// The number of events that the wait takes in any case, unless the test's own run took more. Every
 /// passing test pays for them.
@@ -38,7 +39,43 @@ const SHORT_WAIT_EVENTS: u64 = 5_000;
 const LONG_WAIT_EVENTS: u64 = 100_000;
 const LONG_WAIT_FACTOR: u64 = 10;
 
+/// That multiple in a test with processes, and the number of their turns that count as an event.
+const PROCESS_WAIT_FACTOR: u64 = 3;
+const TURNS_PER_EVENT: u64 = 3;
+
+/// The maximum number of repetitions that each follow a pause.
+const PAUSES_MAX: usize = 12;
+
+/// The number of a site's oldest tasks whose waits are determined.
+const INSPECTED_MAX: usize = 10;
+
 impl Director<'_> {
+    /// Passes the counts at the end of the workload to the test, which selects its census runs by them.
+    pub(super) fn publish_counts(&self) {
+        self.take_inventory();
+        let settled = (self.shared.now()).saturating_sub(nanoseconds(SETTLING_TIME / 2));
+        let observation = self.query(|ownership, state| {
+            if self.has_processes() {
+                // A repetition of the same faults would reset the counts of the other hosts again.
+                let counts = ownership.counts.until(settled);
+                let counts = counts.filter(|(group, _)| state.node(group.host).incarnation == 1);
+                return Some(Observation::Held {
+                    has_faults: !self.shared.plan.episodes.is_empty(),
+                    counts: counts
+                        .map(|(group, count)| (group.clone(), count))
+                        .collect(),
+                });
+            }
+            let count = ownership.counts.until(u64::MAX).map(|(_, it)| it).sum();
+            // A program may spawn its first task later.
+            let may_leak = count > 0 || !ownership.tasks.numbers().is_empty();
+            (may_leak && ownership.census_run.is_none()).then_some(Observation::LiveTasks(count))
+        });
+        if let Some(observation) = observation {
+            observe(&self.shared, observation);
+        }
+    }
+
     pub(super) async fn take_census(&self) -> Result<(), Aborted> {
         self.apply(heal_all);
         {
@@ -49,40 +86,84 @@ impl Director<'_> {
         let observed = self.observe_growth().await;
         let now = self.shared.now();
         if observed.is_ok() {
-            inspect_growth(&self.shared, now);
+            let tasks = self.survey(|it| it.reported_tasks());
+            inspect(&self.shared, tasks, INSPECTED_MAX);
         }
         let is_complete = observed.is_ok() && self.sleep(INSPECTION_TIME).await.is_ok();
         if !is_complete {
-            let outcome = self.shared.lock().journal.outcome().map(Outcome::key);
-            self.update(|run| run.repetitions.failure = Some(outcome.unwrap_or_default()));
+            let reason = self.shared.lock().journal.outcome().map(|outcome| {
+                let Outcome::Violated(violation) = outcome else {
+                    return outcome.key();
+                };
+                violation.detail.lines().take(1).collect()
+            });
+            self.update(|run| run.failure = Some(reason.unwrap_or_default()));
         }
-        report_leaks(&mut self.shared.lock(), now, is_complete);
+        report_growth(&mut self.shared.lock(), now, is_complete);
+        let failure = self.update(|run| run.failure.clone());
+        observe(&self.shared, Observation::CensusEnded(failure));
         observed
     }
 
     async fn observe_growth(&self) -> Result<(), Aborted> {
         let own_events = self.events();
-        let has_faults = !self.shared.plan.episodes.is_empty();
-        self.sleep(SETTLING_TIME).await?;
+        self.let_pass(SETTLING_TIME).await?;
         let start = self.shared.now();
-        self.update(|run| {
-            run.has_faults = has_faults;
-            run.repetitions.early.push(start);
-        });
-        let early = |run: &mut CensusRun, end| run.repetitions.early.push(end);
+        let early = |run: &mut CensusRun, end| run.early.push(end);
+        self.update(|run| early(run, start));
         self.repeat(EARLY_LEVEL, EARLY_MAX, u64::MAX, early).await?;
-        let short = own_events.max(SHORT_WAIT_EVENTS);
-        let long = (own_events * LONG_WAIT_FACTOR).max(LONG_WAIT_EVENTS);
-        self.wait_while(|state, now, events| {
-            events < short || events < long && may_leak(state, now)
+        let (short, factor) = if self.has_processes() {
+            (SHORT_WAIT_EVENTS, PROCESS_WAIT_FACTOR)
+        } else {
+            (own_events.max(SHORT_WAIT_EVENTS), LONG_WAIT_FACTOR)
+        };
+        let long = (own_events * factor).max(LONG_WAIT_EVENTS);
+        self.wait_while(|events| {
+            events < short || events < long && self.survey(|it| it.may_leak())
         })
         .await?;
         let now = self.shared.now();
-        if has_kept_growth(&self.shared.lock()) {
-            let late = |run: &mut CensusRun, end| run.repetitions.late.push(end);
-            self.update(|run| late(run, now));
+        let late = |run: &mut CensusRun, end| run.late.push(end);
+        self.update(|run| late(run, now));
+        let counts = self.survey(|it| it.counts());
+        if self.survey(|it| it.has_kept_growth()) {
             self.repeat(LATE_LEVEL, LATE_MAX, long / 2, late).await?;
         }
+        let is_open = self.survey(|it| !it.has_leak() && !it.is_crowded());
+        if is_open && !counts.is_empty() && !self.repeats_faults() {
+            self.update(|run| run.pauses.push(now));
+            self.repeat_after_pauses(counts, short).await?;
+            self.wait_while(|events| events < long && self.survey(|it| it.has_leak()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Alternates the workload with pauses while that raises one of `counts`. A pool may leak
+    /// whenever it evicts an idle member.
+    async fn repeat_after_pauses(
+        &self,
+        mut counts: SortedMap<Group, usize>,
+        pause_events: u64,
+    ) -> Result<(), Aborted> {
+        let failure = self.update(|run| run.failure.clone());
+        for _ in 0..PAUSES_MAX {
+            let has_grown = || {
+                let present = self.survey(|it| it.counts());
+                (counts.iter()).any(|(group, count)| present.get(group) > Some(count))
+            };
+            self.run_workload_again().await?;
+            self.wait_while(|events| events < pause_events && has_grown())
+                .await?;
+            let now = self.shared.now();
+            self.update(|run| run.pauses.push(now));
+            if !has_grown() || self.survey(|it| it.is_crowded()) {
+                break;
+            }
+            counts = self.survey(|it| it.counts());
+        }
+        // Correct clients may fail after days, for example because a session has expired.
+        self.update(|run| run.failure = failure);
         Ok(())
     }
 
@@ -98,12 +179,15 @@ impl Director<'_> {
         let events_max = self.events().saturating_add(events);
         let mut ends = vec![self.shared.now()];
         for runs in 1..=runs_max {
+            if self.survey(|it| it.is_crowded()) {
+                break;
+            }
             self.run_workload_again().await?;
             let now = self.shared.now();
             ends.push(now);
             self.update(|run| record(run, now));
             if let Some(since) = runs.checked_sub(level.max(runs / 4))
-                && (!has_risen(&self.shared.lock(), ends[since]) || self.events() >= events_max)
+                && (!self.survey(|it| it.has_risen(ends[since])) || self.events() >= events_max)
             {
                 break;
             }
@@ -113,7 +197,7 @@ impl Director<'_> {
 
     async fn run_workload_again(&self) -> Result<(), Aborted> {
         let now = self.shared.now();
-        self.update(|run| run.repeating_since = Some(now));
+        *self.shared.census.client_tasks.lock() = Some(Vec::new());
         // The clients' assertions need not hold for the state that their first run has left.
         let workload = self.start_workload(|world| -> BoxFuture<'static, _> {
             let driving = catch(|| self.scenario.drive(world.restarted()));
@@ -124,6 +208,14 @@ impl Director<'_> {
             })
         })?;
         let deadline = self.after(self.workload_limit());
+        if self.repeats_faults() {
+            self.apply(|state, now, _| {
+                state.injector.reset(&self.shared.plan);
+                arm_episodes(state, now, now);
+            });
+            self.sleep(self.shared.plan.limits.safety).await?;
+            self.apply(heal_all);
+        }
         self.wait_until(deadline, |state| state.workload.is_some())
             .await?;
         workload.abort();
@@ -132,17 +224,10 @@ impl Director<'_> {
             .scenario
             .drive_must_end()
             .then(|| "it timed out".to_owned());
-        let mut tasks = Vec::new();
-        self.update(|run| {
-            run.repetitions.failure = run
-                .repetitions
-                .failure
-                .take()
-                .or(result.map_or(timeout, Result::err));
-            run.repeating_since = None;
-            tasks = std::mem::take(&mut run.client_tasks);
-        });
-        for task in tasks {
+        let failure = result.map_or(timeout, Result::err);
+        self.update(|run| run.failure = run.failure.take().or(failure));
+        let tasks = self.shared.census.client_tasks.lock().take();
+        for task in tasks.unwrap_or_default() {
             task.abort();
         }
         self.sleep(SETTLING_TIME / 2).await?;
@@ -151,26 +236,21 @@ impl Director<'_> {
         let (closed_at, host) = (self.shared.now(), self.shared.lock().workload_host());
         Kernel::new(&mut self.shared.lock(), closed_at, &mut wakers).close_since(host, now);
         wakers.into_iter().for_each(Waker::wake);
-        self.sleep(SETTLING_TIME / 2).await
+        self.let_pass(SETTLING_TIME / 2).await
     }
 
-    /// Lets up to 48 hours pass while `condition` holds for the state, the time and the number of
-    /// events since the start of the wait.
-    pub(super) async fn wait_while(
-        &self,
-        condition: impl Fn(&State, u64, u64) -> bool,
-    ) -> Result<(), Aborted> {
+    /// Lets up to 48 hours pass while `condition` holds for the number of events since then.
+    pub(super) async fn wait_while(&self, condition: impl Fn(u64) -> bool) -> Result<(), Aborted> {
         let events_before = self.events();
         let mut waited = Duration::ZERO;
         while waited < WAIT_MAX {
-            let (now, events) = (self.shared.now(), self.events() - events_before);
-            if !condition(&self.shared.lock(), now, events) {
+            if !condition(self.events() - events_before) {
                 break;
             }
             // Back off, so that a long wait takes few steps.
             let step = (waited / 4).max(STEP_MIN).min(WAIT_MAX - waited);
             self.shared.tokio.set_timer_resolution(step / 4);
-            self.sleep(step).await?;
+            self.let_pass(step).await?;
             waited += step;
         }
         self.shared.tokio.set_timer_resolution(Duration::ZERO);
@@ -180,12 +260,47 @@ impl Director<'_> {
     /// Returns a measure of the work so far that does not depend on the machine.
     fn events(&self) -> u64 {
         let state = self.shared.lock();
-        state.event_queue.entries() + state.journal.records()
+        // Most system calls leave neither a timer nor a record.
+        let turns = if self.has_processes() {
+            state.journal.ownership.tasks.polls
+        } else {
+            0
+        };
+        state.event_queue.entries() + state.journal.records() + turns / TURNS_PER_EVENT
     }
 
-    fn update(&self, change: impl FnOnce(&mut CensusRun)) {
-        if let Some(run) = &mut self.shared.lock().census_run {
-            change(run);
+    fn has_processes(&self) -> bool {
+        (self.shared.policy.as_ref()).is_some_and(|it| it.has_processes)
+    }
+
+    /// Nothing shows the purpose of a process's resources, so a leak that needs faults must grow too.
+    fn repeats_faults(&self) -> bool {
+        self.has_processes() && !self.shared.plan.episodes.is_empty()
+    }
+
+    /// Waits, and then counts the resources of the processes.
+    async fn let_pass(&self, time: Duration) -> Result<(), Aborted> {
+        self.sleep(time).await?;
+        self.take_inventory();
+        Ok(())
+    }
+
+    fn take_inventory(&self) {
+        if let Some(inventory) = self.shared.census.inventory.get() {
+            let (holdings, now) = (inventory(), self.shared.now());
+            let mut state = self.shared.lock();
+            state.journal.ownership.counts.set_inventory(holdings);
+            annotate_counts(&mut state, now);
         }
+    }
+
+    fn survey<T: Default>(&self, query: impl FnOnce(Survey<'_>) -> T) -> T {
+        let now = self.shared.now();
+        self.query(|it, state| it.survey(state, now).map(query).unwrap_or_default())
+    }
+
+    fn update<T: Default>(&self, change: impl FnOnce(&mut CensusRun) -> T) -> T {
+        let mut state = self.shared.lock();
+        (state.journal.ownership.census_run.as_mut()).map_or_else(T::default, change)
     }
 }

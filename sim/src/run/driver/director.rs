@@ -19,7 +19,7 @@ use crate::plan::{Key, SimulationModel};
 use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
-use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
+use crate::run::runtime::ownership::{describe_waits, inspect};
 use crate::run::runtime::{
     NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
     begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core,
@@ -42,8 +42,8 @@ const CONTROLLED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// The simulated time in which woken tasks determine what they are waiting for.
 pub(super) const INSPECTION_TIME: Duration = Duration::from_millis(10);
 
-/// The number of events within which an apparent orphan can turn out to be a long job.
-const JOB_EVENTS: u64 = 20_000;
+/// The maximum number of tasks per site whose waits are determined in a stalled run.
+const STALLED_MAX: usize = 100;
 
 /// The interval at which the director checks the recovering programs, in simulated time.
 const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -154,55 +154,14 @@ impl<'a> Director<'a> {
         self.safety().await?;
         self.liveness().await?;
         self.recovery().await?;
-        if self.shared.lock().census_run.is_some() {
+        let Some(policy) = &self.shared.policy else {
+            return self.stop().await;
+        };
+        self.publish_counts();
+        if self.query(|it, _| it.census_run.is_some()) {
             return self.take_census().await;
         }
-        let suspects = Suspects::new(&mut self.shared.lock());
-        let policy = self.shared.lock().findings.policy.clone();
-        if !policy.is_some_and(|policy| policy.lingers()) {
-            suspects.defer(&mut self.shared.lock());
-            return self.stop().await;
-        }
-        self.linger(&suspects).await?;
-        self.stop().await?;
-        suspects.report_unread_errors(&mut self.shared.lock());
-        Ok(())
-    }
-
-    /// Gives the suspects time to finish without faults, and reports the orphans among the rest.
-    async fn linger(&self, suspects: &Suspects) -> Result<(), Aborted> {
-        self.apply(heal_rest);
-        // Leave half of the remaining records for the stop.
-        let records = self.shared.lock().journal.records();
-        let records_max = records.midpoint(self.shared.plan.limits.records_max);
-        let mut waited = Duration::ZERO;
-        while waited < LINGER && self.shared.lock().journal.records() < records_max {
-            if suspects.is_empty(&self.shared.lock()) {
-                return Ok(());
-            }
-            // Back off, so that a long wait takes few steps.
-            let step = (waited / 4)
-                .max(RECOVERY_POLL_INTERVAL)
-                .min(LINGER - waited);
-            self.sleep(step).await?;
-            waited += step;
-        }
-        suspects.inspect(&self.shared);
-        self.sleep(INSPECTION_TIME).await?;
-        let orphans = suspects.orphans(&self.shared.lock(), waited);
-        let inspected_at = self.shared.now();
-        // Only a run that would report these waits longer, so all others keep their digests.
-        if orphans.may_finish(&self.shared.lock()) {
-            self.wait_while(|state, _, events| {
-                let has_room = events < JOB_EVENTS && state.journal.records() < records_max;
-                has_room && orphans.may_finish(state)
-            })
-            .await?;
-        }
-        let now = self.shared.now();
-        let waited = waited + Duration::from_nanos(now - inspected_at);
-        orphans.report(&mut self.shared.lock(), now, waited);
-        Ok(())
+        self.stop_test(policy).await
     }
 
     /// In the replay of a stalled run, records what its tasks are waiting for.
@@ -212,7 +171,8 @@ impl<'a> Director<'a> {
             return;
         }
         self.shared.lock().conclude(now);
-        inspect_all(&self.shared);
+        let tasks = self.query(|it, _| it.tasks.numbers());
+        inspect(&self.shared, tasks, STALLED_MAX);
         let deadline = self.after(INSPECTION_TIME).as_nanos();
         self.shared
             .lock()
@@ -295,7 +255,9 @@ impl<'a> Director<'a> {
     /// Returns the time after which the workload is stopped, or has stalled.
     pub(super) fn workload_limit(&self) -> Duration {
         let limit = self.shared.plan.limits.safety;
-        if self.scenario.drive_must_end() {
+        if self.scenario.controls_faults() {
+            CONTROLLED_MAX
+        } else if self.scenario.drive_must_end() {
             limit.saturating_add(GRACE_PERIOD)
         } else {
             limit
@@ -363,7 +325,7 @@ impl<'a> Director<'a> {
         Err(Aborted)
     }
 
-    async fn stop(&self) -> Result<(), Aborted> {
+    pub(super) async fn stop(&self) -> Result<(), Aborted> {
         self.begin(Phase::Stop);
         self.apply(heal_rest);
         let now = self.shared.now();
@@ -372,6 +334,7 @@ impl<'a> Director<'a> {
         let ids = {
             let mut state = self.shared.lock();
             state.is_stopping = true;
+            state.journal.ownership.tasks.is_stopping = true;
             state.ids()
         };
         for id in ids {

@@ -1,6 +1,6 @@
 //! Runs a plan inside madsim and builds its report.
 //!
-//! `director` steps through the phases of the run, `census` extends it to find leaks, `hosted` polls
+//! `director` steps through the phases of the run, `census` and `orphans` extend it, `hosted` polls
 //! the scenario's futures, `systems` ends the nodes' systems, `observer` reports the state of
 //! a run to another process, and `hang` is that process's watch for the timeout.
 
@@ -9,12 +9,14 @@ mod director;
 mod hang;
 mod hosted;
 mod observer;
+mod orphans;
 mod systems;
 #[cfg(test)]
 mod tests;
 
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -24,10 +26,13 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
-use super::runtime::ownership::census_run::{records_max, without_census};
+use super::runtime::ownership::census_run::{is_census, records_max, without_census};
 use super::runtime::ownership::{check_encodings, conclude_findings};
-use super::runtime::{Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash};
+use super::runtime::{
+    Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, read_logs,
+};
 use super::scenario::Scenario;
+use crate::check::ownership::CensusRun;
 use crate::plan::{Plan, PlanError, SimulationModel};
 use crate::record::{Outcome, Run, StallBound, Violation};
 use crate::run::injector::Moments;
@@ -99,7 +104,15 @@ fn simulate(
     reseed: Option<Reseed>,
     slot: &Slot,
 ) {
-    let journal = Journal::new(capture, records_max(plan), scenario.checkers());
+    let mut journal = Journal::new(capture, records_max(plan), scenario.checkers());
+    let policy = scenario.policy();
+    journal.ownership.allowed = policy.as_ref().map(|it| it.allowed.clone());
+    journal.ownership.census_run = is_census(plan).then(|| CensusRun {
+        has_faults: !plan.episodes.is_empty(),
+        ..CensusRun::default()
+    });
+    let reads_logs = (policy.as_ref()).is_some_and(|it| it.reads_logs.load(Ordering::Relaxed));
+    let _logs = reads_logs.then(read_logs);
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
     // Dropped before the runtime, so that the destructors of remaining tasks have no
     // effect.
@@ -118,11 +131,11 @@ fn simulate(
         state.reseed = reseed;
         state.start_date = scenario.start_date();
         state.ignores_lost_panics = scenario.ignores_lost_panics();
-        let shared = Arc::new(Shared::new(
-            Arc::new(without_census(plan.clone())),
-            Backend::Simulated(time),
-            state,
-        ));
+        state.journal.ownership.counts.changes = state.annotator.as_ref().map(|_| Vec::new());
+        let visible = Arc::new(without_census(plan.clone()));
+        let mut shared = Shared::new(visible, Backend::Simulated(time), state);
+        shared.policy = policy;
+        let shared = Arc::new(shared);
         shared.lock().event_queue.set_alarm(Alarm::waker(&shared));
         madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
         slot.replace(Some(shared.clone()));
@@ -132,7 +145,7 @@ fn simulate(
         director.run().await;
         let now = shared.now();
         check_encodings(&shared);
-        conclude_findings(&mut shared.lock(), now);
+        conclude_findings(&shared, now);
         shared.lock().conclude(now);
         director.kill_all();
         // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire

@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use crate::fault::ExtendedFault;
 use crate::plan::SimulationModel;
 use crate::run::injector::AFTERMATH;
-use crate::run::runtime::ownership::{Problem, Site, report, source};
+use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
     FailsRun, ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, SystemStop,
     begin_stop, program_failed,
@@ -61,12 +61,11 @@ pub(super) async fn stop_processes(
 }
 
 fn report_error(state: &mut State, node: NodeId, error: &str) {
-    let source = source(state, node, None);
     report(
         state,
         Problem::SystemError,
         &Site::named("system"),
-        source,
+        node,
         error,
     );
 }

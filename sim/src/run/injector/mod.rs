@@ -325,6 +325,15 @@ impl Injector {
         self.finish_all(now, (0..self.episodes.len() as u32).collect())
     }
 
+    /// Returns all episodes, which must have healed, to their state before they were armed.
+    pub(crate) fn reset(&mut self, plan: &Plan) {
+        *self = Self {
+            generation: self.generation + 1,
+            leader: self.leader,
+            ..Self::new(plan)
+        };
+    }
+
     /// Returns whether any episode has started.
     pub(crate) fn has_fired(&self) -> bool {
         self.episodes

@@ -20,6 +20,7 @@ use steadfast::__private::collections::CompactSort;
 
 use super::call_site;
 use super::hints::Hints;
+use crate::run::call_site::calling_crates;
 use crate::run::invariants;
 use crate::run::os::SharedList;
 use crate::run::runtime::{SimRuntime, violate};
@@ -179,7 +180,15 @@ impl Monitor {
             } else {
                 node.to_string()
             };
-            let site = call_site(&Backtrace::force_capture().to_string());
+            let backtrace = Backtrace::force_capture().to_string();
+            let mut site = call_site(&backtrace);
+            let crates = calling_crates(&backtrace);
+            if matches!(access, Access::Network) && !crates.is_empty() {
+                site += &format!(
+                    "\nthe call came through these crates: {}",
+                    crates.join(", ")
+                );
+            }
             format!(
                 "{caller} used the real {resource}, which no fault affects: {call}\n{site}\n{REMEDY}"
             )

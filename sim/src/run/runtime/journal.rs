@@ -6,6 +6,7 @@ use steadfast::runtime::NodeId;
 #[cfg(not(steadfast_minimal))]
 use super::releases::ReleaseLog;
 use crate::check::framework::DiskChange;
+use crate::check::ownership::Ownership;
 use crate::check::{Checker, Findings};
 use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
@@ -27,6 +28,7 @@ pub(crate) struct Journal {
     /// Whether message records are neither captured nor read by a checker.
     messages_are_unseen: bool,
     pub(crate) findings: Findings,
+    pub(crate) ownership: Ownership,
     pub(crate) incidents: Incidents,
     #[cfg(not(steadfast_minimal))]
     pub(crate) releases: ReleaseLog,
@@ -53,6 +55,7 @@ impl Journal {
             traffic_is_read,
             checkers,
             findings: Findings::new(),
+            ownership: Ownership::default(),
             incidents: Incidents::default(),
             #[cfg(not(steadfast_minimal))]
             releases: ReleaseLog::default(),

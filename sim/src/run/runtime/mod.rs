@@ -15,7 +15,7 @@
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
 //! | `task` | Steadfast and tokio tasks |
-//! | `ownership` | leaks, orphans and swallowed errors in the user's code |
+//! | `ownership` | the evidence of leaks, orphans and swallowed errors |
 //! | `annotate` | the program's own events, for the report of a failure |
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
 //! | `network`, `sockets` | links and messages; TCP and UDP over those links |
@@ -43,7 +43,7 @@ pub mod sockets;
 mod state;
 mod task;
 
-pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations};
+pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, read_logs};
 pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
 #[cfg(not(steadfast_minimal))]
@@ -76,6 +76,9 @@ pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_librar
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {
     pub use super::node::asked_to_end;
-    pub use super::ownership::{TaskOwner, TimeoutStart, Tracked, own_waker, timed_out, track};
+    pub use super::ownership::process::RuntimeTasks;
+    pub use super::ownership::{
+        TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, own_waker, timed_out, track,
+    };
     pub use super::task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 }

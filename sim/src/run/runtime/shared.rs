@@ -2,7 +2,7 @@
 
 use std::any::{Any, TypeId};
 use std::fmt::Display;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 
 use serde::Serialize;
@@ -10,6 +10,8 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::backend::Backend;
+use super::ownership::census_run::CensusHooks;
+use super::ownership::{Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
 use crate::check::EncodedFact;
@@ -24,8 +26,10 @@ pub(crate) struct Shared {
     pub(crate) shared_state: TypeMap,
     /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
-    /// Whether some tasks must determine what they are waiting for.
-    pub(super) inspects_tasks: AtomicBool,
+    /// Only tests have one.
+    pub(crate) policy: Option<Arc<Policy>>,
+    pub(crate) census: CensusHooks,
+    pub(super) inspections: Inspections,
     /// Whether the run collects annotations, for a check without the lock.
     pub(super) is_annotated: bool,
     pub(super) backend: Backend,
@@ -40,7 +44,9 @@ impl Shared {
             plan,
             shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
-            inspects_tasks: AtomicBool::new(false),
+            policy: None,
+            census: CensusHooks::default(),
+            inspections: Inspections::default(),
             is_annotated: state.annotator.is_some(),
             backend,
             cached_time: AtomicU64::new(0),

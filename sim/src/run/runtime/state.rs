@@ -9,7 +9,7 @@ use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent, RegistryEvent};
+use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
@@ -23,10 +23,7 @@ use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
-use super::ownership::census_run::{CensusRun, is_census};
-use super::ownership::{
-    Actors, Counts, Findings, Tasks, clear_counts, on_exit, on_register, on_spawn,
-};
+use super::ownership::{annotate_counts, on_event};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
@@ -86,12 +83,6 @@ pub(crate) struct State {
     pub(crate) locations: LocationLabels,
     /// The number of tasks spawned on all nodes.
     pub(crate) tasks: u64,
-    pub(super) tracked: Tasks,
-    pub(super) actors: Actors,
-    pub(super) counts: Counts,
-    /// Set if the plan is that of a census run.
-    pub(crate) census_run: Option<CensusRun>,
-    pub(crate) findings: Findings,
     /// Set in the replay of a failure.
     pub(crate) annotator: Option<Annotator>,
     /// Whether a system may have given up since the director last checked.
@@ -162,11 +153,6 @@ impl State {
             clock: NodeClock::new(0, 0),
             locations: LocationLabels::default(),
             tasks: 0,
-            tracked: Tasks::default(),
-            actors: Actors::default(),
-            counts: Counts::default(),
-            census_run: is_census(plan).then(CensusRun::default),
-            findings: Findings::default(),
             annotator: Annotator::take(),
             must_check_systems: false,
             must_poll_phases: true,
@@ -250,28 +236,21 @@ impl State {
         }
         // The notes of a census run's repetitions would bury those of the test's own run.
         if matches!(event, TraceEvent::Run(RunEvent::Note { .. }))
-            && self.census_run.as_ref().is_some_and(CensusRun::has_begun)
+            && self.journal.ownership.is_repeating()
         {
             return;
         }
         // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
-        if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) =
-            &event
+        if let TraceEvent::Core(event) = &event
+            && self.journal.ownership.is_in_test()
         {
-            on_spawn(self, *process, path);
+            on_event(self, now, event);
         }
-        if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) = &event {
-            on_exit(self, now, *process, reason);
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) = &event {
             self.must_check_systems |= self
                 .find(process.node)
                 .is_some_and(|node| node.program.system.is_some());
-        }
-        if let TraceEvent::Core(Event::Registry(RegistryEvent::NameRegistered {
-            process, ..
-        })) = &event
-        {
-            on_register(self, *process);
         }
         if let Some(node) = node {
             for waker in self.event_waits.observe(node, &event) {
@@ -484,9 +463,8 @@ impl State {
         state.booting = false;
         let mut wakers = self.event_queue.cancel_node_timers(node);
         wakers.extend(waiting);
-        wakers.extend(self.tracked.remove_host(node, self.is_stopping));
-        self.actors.remove_host(node);
-        clear_counts(self, now, node);
+        self.journal.ownership.remove_host(node);
+        annotate_counts(self, now);
         self.wake_director();
         let dead = DeadIncarnation {
             processes,

@@ -5,67 +5,70 @@ use std::sync::atomic::Ordering;
 
 use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
 
+use super::{Examiner, observations};
+use crate::check::ownership::{Finding, Problem, Site};
 use crate::record::Outcome;
-use crate::run::Scenario;
-use crate::run::runtime::ownership::{Finding, Observation, Policy, Problem, Site};
-use crate::sweep::{Keep, Source, Watchdog, run_isolated};
+use crate::run::runtime::ownership::{Observation, Policy, checked_invariant};
 
 /// The number of seeds with suspects for which one is replayed, and the bounds of the total.
 const SEEDS_PER_REPLAY: usize = 8;
 const REPLAYS_MIN: usize = 4;
 const REPLAYS_MAX: usize = 16;
 
-pub(crate) fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
-    let Some(list) = &policy.observations else {
-        return Ok(Vec::new());
-    };
-    let mut all = list
-        .read()
-        .map_err(|error| format!("cannot read the warnings: {error}"))?;
-    // Parallel runs finish in any order.
-    all.compact_sort_by_key(|(seed, _)| *seed);
-    Ok(all)
-}
-
-/// Replays the runs that ended with the most suspects, and gives those time to finish. Doing so in the
-/// runs themselves would change their digests. `source` returns the run of a seed. Returns a
-/// warning if a replay fails.
-pub(crate) fn confirm_suspects<'a>(
-    policy: &Policy,
-    scenario: &dyn Scenario,
-    source: impl Fn(u64) -> Source<'a>,
-    watchdog: Watchdog,
-) -> Result<Option<String>, String> {
-    let queue = replay_order(observations(policy)?);
-    let seeds: SortedSet<u64> = queue.iter().map(|replay| replay.seed).collect();
-    let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
-    policy.is_confirming.store(true, Ordering::Relaxed);
-    let mut replayed = SortedSet::new();
-    let mut confirmed = leaking_sites(&first_findings(policy, |_| true)?);
-    for Replay { seed, site, .. } in queue {
-        if replayed.len() == budget || confirmed.contains(&site) || replayed.contains(&seed) {
-            continue;
+impl Examiner<'_> {
+    /// Replays the runs that ended with the most suspects, and gives those time to finish. Doing so in
+    /// the runs themselves would change their digests. Returns a warning if a replay fails.
+    pub(super) fn confirm_suspects(&self) -> Result<Option<String>, String> {
+        let policy = self.policy;
+        let queue = replay_order(observations(policy)?);
+        let seeds: SortedSet<u64> = queue.iter().map(|replay| replay.seed).collect();
+        let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
+        policy.is_confirming.store(true, Ordering::Relaxed);
+        let mut replayed = SortedSet::new();
+        let mut confirmed = leaking_sites(&first_findings(policy, |_| true)?);
+        for Replay { seed, site, .. } in queue {
+            if replayed.len() == budget || confirmed.contains(&site) || !replayed.insert(seed) {
+                continue;
+            }
+            let outcome = self.replay(seed)?;
+            if outcome != Outcome::Passed {
+                return Ok(Some(format!(
+                    "seed {seed}: cannot determine whether {} leaves orphans, because a longer run \
+                     fails ({})\n  {} shows that failure",
+                    site.place,
+                    outcome.key(),
+                    policy.syntax.check_tasks()
+                )));
+            }
+            let findings = first_findings(policy, |other| other == seed)?.into_iter();
+            let orphans = findings.filter(|(_, finding)| finding.problem.is_orphan());
+            confirmed.extend(orphans.map(|(_, finding)| finding.site));
         }
-        replayed.insert(seed);
-        let replay = run_isolated(scenario, source(seed), Keep::Report, watchdog.silent());
-        let outcome = replay
-            .map_err(|error| error.to_string())?
-            .run
-            .report
-            .outcome;
-        if outcome != Outcome::Passed {
-            return Ok(Some(format!(
-                "seed {seed}: cannot determine whether {} leaves orphans, because a longer run fails \
-                 ({})\n  `.check_tasks()` shows that failure",
-                site.place,
-                outcome.key()
-            )));
-        }
-        let findings = first_findings(policy, |other| other == seed)?.into_iter();
-        let orphans = findings.filter(|(_, finding)| finding.problem.is_orphan());
-        confirmed.extend(orphans.map(|(_, finding)| finding.site));
+        Ok(None)
     }
-    Ok(None)
+
+    /// Replays the runs with unread errors, to see whether their tasks have logged them.
+    pub(super) fn confirm_errors(&self) -> Result<(), String> {
+        let mut sites = SortedMap::<_, SortedMap<_, _>>::new();
+        for (seed, observation) in observations(self.policy)? {
+            if let Observation::UnreadError(Finding { site, detail, .. }) = observation {
+                sites.entry(site).or_default().entry(detail).or_insert(seed);
+            }
+        }
+        self.policy.reads_logs.store(true, Ordering::Relaxed);
+        // Another message may come from a path that logs nothing.
+        let seeds = sites.values().flat_map(|it| it.values().take(REPLAYS_MIN));
+        for seed in SortedSet::from_iter(seeds.copied()) {
+            // Unless the replay clears a site, its first finding stands.
+            self.replay(seed)?;
+        }
+        Ok(())
+    }
+
+    fn replay(&self, seed: u64) -> Result<Outcome, String> {
+        let planned = self.run((self.source)(seed), self.watchdog.silent())?;
+        Ok(planned.run.report.outcome)
+    }
 }
 
 fn leaking_sites(findings: &[(u64, Finding)]) -> Vec<Site> {
@@ -89,12 +92,7 @@ struct Replay {
 fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
     let mut kinds = SortedMap::<_, SortedMap<Reverse<u64>, Vec<u64>>>::new();
     for (seed, observation) in observations {
-        if let Observation::Suspects {
-            site,
-            reason,
-            count,
-        } = observation
-        {
+        if let Observation::Suspects(site, reason, count) = observation {
             kinds
                 .entry((site, reason))
                 .or_default()
@@ -124,41 +122,41 @@ pub(crate) fn first_findings(
     policy: &Policy,
     is_selected: impl Fn(u64) -> bool,
 ) -> Result<Vec<(u64, Finding)>, String> {
-    let mut first = SortedMap::new();
+    let (mut found, mut unread) = (Vec::new(), Vec::new());
     for (seed, observation) in observations(policy)? {
-        if let Observation::Finding(finding) = observation
-            && is_selected(seed)
-        {
-            first
-                .entry((finding.problem, finding.site.clone()))
-                .or_insert((seed, finding));
+        if let Observation::Finding(finding) = observation {
+            found.push((seed, finding));
+        } else if let Observation::UnreadError(finding) = observation {
+            unread.push((seed, finding));
         }
     }
-    Ok(first.into_values().collect())
+    let logged = found.extract_if(.., |(_, it)| it.problem == Problem::LoggedError);
+    let logged = SortedSet::from_iter(logged.map(|(_, it)| it.site));
+    found.extend(unread.into_iter().filter(|it| !logged.contains(&it.1.site)));
+    found.retain(|(seed, _)| is_selected(*seed));
+    found.compact_sort_by_key(|(seed, it)| (it.problem, it.site.clone(), *seed));
+    found.dedup_by_key(|(_, it)| (it.problem, it.site.clone()));
+    Ok(found)
 }
 
-/// Returns the warnings of a test that has passed.
+/// Returns the warnings of a test's runs.
 pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let warning = |(seed, finding): (u64, Finding)| {
-        let method = if finding.problem == Problem::ExitError {
-            "allow_failure"
+        let (start, end) = if finding.problem == Problem::ExitError {
+            ("`.allow_failure(", ")`")
         } else {
-            "allow_site"
+            policy.syntax.allow_site()
         };
-        let allow = format!(
-            "if it is intended, add `.{method}({:?})`",
-            &*finding.site.place
-        );
-        let deny = match finding.problem.checked_invariant() {
-            Some(_) => "`.check_tasks()` makes this a failure; ",
-            None => "",
-        };
-        format!("seed {seed}: {finding}\n  {deny}{allow}")
+        let deny = checked_invariant(finding.problem).filter(|_| !policy.checks_tasks);
+        let deny = deny.map(|_| format!("{} makes this a failure; ", policy.syntax.check_tasks()));
+        let (deny, site) = (deny.unwrap_or_default(), &*finding.site.place);
+        format!("seed {seed}: {finding}\n  {deny}if it is intended, add {start}{site:?}{end}")
     };
     let mut findings = first_findings(policy, |_| true)?;
     // The remedy for a single orphan, such as keepalive, would leave the leak of its site in place.
     let leaking = leaking_sites(&findings);
-    findings.retain(|(_, it)| !(it.problem.is_orphan() && leaking.contains(&it.site)));
+    let is_implied = |it: Problem| it.is_orphan() || it == Problem::UnexaminedGrowth;
+    findings.retain(|(_, it)| !(is_implied(it.problem) && leaking.contains(&it.site)));
     let mut warnings: Vec<String> = findings.into_iter().map(warning).collect();
     if policy.observations.is_none() {
         warnings.push(

@@ -19,7 +19,7 @@ use super::tally::{CountsByName, OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
 use crate::run::runtime::nanoseconds;
-use crate::run::runtime::ownership::{Problem, Site, report, source};
+use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::{TestError, World};
 
 /// The maximum time that a client waits for its last response after the safety phase.
@@ -122,8 +122,8 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             && !state.injector.explains_error(nanoseconds(started_at))
         {
             let site = Site::named(parse_action(operation).0.to_owned());
-            let source = source(&state, operation.node, None);
-            report(&mut state, Problem::FailedOperation, &site, source, error);
+            let node = operation.node;
+            report(&mut state, Problem::FailedOperation, &site, node, error);
         }
     }
 

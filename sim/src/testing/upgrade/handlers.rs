@@ -7,7 +7,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::{RETRY_DELAY, is_allowed, with_log};
 use crate::run::World;
-use crate::run::runtime::ownership::{Problem, Site, report, source};
+use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{FailedCall, Handler, Release, Results};
 use crate::trace::render::without_numbers;
 
@@ -95,11 +95,11 @@ pub(super) fn find_failing_type(world: &World) -> Option<String> {
             Regression::Rare(calls) => {
                 let mut state = shared.lock();
                 for FailedCall { key, reason, .. } in calls {
-                    let source = source(&state, state.workload_host(), None);
+                    let host = state.workload_host();
                     let detail =
                         format!("only under the {release} release: {name}/{key}: {reason}");
                     let site = Site::named(name);
-                    report(&mut state, Problem::FailedOperation, &site, source, &detail);
+                    report(&mut state, Problem::FailedOperation, &site, host, &detail);
                 }
                 return None;
             }

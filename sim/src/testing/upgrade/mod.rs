@@ -66,7 +66,7 @@ fn is_allowed(world: &World, name: &str) -> bool {
     let mut aliases = rust_types
         .filter(|(other, _)| **other == *name)
         .filter_map(|(_, rust_type)| rust_type.split('<').next());
-    let policy = state.findings.policy.as_ref();
+    let policy = shared.policy.as_ref();
     let allows = |site: &str| policy.is_some_and(|policy| policy.allows(&Site::named(site)));
     allows(name) || aliases.any(allows)
 }

@@ -1,15 +1,24 @@
 //! Runtime configuration.
 
-use std::io;
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
+use steadfast_sim::__private::tokio::RuntimeTasks;
 use steadfast_sim::SimRuntime;
 
 use super::Runtime;
 
 /// Builds a tokio runtime.
-#[derive(Debug)]
-pub struct Builder(tokio::runtime::Builder);
+pub struct Builder(tokio::runtime::Builder, Option<ParkCallback>);
+
+type ParkCallback = Arc<dyn Fn() + Send + Sync>;
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
 
 /// Defines methods that forward to tokio's builder.
 macro_rules! settings {
@@ -52,8 +61,6 @@ settings! {
     on_thread_start(work: impl Fn() + Send + Sync + 'static);
     /// Sets a callback that runs before each thread stops.
     on_thread_stop(work: impl Fn() + Send + Sync + 'static);
-    /// Sets a callback that runs before a thread parks.
-    on_thread_park(work: impl Fn() + Send + Sync + 'static);
     /// Sets a callback that runs after a thread unparks.
     on_thread_unpark(work: impl Fn() + Send + Sync + 'static);
     /// Sets the number of scheduler ticks between polls of the global task queue.
@@ -69,13 +76,19 @@ impl Builder {
     /// Returns a builder for a current-thread runtime.
     #[must_use]
     pub fn new_current_thread() -> Self {
-        Self(tokio::runtime::Builder::new_current_thread())
+        Self(tokio::runtime::Builder::new_current_thread(), None)
     }
 
     /// Returns a builder for a multi-thread runtime.
     #[must_use]
     pub fn new_multi_thread() -> Self {
-        Self(tokio::runtime::Builder::new_multi_thread())
+        Self(tokio::runtime::Builder::new_multi_thread(), None)
+    }
+
+    /// Sets a callback that runs before a thread parks.
+    pub fn on_thread_park(&mut self, work: impl Fn() + Send + Sync + 'static) -> &mut Self {
+        self.1 = Some(Arc::new(work));
+        self
     }
 
     /// Builds the runtime.
@@ -104,6 +117,16 @@ impl Builder {
                  directly instead",
             ));
         }
+        // tokio has no stable hook for the tasks of libraries, so a process host gets only their number.
+        let (tasks, callback) = (RuntimeTasks::default(), self.1.clone());
+        self.0.on_thread_park(move || {
+            if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+                tasks.set(runtime.metrics().num_alive_tasks());
+            }
+            if let Some(callback) = &callback {
+                callback();
+            }
+        });
         self.0.build().map(Runtime::from_tokio)
     }
 }

@@ -10,7 +10,9 @@ use steadfast_sim::SimRuntime;
 use tokio::runtime::{RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
 use crate::node::unsupported;
-use crate::task::{JoinHandle, spawn_blocking_on, spawn_on};
+use crate::task::{
+    JoinHandle, spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio,
+};
 
 /// A handle to a simulated node or a tokio runtime.
 #[derive(Debug, Clone)]
@@ -74,7 +76,7 @@ impl Handle {
     {
         match &self.0 {
             Kind::Simulated(node) => spawn_on(node, future),
-            Kind::Tokio(handle) => JoinHandle::new(handle.spawn(future)),
+            Kind::Tokio(handle) => spawn_on_tokio(handle, future),
         }
     }
 
@@ -87,7 +89,7 @@ impl Handle {
     {
         match &self.0 {
             Kind::Simulated(node) => spawn_blocking_on(node, work),
-            Kind::Tokio(handle) => JoinHandle::new(handle.spawn_blocking(work)),
+            Kind::Tokio(handle) => spawn_blocking_on_tokio(handle, work),
         }
     }
 

@@ -17,11 +17,6 @@ pub struct JoinHandle<T> {
 }
 
 impl<T> JoinHandle<T> {
-    /// Wraps the handle of a task outside the simulator.
-    pub(crate) fn new(task: tokio::task::JoinHandle<T>) -> Self {
-        Self::tracked(task, None, TaskOwner::default())
-    }
-
     pub(super) const fn tracked(
         task: tokio::task::JoinHandle<T>,
         interest: Option<Interest>,

@@ -13,7 +13,7 @@ use tokio::task::{AbortHandle, Id, JoinError};
 use super::LocalSet;
 use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
-use super::spawn::track;
+use super::spawn::{track, track_blocking};
 use crate::runtime::{Handle, Kind};
 
 /// A collection of tasks that are joined in completion order. Dropping it aborts them.
@@ -63,10 +63,7 @@ impl<T: 'static> JoinSet<T> {
         F: Future<Output = T> + Send + 'static,
         T: Send,
     {
-        match SimRuntime::current() {
-            Some(node) => self.spawn_simulated::<F, _>(&node, task),
-            None => self.tasks.spawn(task),
-        }
+        self.spawn_on(task, &Handle::current())
     }
 
     /// Spawns a task on the given runtime.
@@ -78,7 +75,11 @@ impl<T: 'static> JoinSet<T> {
     {
         match &handle.0 {
             Kind::Simulated(node) => self.spawn_simulated::<F, _>(node, task),
-            Kind::Tokio(handle) => self.tasks.spawn_on(task, handle),
+            Kind::Tokio(handle) => {
+                let (task, owner) = collected(track::<F, _>(None, Box::pin(task)));
+                let handle = self.tasks.spawn_on(task, handle);
+                self.adopt(handle, owner)
+            }
         }
     }
 
@@ -93,7 +94,7 @@ impl<T: 'static> JoinSet<T> {
         F: Future<Output = T> + 'static,
     {
         check_spawn_local();
-        let (task, owner) = track::<F, _>(SimRuntime::current().as_ref(), task);
+        let (task, owner) = collected(track::<F, _>(SimRuntime::current().as_ref(), task));
         let handle = self.tasks.spawn_local(task);
         self.adopt(handle, owner)
     }
@@ -104,7 +105,7 @@ impl<T: 'static> JoinSet<T> {
     where
         F: Future<Output = T> + 'static,
     {
-        let (task, owner) = track::<F, _>(SimRuntime::current().as_ref(), task);
+        let (task, owner) = collected(track::<F, _>(SimRuntime::current().as_ref(), task));
         let handle = self.tasks.spawn_local_on(task, local_set.inner());
         self.adopt(handle, owner)
     }
@@ -120,10 +121,12 @@ impl<T: 'static> JoinSet<T> {
         F: FnOnce() -> T + Send + 'static,
         T: Send,
     {
-        match SimRuntime::current() {
-            Some(node) => self.spawn_simulated::<F, _>(&node, async move { work() }),
-            None => self.tasks.spawn_blocking(work),
+        if let Some(node) = SimRuntime::current() {
+            return self.spawn_simulated::<F, _>(&node, async move { work() });
         }
+        let (work, owner) = collected(track_blocking(work));
+        let handle = self.tasks.spawn_blocking(work);
+        self.adopt(handle, owner)
     }
 
     #[track_caller]
@@ -132,7 +135,7 @@ impl<T: 'static> JoinSet<T> {
         F: Future<Output = T> + 'static,
     {
         let tasks = &mut self.tasks;
-        let (task, owner) = track::<Code, _>(Some(node), task);
+        let (task, owner) = collected(track::<Code, _>(Some(node), task));
         let handle = simulated::spawn(
             node,
             &self.interest,
@@ -254,6 +257,12 @@ impl<T: 'static> JoinSet<T> {
         self.owners.clear();
         self.interest = Interest::default();
     }
+}
+
+/// Marks a task as a member of a set. Once it is spawned, another thread may finish it.
+fn collected<T>(tracked: (T, TaskOwner)) -> (T, TaskOwner) {
+    tracked.1.collected();
+    tracked
 }
 
 fn without_id<T>(end: Result<(Id, T), JoinError>) -> Result<T, JoinError> {

@@ -1,15 +1,13 @@
 //! Spawning tasks.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "programs under test start tasks as they like"
-)]
-
 use std::future::Future;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 
 use steadfast::__private::audit::inner_error_in;
 use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Tracked};
 use steadfast_sim::SimRuntime;
+use tokio::runtime::Handle;
 
 use super::JoinHandle;
 use super::local_context::check_block_in_place;
@@ -27,7 +25,7 @@ where
 {
     match SimRuntime::current() {
         Some(node) => spawn_on(&node, future),
-        None => JoinHandle::new(tokio::spawn(future)),
+        None => spawn_on_tokio(&Handle::current(), future),
     }
 }
 
@@ -45,7 +43,7 @@ where
 {
     match SimRuntime::current() {
         Some(node) => spawn_blocking_on(&node, work),
-        None => JoinHandle::new(tokio::task::spawn_blocking(work)),
+        None => spawn_blocking_on_tokio(&Handle::current(), work),
     }
 }
 
@@ -77,6 +75,39 @@ where
 #[track_caller]
 pub(super) fn track<Code, F>(node: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
     simulated::track::<Code, F>(node, future, inner_error_in::<Elapsed>)
+}
+
+/// Like [`track`], for a function that runs on a thread of tokio.
+#[track_caller]
+pub(super) fn track_blocking<F: FnOnce() -> T, T: 'static>(
+    work: F,
+) -> (impl FnOnce() -> T, TaskOwner) {
+    let (future, owner) = track::<F, _>(None, async move { work() });
+    let work = move || match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => output,
+        Poll::Pending => unreachable!("the future has no `await`"),
+    };
+    (work, owner)
+}
+
+#[track_caller]
+pub(crate) fn spawn_on_tokio<F>(runtime: &Handle, future: F) -> JoinHandle<F::Output>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    // Each move of a large future would take its size on the stack, which tokio avoids too.
+    let (future, owner) = track::<F, _>(None, Box::pin(future));
+    JoinHandle::tracked(runtime.spawn(future), None, owner)
+}
+
+#[track_caller]
+pub(crate) fn spawn_blocking_on_tokio<F, T>(runtime: &Handle, work: F) -> JoinHandle<T>
+where
+    F: FnOnce() -> T + Send + 'static,
+    T: Send + 'static,
+{
+    let (work, owner) = track_blocking(work);
+    JoinHandle::tracked(runtime.spawn_blocking(work), None, owner)
 }
 
 /// Spawns a future that reports name after the type `Code`.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use pin_project_lite::pin_project;
 use steadfast::runtime::{Clock as _, Timestamp};
-use steadfast_sim::__private::tokio::own_waker;
+use steadfast_sim::__private::tokio::{on_pending_timer, on_timer, own_waker};
 use steadfast_sim::SimRuntime;
 
 use super::Instant;
@@ -92,7 +92,16 @@ impl Future for Sleep {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.project().timer.project() {
             TimerProjection::Simulated { timer } => timer.poll(context),
-            TimerProjection::Tokio { sleep } => sleep.poll(context),
+            TimerProjection::Tokio { mut sleep } => {
+                let polled = sleep.as_mut().poll(context);
+                match polled {
+                    Poll::Ready(()) => on_timer(),
+                    Poll::Pending => {
+                        on_pending_timer(|| Instant::from_tokio(sleep.deadline()) - Instant::now());
+                    }
+                }
+                polled
+            }
         }
     }
 }

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use steadfast_sim::{BoxFuture, Test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, broadcast, mpsc};
-use tokio::time::sleep;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use crate::hosts::failure;
 use crate::ownership::{SECOND, assert_found, host, server, server_only, stderr_of, tick};
@@ -337,6 +338,7 @@ fn growth_that_cannot_be_repeated_passes() {
 fn growth_that_cannot_be_repeated_gets_a_warning() {
     let text = stderr_of("growth_that_cannot_be_repeated_passes");
     assert!(text.contains("its count was 1, 2, 3, 4, 5"), "{text}");
+    assert!(text.contains("leaks were not fully checked"), "{text}");
     assert!(text.contains("it exists already"), "{text}");
 }
 
@@ -357,4 +359,30 @@ fn test_reads_the_census() {
         );
         Ok(())
     });
+}
+
+#[test]
+fn set_that_is_never_joined_leaks_its_results() {
+    static SET: LazyLock<Mutex<JoinSet<()>>> = LazyLock::new(Mutex::default);
+    let test = server(async |_stream| drop(SET.lock().await.spawn(async {})));
+    assert_found(test, &["the results of", "leak: 2, 4, 6", "`JoinSet`"]);
+}
+
+#[test]
+fn task_of_each_evicted_member_of_a_pool_leaks() {
+    let test = |aborts| {
+        let pool = host(move || async move {
+            let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
+            while listener.accept().await.is_ok() {
+                let member = tokio::spawn(pending::<()>());
+                while timeout(60 * SECOND, listener.accept()).await.is_ok() {}
+                if aborts {
+                    member.abort();
+                }
+            }
+        });
+        pool.client("client", || send_keys(0..2))
+    };
+    assert_found(test(false), &["leak: 1, 2, 3", "after each pause"]);
+    test(true).check_tasks().run_programs();
 }

@@ -72,6 +72,10 @@ async fn refuse() -> io::Result<()> {
     Err(io::Error::other("refused"))
 }
 
+async fn refuse_and_log() -> io::Result<()> {
+    refuse().await.inspect_err(|error| tracing::warn!(?error))
+}
+
 pub(crate) async fn tick() {
     loop {
         sleep(SECOND).await;
@@ -179,6 +183,12 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
         .host("other", at_shutdown)
         .check_tasks()
         .run_programs();
+}
+
+#[test]
+fn error_that_its_task_has_logged_is_not_swallowed() {
+    let test = host(async || drop(tokio::spawn(refuse_and_log())));
+    test.check_tasks().run_programs();
 }
 
 #[test]
@@ -374,6 +384,7 @@ fn findings_do_not_fail_a_test_by_default() {
     let test = server(async |_stream| {
         tokio::spawn(tick());
         tokio::spawn(refuse());
+        tokio::spawn(refuse_and_log());
         tokio::spawn(pending::<()>());
     });
     let fails_to_flush = async || {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use steadfast_sim::__private::host::printable;
-use steadfast_sim::__private::write_with_hosts;
+use steadfast_sim::__private::{for_census, is_census, write_with_hosts};
 use steadfast_sim::shrink::shrink;
 use steadfast_sim::sweep::{PlannedRun, SeedResult};
 use steadfast_sim::{
@@ -171,14 +171,18 @@ impl<'a> FailureHandler<'a> {
     ) -> Result<(), CommandError> {
         for group in groups.iter_mut().take(REPORTS_MAX) {
             if let Some(run) = group.reported().filter(|_| !interruption.is_requested()) {
-                let replay = annotate(scenario, run, self.arguments.watchdog.build())?;
+                let mut watchdog = self.arguments.watchdog.build();
+                if is_census(&run.plan) {
+                    watchdog = for_census(watchdog);
+                }
+                let replay = annotate(scenario, run, watchdog)?;
                 group.replay = Some(Arc::new(replay));
             }
         }
         Ok(())
     }
 
-    /// Shrinks the smallest run of `group`. Skips killed runs, because every attempt would
+    /// Shrinks the smallest run of `group`. Skips killed and census runs, because every attempt would
     /// take as long, and nondeterministic runs, because they cannot be compared.
     fn shrink_group(
         &mut self,
@@ -191,7 +195,10 @@ impl<'a> FailureHandler<'a> {
             return Ok(None);
         };
         let report = &planned.run.report;
-        if report.known_digest().is_none() || matches!(report.outcome, Outcome::Diverged { .. }) {
+        if report.known_digest().is_none()
+            || is_census(&planned.plan)
+            || matches!(report.outcome, Outcome::Diverged { .. })
+        {
             return Ok(None);
         }
         let limits = shrink_limits(self.arguments.shrink).stopped_by(interruption.flag());

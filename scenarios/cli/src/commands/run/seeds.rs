@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
 use steadfast_sim::Scenario;
@@ -22,10 +23,10 @@ use crate::interruption::Interruption;
 use crate::options::Format;
 use crate::output::progress::Progress;
 use crate::output::table::pluralize;
-use crate::output::{Output, note};
+use crate::output::{Output, note, warn};
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
-use crate::sweep::results::{BatchBuilder, Results, Totals};
+use crate::sweep::results::{Batch, BatchBuilder, Results, Totals};
 use crate::sweep::runs::{RunId, RunSet, Weight};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{require_assertions, sweep_error, write_summary};
@@ -104,7 +105,10 @@ pub(super) fn run_seeds(
         junit.truncate()?;
     }
     let interruption = Interruption::install()?;
-    let error = sweep.run(&scenarios, &interruption, output);
+    let mut error = sweep.run(&scenarios, &interruption, output);
+    if let Some(file) = test_file.filter(|_| error.is_none()) {
+        error = sweep.examine(&**file, &interruption).err();
+    }
     let SeedSweep {
         results,
         failures,
@@ -187,6 +191,11 @@ impl<'a> SeedSweep<'a> {
                 if results.done > 0 {
                     let done = pluralize(results.done, "run");
                     note(&format!("resuming after the {done} in {}", path.display()));
+                    if file.is_some() {
+                        note(
+                            "not checked: the warnings of those runs, and leaks that need their faults",
+                        );
+                    }
                 }
                 (Some(journal), results)
             }
@@ -272,6 +281,38 @@ impl<'a> SeedSweep<'a> {
         failure
     }
 
+    /// Prints the findings of a test file's runs. If all have passed, also counts its leaks.
+    fn examine(
+        &mut self,
+        file: &dyn Scenario,
+        interruption: &Interruption,
+    ) -> Result<(), CommandError> {
+        let has_passed = self.results.groups.len() == 0 && !interruption.is_requested();
+        let first = self.results.planned().after(None).next();
+        let seed = first.filter(|_| has_passed).map(|run| run.seed);
+        let examined = examine(file, seed, self.arguments.watchdog.build()).map_err(|error| {
+            CommandError::internal("cannot count the leaks", &io::Error::other(error))
+        })?;
+        for warning in &examined.warnings {
+            warn(warning);
+        }
+        for text in &examined.notes {
+            note(text);
+        }
+        let Some(planned) = examined.leak else {
+            return Ok(());
+        };
+        let is_from_seed = false;
+        let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
+        let result = SeedResult {
+            scenario: 0,
+            seed: planned.plan.seed,
+            planned,
+        };
+        let batch = self.builder.census_batch(&result, failed);
+        self.add_batch(batch)
+    }
+
     /// Returns `true` if no more runs should be started.
     fn should_stop(&self) -> bool {
         let has_failed = self.results.groups.len() > 0;
@@ -326,6 +367,10 @@ impl<'a> SeedSweep<'a> {
         let new = results.filter(|(name, has_held)| known.get(name) < Some(has_held));
         batch.assertions = new.collect();
         self.since = Stopwatch::start();
+        self.add_batch(batch)
+    }
+
+    fn add_batch(&mut self, batch: Batch) -> Result<(), CommandError> {
         let written = match &mut self.journal {
             Some(journal) => journal.add(&batch),
             None => Ok(()),

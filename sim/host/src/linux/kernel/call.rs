@@ -98,7 +98,10 @@ impl Call<'_> {
 
     /// Like [`description`](Self::description), for the calls that also accept `O_PATH`.
     pub(super) fn handle(self, descriptor: i32) -> nix::Result<Rc<Description>> {
-        self.kernel.descriptors.borrow().get(descriptor)
+        self.kernel
+            .descriptors
+            .borrow()
+            .touch(self.kernel, descriptor)
     }
 
     /// Opens an object, with the flags of `open`, and returns its descriptor.

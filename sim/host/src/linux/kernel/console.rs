@@ -7,11 +7,11 @@ use std::ops::ControlFlow;
 
 use steadfast_sim::__private::host::{printable, record_output, without_controls};
 
-use super::Kernel;
 use super::call::Call;
 use super::legacy::Feature;
 use super::lines::{Line, Lines, Origin};
 use super::time::{self, SECOND};
+use super::{Kernel, census};
 use crate::workload::{Reader, Stream, admit_output, parts};
 
 /// The number of lines of standard error that are part of a program's error.
@@ -96,6 +96,7 @@ impl Console {
         if enforce_limits(kernel, stream, bytes).is_break() {
             return;
         }
+        census::on_output(call, bytes);
         let reader = kernel.program.process.reader.as_ref();
         if let Some(reader) = reader {
             let mut tail = self.tails[stream as usize].borrow_mut();
@@ -140,6 +141,7 @@ impl Console {
         for part in parts(&text) {
             self.record_ordinary(kernel, part);
             if stream == Stream::Errors {
+                census::on_error_line(kernel, part);
                 let mut lines = self.last_errors.borrow_mut();
                 lines.push_back(clean(kernel, part));
                 if lines.len() > ERROR_LINES {

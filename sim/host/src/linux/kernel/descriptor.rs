@@ -11,6 +11,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::call::{Call, NOW, Outcome, fail};
+use super::census::Usage;
 use super::device::Device;
 use super::directory::Entry;
 use super::epoll::Epoll;
@@ -291,6 +292,7 @@ struct Slot {
     description: Rc<Description>,
     /// The `FD_CLOEXEC` flag.
     closes_on_exec: bool,
+    usage: Usage,
 }
 
 impl Descriptors {
@@ -304,6 +306,7 @@ impl Descriptors {
         let open = |device| Slot {
             description: Description::new(Object::Device(device), libc::O_RDWR, pollers),
             closes_on_exec: false,
+            usage: Usage::default(),
         };
         Self((0..).zip(devices.map(open)).collect())
     }
@@ -322,6 +325,19 @@ impl Descriptors {
             .values()
             .map(|slot| slot.description.clone())
             .collect()
+    }
+
+    pub(super) fn usage(&self) -> impl Iterator<Item = (&Description, &Usage)> {
+        self.0
+            .values()
+            .map(|slot| (&*slot.description, &slot.usage))
+    }
+
+    /// Like [`get`](Self::get), and records that the program has used the descriptor.
+    pub(super) fn touch(&self, kernel: &Kernel, descriptor: i32) -> nix::Result<Rc<Description>> {
+        let slot = self.0.get(&descriptor).ok_or(Errno::EBADF)?;
+        slot.usage.touch(&kernel.runtime);
+        Ok(slot.description.clone())
     }
 
     pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
@@ -345,6 +361,7 @@ pub(super) fn add(kernel: &Kernel, open: Rc<Description>, flags: i32, lowest: i3
     let slot = Slot {
         description: open,
         closes_on_exec: flags & libc::O_CLOEXEC != 0,
+        usage: Usage::new(&kernel.runtime),
     };
     table.insert(free, slot);
     Ok(free.into())

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use nix::libc;
-use steadfast_sim::__private::host::spawn_thread;
+use steadfast_sim::__private::host::{run_time, spawn_thread};
 
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
 use super::signal::{self, Info};
@@ -20,7 +20,7 @@ use crate::platform::tracer::{Tracee, start_ticks};
 const INIT: i32 = 1;
 
 /// The maximum number of processes on a machine, including those that await their parents.
-const PROCESSES_MAX: usize = 1_000;
+pub(super) const PROCESSES_MAX: usize = 1_000;
 
 /// The flags of `clone` that the real kernel sees. It writes no IDs and suspends no thread.
 const REAL_FLAGS: i32 = libc::CLONE_VM
@@ -68,6 +68,7 @@ pub(super) struct Zombie {
     pub(super) group: i32,
     /// The start of the name of its executable, padded with zeros.
     pub(super) name: [u8; 15],
+    pub(super) ended_at: u64,
     exit: Exit,
 }
 
@@ -91,10 +92,8 @@ pub(super) fn announce(kernel: &Kernel, exit: Exit) {
     let machine = &kernel.machine;
     kernel.family.is_borrowing.set(false);
     // `init` inherits the children, and reaps those that have ended.
-    machine
-        .zombies
-        .borrow_mut()
-        .retain(|zombie| zombie.parent != kernel.id);
+    let is_kept = |zombie: &Zombie| zombie.parent != kernel.id;
+    machine.zombies.borrow_mut().retain(is_kept);
     for child in machine.select(|other| other.family.parent.get() == kernel.id) {
         child.family.parent.set(INIT);
         if let signal @ 1.. = child.family.death_signal.get() {
@@ -109,6 +108,7 @@ pub(super) fn announce(kernel: &Kernel, exit: Exit) {
             id: kernel.id,
             parent: parent.id,
             group: kernel.family.group.get(),
+            ended_at: run_time(&kernel.runtime),
             exit,
         };
         if !parent.signals.discards_children() {

@@ -387,6 +387,8 @@ async fn send(
             // A partial write is a success. If the error persists, the next call reports it.
             Err(_) if done > 0 => return Ok(done as i64),
             Err(Failure::Errno(Errno::EPIPE)) if flags & libc::MSG_NOSIGNAL == 0 => {
+                let is_pipe = matches!(description.object, Object::Pipe(_));
+                call.kernel.record.has_broken_pipe.set(is_pipe);
                 signal::send_to(
                     call.kernel,
                     Some(call.thread),

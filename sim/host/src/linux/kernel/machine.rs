@@ -96,6 +96,7 @@ impl Machine {
     }
 
     fn new(runtime: &SimRuntime) -> Self {
+        steadfast_sim::__private::host::set_inventory(runtime, super::census::inventory);
         Self {
             runtime: runtime.clone(),
             model: steadfast_sim::__private::tokio::model(runtime),

@@ -11,6 +11,7 @@ mod address;
 mod aio;
 mod calibration;
 mod call;
+mod census;
 mod console;
 mod container;
 mod control;
@@ -73,6 +74,7 @@ use steadfast_sim::__private::host::{clocks, is_alive};
 use steadfast_sim::SimRuntime;
 
 use self::aio::Contexts;
+use self::census::Record;
 use self::descriptor::{DESCRIPTORS_MAX, Descriptors, Pollers};
 use self::family::Family;
 use self::identity::Limit;
@@ -150,6 +152,7 @@ struct Kernel {
     random: RefCell<EntropyStream>,
     /// The location of the most recent panic.
     panic_place: RefCell<Option<String>>,
+    record: Record,
     exit: Cell<Option<Exit>>,
 }
 
@@ -185,6 +188,7 @@ impl Kernel {
             started: clocks(&machine.runtime).0,
             random: RefCell::new(machine.runtime.stream(&format!("process {id}"))),
             panic_place: RefCell::default(),
+            record: Record::new(&machine.runtime, parent),
             exit: Cell::new(None),
             machine,
         };
@@ -240,6 +244,7 @@ impl Kernel {
             thread.tracee.kill();
             thread.wake();
         }
+        drop(self.record.tasks.take());
         drop(self.descriptors.take());
         self.machine.locks.release(Owner::Process(self.id), None);
         self.announce_if_released();

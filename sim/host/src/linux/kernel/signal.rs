@@ -14,7 +14,7 @@ use super::descriptor::{Events, Object};
 use super::frame::{self, AlternateStack, Handler, RED_ZONE};
 use super::identity::USER;
 use super::thread::Thread;
-use super::{Exit, Kernel, report, time};
+use super::{Exit, Kernel, census, report, time};
 use crate::platform::memory::structure;
 
 const DEFAULT: u64 = libc::SIG_DFL as u64;
@@ -236,7 +236,10 @@ pub(super) fn send(kernel: &Kernel, info: Info) {
 
 pub(super) fn send_to(kernel: &Kernel, thread: Option<&Thread>, info: Info) {
     match thread {
-        _ if info.signal == libc::SIGKILL => return kernel.end(Exit::KILLED),
+        _ if info.signal == libc::SIGKILL => {
+            census::on_fatal_signal(kernel, info);
+            return kernel.end(Exit::KILLED);
+        }
         Some(thread) if !thread.signals.blocks(info.signal) => {
             if !kernel.signals.ignores(info.signal) {
                 thread.signals.pending.add(info);
@@ -318,6 +321,7 @@ fn deliver(call: Call<'_>, info: Info) -> Outcome<()> {
         } else if info.signal == libc::SIGABRT {
             report::leave_core_file(call);
         }
+        census::on_fatal_signal(call.kernel, info);
         call.kernel.end(Exit::Signal(info.signal));
         return Err(Failure::Ended);
     }

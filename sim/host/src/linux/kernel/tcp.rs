@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use nix::errno::Errno;
 use nix::libc::{self, EPOLLERR, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP};
-use steadfast_sim::__private::host::Moment;
+use steadfast_sim::__private::host::{Moment, Resource};
 use steadfast_sim::__private::{Readiness, set_peer_timeouts};
 use steadfast_sim::sockets::{PortReservation, TcpListener, TcpStream};
 
@@ -36,6 +36,8 @@ pub(super) struct Tcp {
     port: RefCell<Option<Rc<Port>>>,
     handshake: Cell<Handshake>,
     is_accepted: bool,
+    /// The address of its last `connect`, which outlasts the connection.
+    target: Cell<Option<SocketAddr>>,
     is_input_shut: Cell<bool>,
     /// The number of reads that the simulator cut short. On Linux, a short read means that the
     /// buffer is empty, and tokio waits for the next edge. The rest counts as a new arrival.
@@ -127,6 +129,7 @@ impl Tcp {
 
     /// Starts connecting. Returns `false` if an earlier call has done so.
     pub(super) fn connect(&self, kernel: &Kernel, to: SocketAddr) -> Outcome<bool> {
+        self.target.set(Some(to));
         match &*self.state.borrow() {
             State::Unconnected => {}
             State::Stream(_) if self.handshake.get() != Handshake::Reported => return Ok(false),
@@ -324,6 +327,25 @@ impl Tcp {
         self.update_established();
         let peer = self.with_stream(TcpStream::peer_addr)?.ok();
         if self.is_established() { peer } else { None }
+    }
+
+    /// Returns its kind and origin, for a census.
+    pub(super) fn describe(&self) -> (Resource, String) {
+        let port = self.local().map_or(0, |it| it.port());
+        match self.target.get() {
+            Some(to) => (Resource::Sockets, format!("one from `connect` to {to}")),
+            None if self.is_accepted => (
+                Resource::Connections,
+                format!("one from `accept` on port {port}"),
+            ),
+            None if self.is_listening() => {
+                (Resource::Sockets, format!("a listener on port {port}"))
+            }
+            None => (
+                Resource::Sockets,
+                "a TCP socket that never connected".to_owned(),
+            ),
+        }
     }
 
     /// Returns the moment that a successful write reaches.

@@ -8,6 +8,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::call::{Call, Failure, Outcome, fail, unsupported};
+use super::census::Usage;
 use super::signal::ThreadSignals;
 use super::{Exit, Kernel};
 use crate::platform::tracer::Tracee;
@@ -28,6 +29,9 @@ pub(super) struct Thread {
     pub(super) signals: ThreadSignals,
     /// The simulated CPU time, in nanoseconds.
     pub(super) cpu_time: Cell<u64>,
+    pub(super) usage: Usage,
+    /// The bytes that it has printed since it last waited, if its process reports tasks.
+    pub(super) output: RefCell<Vec<u8>>,
     /// The waker of its task.
     pub(super) waker: RefCell<Waker>,
 }
@@ -44,6 +48,8 @@ impl Thread {
             name: Cell::default(),
             signals,
             cpu_time: Cell::new(0),
+            usage: Usage::new(&kernel.runtime),
+            output: RefCell::default(),
             waker: RefCell::new(Waker::noop().clone()),
         });
         kernel

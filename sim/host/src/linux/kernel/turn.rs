@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use nix::libc;
 use steadfast::runtime::Clock as _;
-use steadfast_sim::__private::host::{during_turn, is_fault_due, mark_as_thread, reach_moment};
+use steadfast_sim::__private::host::{
+    TASK_REPORT, during_turn, is_fault_due, mark_as_thread, reach_moment,
+};
 
 use super::calibration::{Calibration, Verdict};
 use super::call::{Call, Failure, Outcome};
@@ -23,7 +25,7 @@ use super::report::Spin;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
 use super::time::{self, Clock};
-use super::{Kernel, frame, hints, moment, report};
+use super::{Kernel, census, frame, hints, moment, report};
 use crate::platform::linked::request;
 use crate::platform::tracer::{Cycle, READINGS_MAX, Stop, SystemCall, is_stub, trap_own_cpuid};
 use crate::process::Source;
@@ -46,6 +48,9 @@ const JITTER_MAX: u64 = 256;
 
 /// The number of a program's turns after which its threads are [parked](park_threads).
 const PARKING_INTERVAL: u64 = 4_096;
+
+/// The number of reports of tasks that end a turn. A loop of them would otherwise never be preempted.
+const REPORTS_MAX: u32 = 10_000;
 
 /// The calls that no other thread can observe.
 const PRIVATE_CALLS: [i64; 4] = [
@@ -209,6 +214,7 @@ async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcom
         let polled = serving.as_mut().poll(context);
         if polled.is_pending() {
             progress = Progress::Blocked;
+            call.thread.output.borrow_mut().clear();
         }
         polled
     });
@@ -221,6 +227,7 @@ async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcom
         }
         Err(Failure::Errno(error)) => {
             hints::observe(call, request, error);
+            call.kernel.record.on_error(error);
             Completion::Returned(-(error as i64))
         }
         Err(Failure::Restartable) => Completion::Interrupted(request.number),
@@ -280,6 +287,8 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     if thread.tracee.has_listener() && kernel.program.turns.get().is_multiple_of(PARKING_INTERVAL) {
         park_threads(&kernel.program);
     }
+    thread.usage.touch(&kernel.runtime);
+    kernel.record.usage.touch(&kernel.runtime);
     let clocks = kernel.program.pages.clocks();
     let now = time::now(kernel);
     clocks.times[Clock::Monotonic as usize].store(now.monotonic, Relaxed);
@@ -306,18 +315,27 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
 }
 
 /// Runs the thread through the stops that do not end its turn: readings of the time stamp counter,
-/// and readings that `calibration` observes without a pause.
+/// reports of tasks, and readings that `calibration` observes without a pause.
 fn run_turn(
     call: Call<'_>,
     calibration: &mut Calibration,
     mut readings: Readings<'_>,
 ) -> Outcome<Turn> {
     let Call { kernel, thread, .. } = call;
+    let mut reports = 0;
     loop {
         let Ok(stop) = run_until_stop(call, kernel.program.process.spin_limit) else {
             return report::killed(call);
         };
         let observed = match stop {
+            Stop::Call if thread.tracee.system_call().number == TASK_REPORT => {
+                census::receive_report(call);
+                reports += 1;
+                if reports < REPORTS_MAX {
+                    continue;
+                }
+                return Ok(Turn::Yield);
+            }
             Stop::Call => match readings.observed {
                 Some(observed) if is_reading_clock(thread) => observed,
                 Some(_) | None => return Ok(Turn::Call(thread.tracee.system_call())),

@@ -1,6 +1,7 @@
 //! Collects [annotations](crate::trace::annotation) during the replay of a run.
 
 mod behavior;
+pub(super) mod library;
 pub(super) mod store_calls;
 mod subscriber;
 
@@ -14,7 +15,6 @@ use tracing::dispatcher::{DefaultGuard, set_default};
 use tracing::subscriber::NoSubscriber;
 
 use self::subscriber::LogSubscriber;
-use super::ownership::census_run::CensusRun;
 use super::{SimRuntime, State};
 use crate::run::os::SharedList;
 use crate::trace::annotation::{Annotation, ProgramEvent, Source};
@@ -155,6 +155,16 @@ pub(crate) fn collect_annotations<T>(
     run()
 }
 
+/// Makes the tasks of the run on this thread report their warnings, for as long as the result exists.
+pub(crate) fn read_logs() -> Dispatch {
+    // See `collect_annotations`.
+    let second = Dispatch::new(NoSubscriber::new());
+    SUBSCRIBER.with_borrow_mut(|subscriber| {
+        subscriber.get_or_insert_with(|| Dispatch::new(LogSubscriber::new(Verbosity::Info)));
+    });
+    second
+}
+
 /// In a replay, makes its subscriber the default again, which the program may have replaced.
 pub(super) fn enter_subscriber() -> Option<DefaultGuard> {
     SUBSCRIBER.with_borrow(|subscriber| subscriber.as_ref().map(set_default))
@@ -177,7 +187,7 @@ pub(crate) fn annotate(
 /// Adds an annotation, even after the end of the run.
 pub(super) fn annotate_as(state: &mut State, time: u64, source: Source, event: ProgramEvent) {
     // The repetitions of a census run would bury the test's own run.
-    if state.census_run.as_ref().is_some_and(CensusRun::has_begun)
+    if state.journal.ownership.is_repeating()
         && !matches!(event, ProgramEvent::Task(_) | ProgramEvent::Count { .. })
     {
         return;

@@ -18,7 +18,7 @@ pub(crate) fn on_store_call(
     is_error: bool,
 ) {
     let caller = state.polled_task(node);
-    if state.findings.policy.is_some() && !is_library_process(&caller) {
+    if state.journal.ownership.is_in_test() && !is_library_process(&caller) {
         annotate(state, now, node, || ProgramEvent::StoreCall {
             caller,
             key: key.clone(),

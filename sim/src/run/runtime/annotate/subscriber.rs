@@ -18,7 +18,7 @@ use tracing_core::span::Current;
 
 use super::{Verbosity, annotate_node};
 use crate::run::runtime::SimRuntime;
-use crate::run::runtime::ownership::{current_task, source};
+use crate::run::runtime::ownership::{current_task, on_warning, source};
 use crate::sync::Mutex;
 use crate::trace::annotation::{Fields, Level, Log, ProgramEvent};
 
@@ -160,6 +160,12 @@ impl Subscriber for LogSubscriber {
         let mut fields = Fields::default();
         event.record(&mut fields);
         let metadata = event.metadata();
+        if level(metadata) >= Level::Warn {
+            on_warning(
+                &runtime,
+                fields.0.iter().map(|(_, value)| &**value).collect(),
+            );
+        }
         let log = Log {
             level: level(metadata),
             target: metadata.target().to_owned(),

@@ -18,6 +18,7 @@ use self::links::{InFlight, Packet};
 use self::message_faults::{MessageEffect, decide};
 use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
+use super::ownership::current_task;
 use super::sockets::{Kernel, SocketPacket};
 use super::state::State;
 use crate::fault::AnyFault;
@@ -146,7 +147,7 @@ impl State {
         /// The loopback latency, in nanoseconds.
         const LOOPBACK_DELAY: u64 = 20_000;
         if packet.content().is_some() {
-            self.tracked.sent();
+            self.journal.ownership.tasks.sent(current_task());
         }
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);

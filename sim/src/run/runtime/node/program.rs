@@ -14,8 +14,7 @@ use super::service::{ManagedSystem, Service, restart_or_fail};
 use crate::record::Origin;
 use crate::run::invariants;
 use crate::run::panic::catch_poll;
-use crate::run::runtime::ownership::leaks::on_host_error;
-use crate::run::runtime::ownership::{report_exit_error, track_program};
+use crate::run::runtime::ownership::{on_host_error, source, track_program};
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
@@ -232,7 +231,8 @@ fn program_ended(
     if state.is_stopping {
         let service = state.node(node).program.service.as_ref();
         if service.is_some_and(|service| !service.may_fail) {
-            report_exit_error(state, node, &error);
+            let source = source(state, node, None);
+            (state.journal.ownership).report_exit_error(node, source, &error);
         }
         return;
     }

@@ -1,25 +1,19 @@
-//! The plan and the progress of a census run.
+//! The plan and the hooks of a census run.
 //!
 //! A *census run* continues after its workload, to repeat it and to let time pass. It reports nothing
 //! but leaks. Its plan has an operation that requests this, so it replays like any other run.
 
-use std::time::Duration;
+use std::sync::OnceLock;
 
 use madsim::task::AbortHandle;
 use steadfast::runtime::NodeId;
 
-use super::growth::Repetitions;
+use crate::check::ownership::Holding;
 use crate::plan::{Operation, Plan};
+use crate::sync::Mutex;
 
 /// The action of that operation. It cannot be mistaken for one of a client.
 const ACTION: &str = "@census";
-
-/// The time in which tasks can end by a timeout. It exceeds a lifetime of one day.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(48 * 3_600);
-
-/// The end of a finding whose tasks have had less than that time.
-pub(super) const CUT_SHORT: &str =
-    "; the wait has reached its limit of events, so a long job would look the same";
 
 /// The factor by which a census run may exceed the test's limit of trace records.
 const RECORDS_FACTOR: u64 = 8;
@@ -43,7 +37,9 @@ pub(crate) fn without_census(mut plan: Plan) -> Plan {
     plan
 }
 
-pub(crate) fn is_census(plan: &Plan) -> bool {
+/// Returns `true` for the plan of a census run.
+#[must_use]
+pub fn is_census(plan: &Plan) -> bool {
     plan.operations.iter().any(|it| it.action == ACTION)
 }
 
@@ -53,20 +49,11 @@ pub(crate) fn records_max(plan: &Plan) -> u64 {
     plan.limits.records_max.saturating_mul(factor)
 }
 
-/// The progress of a census run.
+/// The parts of a world through which a census reaches its programs.
 #[derive(Default)]
-pub(crate) struct CensusRun {
-    pub(crate) repetitions: Repetitions,
-    /// The start of the repetition in progress.
-    pub(crate) repeating_since: Option<u64>,
-    /// The tasks that the clients have spawned in it. They end with it, as those of a process would.
-    pub(crate) client_tasks: Vec<AbortHandle>,
-    pub(crate) has_faults: bool,
-}
-
-impl CensusRun {
-    /// Returns `true` once the test's own workload has ended.
-    pub(crate) const fn has_begun(&self) -> bool {
-        !self.repetitions.early.is_empty()
-    }
+pub(crate) struct CensusHooks {
+    /// During a repetition, the tasks of the clients. They end with it, as those of a process would.
+    pub(crate) client_tasks: Mutex<Option<Vec<AbortHandle>>>,
+    /// Returns the resources of all processes.
+    pub(crate) inventory: OnceLock<fn() -> Vec<Holding>>,
 }

@@ -1,46 +1,163 @@
-//! Finds leaks, orphaned tasks and swallowed errors in code that no supervisor owns.
+//! Passes the events of the user's tasks, actors and processes to the checker in `check/ownership`.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `tracked` | the wrappers around a tokio task and its handle |
-//! | `tasks`, `actors` | the owner, connection and result of each task; the user's actors |
+//! | `process` | the reports of those wrappers from an operating-system process |
 //! | `wait` | the operations that a task is waiting for |
-//! | `verdict` | the pure rules that distinguish an orphan from a background task |
-//! | `orphans` | the application of those rules to a run |
-//! | `census` | the number of live tasks and actors of each site |
-//! | `census_run` | the runs that repeat their workload to see which numbers grow |
-//! | `growth` | the pure rules that distinguish a leak from a bounded number |
-//! | `samples`, `leaks` | the input of those rules, and the report of their result |
-//! | `site` | the code that a result is about |
-//! | `finding` | the results, and a test's policy for them |
+//! | `actors` | the evidence about actors |
+//! | `census`, `census_run` | the counts that a test can read; the plans that request a census run |
+//! | `policy` | a test's settings for findings, and their way to the test |
 
 mod actors;
 mod census;
 pub(crate) mod census_run;
-mod finding;
-pub(crate) mod leaks;
-mod orphans;
-mod samples;
-mod tasks;
+mod policy;
+pub(crate) mod process;
 mod tracked;
-mod verdict;
 mod wait;
 
-use crate::check::ownership::{growth, site};
+use steadfast::runtime::NodeId;
 
+use super::State;
+use super::annotate::annotate_as;
+use super::sockets::connection_peer;
+use crate::check::ownership::{ConnectionStatus, EndpointId, Kind, Spawn, Surroundings, TaskEvent};
+use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
+
+pub(crate) use crate::check::ownership::{Problem, Site};
 pub(crate) use actors::check_encodings;
-pub(super) use actors::{Actors, on_evidence, on_exit, on_mode, on_register, on_spawn};
+pub(super) use actors::{on_event, on_evidence};
 pub use census::Census;
-pub(super) use census::{Counts, Group, clear_counts, recount};
-pub(super) use finding::Findings;
-pub(crate) use finding::{
-    Finding, Observation, Policy, Problem, conclude_findings, is_orphan, report,
-};
-pub(crate) use orphans::{LINGER, Suspects, describe_waits, inspect_all};
-pub(crate) use site::Site;
-pub(crate) use tasks::source;
-pub(super) use tasks::{Link, Tasks, report_exit_error, used};
+pub use policy::Policy;
+pub(crate) use policy::{Observation, checked_invariant, conclude_findings, is_orphan, observe};
 pub(crate) use tracked::track_program;
-pub use tracked::{TaskOwner, TimeoutStart, Tracked, timed_out, track};
-pub(super) use tracked::{current_task, is_repeated_use, on_timer};
+pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
+pub(super) use tracked::{current_task, is_repeated_use, on_warning};
+pub(super) use wait::Inspections;
 pub use wait::own_waker;
+pub(crate) use wait::{describe_waits, inspect};
+
+impl Surroundings for State {
+    fn source(&self, host: NodeId) -> Source {
+        source(self, host, None)
+    }
+
+    fn connection(&self, end: EndpointId) -> ConnectionStatus {
+        self.sockets.status(end)
+    }
+
+    fn peer(&self, end: EndpointId) -> Option<String> {
+        connection_peer(self, end)
+    }
+
+    fn connections(&self, host: NodeId) -> Vec<ConnectionStatus> {
+        self.sockets.connections(host)
+    }
+}
+
+/// Returns the source of an annotation or a finding of a task, or of other code on `host`.
+pub(crate) fn source(state: &State, host: NodeId, number: Option<u64>) -> Source {
+    match state.journal.ownership.tasks.get(number) {
+        Some(task) if task.host == host => task.source.clone(),
+        Some(_) | None => Source {
+            node: (host != state.workload_host()).then_some(host),
+            name: state.program_name(host),
+            task: None,
+        },
+    }
+}
+
+/// Counts an occurrence of a problem on a host.
+pub(crate) fn report(state: &mut State, problem: Problem, site: &Site, host: NodeId, detail: &str) {
+    let source = source(state, host, current_task());
+    let source = Source {
+        task: None,
+        ..source
+    };
+    state
+        .journal
+        .ownership
+        .report(problem, site, source, detail);
+}
+
+/// Describes a task that the running code spawns.
+fn new_task(state: &State, host: NodeId, site: Option<Site>) -> Spawn {
+    let parent = current_task();
+    let spawner = state.journal.ownership.tasks.get(parent);
+    Spawn {
+        host,
+        source: source(state, host, parent),
+        site,
+        parent,
+        program: spawner.and_then(|it| it.program.clone()),
+        is_in_process: false,
+    }
+}
+
+/// Registers a task, and returns its number.
+fn on_spawn(state: &mut State, now: u64, spawn: Spawn) -> u64 {
+    let status = |end| state.sockets.status(end);
+    let number = state.journal.ownership.spawned(now, spawn, &status);
+    annotate_task(state, now, number, &TaskChange::Spawned);
+    annotate_counts(state, now);
+    number
+}
+
+fn on_task(state: &mut State, now: u64, number: u64, event: TaskEvent) {
+    if let TaskEvent::Ended(end) = &event {
+        annotate_task(state, now, number, end);
+    } else if matches!(event, TaskEvent::Abandoned) {
+        annotate_task(state, now, number, &TaskChange::Abandoned);
+    }
+    state.journal.ownership.on_task(now, number, event);
+    annotate_counts(state, now);
+}
+
+fn annotate_task(state: &mut State, now: u64, number: u64, change: &TaskChange) {
+    if state.annotator.is_some()
+        && !state.journal.is_closed()
+        && let Some(task) = state.journal.ownership.tasks.get(Some(number))
+        && task.site.is_some()
+    {
+        let source = task.source.clone();
+        annotate_as(state, now, source, ProgramEvent::Task(change.clone()));
+    }
+}
+
+/// Annotates the counts that have changed since the last call.
+pub(crate) fn annotate_counts(state: &mut State, now: u64) {
+    let changes = state.journal.ownership.counts.changes.as_mut();
+    for (group, count) in changes.map(std::mem::take).unwrap_or_default() {
+        if group.kind != Kind::Unjoined && !state.journal.is_closed() {
+            let (site, count) = (group.site.place, count as u64);
+            let source = source(state, group.host, None);
+            annotate_as(state, now, source, ProgramEvent::Count { site, count });
+        }
+    }
+}
+
+/// Sets the number of tasks on a node's real tokio.
+pub(super) fn count_library_tasks(state: &mut State, now: u64, host: NodeId, count: usize) {
+    let group = Kind::Libraries.of(host, Site::named("libraries"));
+    state.journal.ownership.counts.change(now, group, |_| count);
+    annotate_counts(state, now);
+}
+
+/// Reports the growth in a census run. `is_complete` is whether its members have had the time to end.
+pub(crate) fn report_growth(state: &mut State, now: u64, is_complete: bool) {
+    let survey = state.journal.ownership.survey(state, now);
+    let findings = survey.map(|it| it.findings(is_complete));
+    state.journal.ownership.add(findings.unwrap_or_default());
+}
+
+/// Reports the growth on the hosts of a census run before a program's error ends its tasks.
+pub(super) fn on_host_error(state: &mut State, now: u64, error: &str) {
+    let ownership = &mut state.journal.ownership;
+    if ownership.is_repeating()
+        && let Some(run) = &mut ownership.census_run
+    {
+        run.failure = Some(format!("a host has exited: {error}"));
+        report_growth(state, now, false);
+    }
+}

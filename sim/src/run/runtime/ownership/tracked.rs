@@ -4,21 +4,20 @@ use std::any::{Any, type_name};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
 use std::pin::Pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use pin_project_lite::pin_project;
 use steadfast::__private::audit::{error_in, message_in};
 use steadfast::Label;
 
-use super::census::Activity;
-use super::site::Site;
-use super::tasks::{self, Handle};
-use super::wait::poll_and_inspect;
-use crate::run::panic::payload_text;
-use crate::run::runtime::annotate::{annotate, enter_subscriber};
-use crate::run::runtime::sockets::EndpointId;
+use super::process::{send_event, send_spawn};
+use super::wait::{TIMER_MAX, poll_and_inspect};
+use super::{new_task, on_spawn, on_task};
+use crate::check::ownership::{EndpointId, Site, TaskEvent, Timers};
+use crate::run::panic::{payload_text, portable_path};
+use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
 use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
 use crate::trace::annotation::{ProgramEvent, TaskChange};
@@ -29,18 +28,31 @@ thread_local! {
     /// The connection that the current task used last.
     static LAST_USED: Cell<Option<EndpointId>> = const { Cell::new(None) };
 
-    /// Whether a timer has elapsed in the current poll.
-    static HAS_TIMER_ELAPSED: Cell<bool> = const { Cell::new(false) };
+    /// The timers of the current poll.
+    static TIMERS: Cell<Timers> = const { Cell::new(Timers { has_elapsed: false, is_pending: false }) };
 }
-
-/// The time after a task's own timer, in nanoseconds, within which a wake-up may be the reply to
-/// what it did then.
-const REPLY_TIME: u64 = 200_000_000;
 
 /// Notes that a timer of the running code has elapsed.
 #[inline]
-pub(crate) fn on_timer() {
-    HAS_TIMER_ELAPSED.set(true);
+pub fn on_timer() {
+    TIMERS.set(Timers {
+        has_elapsed: true,
+        ..TIMERS.get()
+    });
+}
+
+/// Notes that the running code of a process waits for a timer. Only a tracked task reads the clock.
+pub fn on_pending_timer(remaining: impl FnOnce() -> Duration) {
+    let mut timers = TIMERS.get();
+    timers.is_pending |= current_task().is_some() && remaining() < Duration::from_nanos(TIMER_MAX);
+    TIMERS.set(timers);
+}
+
+/// Notes that the running code has logged a warning or an error.
+pub(crate) fn on_warning(runtime: &SimRuntime, text: String) {
+    if let Some(number) = current_task() {
+        send(Some(&runtime.0), number, TaskEvent::Warned(text));
+    }
 }
 
 /// Returns the number of the tracked task that is being polled.
@@ -71,7 +83,10 @@ impl Drop for Entered<'_> {
 }
 
 /// Calls `update` with the world's state and the time, unless the incarnation is dead.
-fn with_state<T>(instance: &NodeInstance, update: impl FnOnce(&mut State, u64) -> T) -> Option<T> {
+pub(super) fn with_state<T>(
+    instance: &NodeInstance,
+    update: impl FnOnce(&mut State, u64) -> T,
+) -> Option<T> {
     if !instance.is_alive() {
         return None;
     }
@@ -81,48 +96,82 @@ fn with_state<T>(instance: &NodeInstance, update: impl FnOnce(&mut State, u64) -
     Some(update(&mut state, now))
 }
 
+/// Reports an event of a task on a node, or else of one in this process.
+fn send(instance: Option<&NodeInstance>, number: u64, event: TaskEvent) {
+    let Some(instance) = instance else {
+        return send_event(number, event);
+    };
+    with_state(instance, |state, now| on_task(state, now, number, event));
+}
+
 /// A function that finds an error within an `Ok` output.
 type InnerError = fn(&dyn Any) -> Option<String>;
 
 /// The registration of a running task. Dropping it reports the task's end.
 struct Running {
-    instance: Arc<NodeInstance>,
+    /// `None` in the process of a process host.
+    instance: Option<Arc<NodeInstance>>,
     number: u64,
-    activity: Activity,
+    reports_polls: bool,
     polled_at: Option<u64>,
-    /// In a census run, the time of its start or of its last timer.
-    timer_at: Option<u64>,
     last_used: Option<EndpointId>,
     end: TaskChange,
     inner_error: InnerError,
 }
 
 impl Running {
-    fn new(runtime: &SimRuntime, site: Option<Site>, name: Option<Label>) -> Option<Self> {
-        let instance = runtime.0.clone();
-        if !instance.shared.backend.is_simulated() {
-            return None;
-        }
-        let ((number, activity), timer_at) = with_state(&instance, |state, now| {
-            let task = tasks::spawned(state, now, instance.node, site, name);
-            (task, state.census_run.is_some().then_some(now))
-        })?;
-        Some(Self {
+    fn new(instance: Option<Arc<NodeInstance>>, number: u64, reports_polls: bool) -> Self {
+        Self {
             instance,
             number,
-            activity,
+            reports_polls,
             polled_at: None,
-            timer_at,
             last_used: None,
             end: TaskChange::Dropped,
             inner_error: |_| None,
+        }
+    }
+
+    fn on_node(runtime: &SimRuntime, site: Option<Site>, name: Option<Label>) -> Option<Self> {
+        let instance = &runtime.0;
+        if !instance.shared.backend.is_simulated() {
+            return None;
+        }
+        with_state(instance, |state, now| {
+            let mut spawn = new_task(state, instance.node, site);
+            if let Some(name) = name {
+                spawn.source.name = name.clone();
+                spawn.program = Some(name);
+                if spawn.source.node.is_none() {
+                    annotate_as(state, now, spawn.source.clone(), ProgramEvent::Started);
+                }
+            }
+            let number = on_spawn(state, now, spawn);
+            let is_census = state.journal.ownership.census_run.is_some();
+            Self::new(Some(instance.clone()), number, is_census)
         })
     }
 
+    /// Registers a task that the caller spawns. `code` is the name of its type.
+    #[track_caller]
+    fn spawned(runtime: Option<&SimRuntime>, code: &str) -> Option<Self> {
+        let location = Location::caller();
+        let site = |place| Site::at(place, function_name(code).into());
+        let Some(runtime) = runtime else {
+            let place = || format!("{}:{}", portable_path(location.file()), location.line());
+            let (number, reports_polls) = send_spawn(|| site(place().into()))?;
+            return Some(Self::new(None, number, reports_polls));
+        };
+        let place = runtime.0.shared.lock().locations.label(location);
+        Self::on_node(runtime, Some(site(place)), None)
+    }
+
     /// Returns the message of the error in `output`, or else `fallback` with the way to get it.
-    fn describe(&self, output: &dyn Any, fallback: &str) -> String {
-        let policy = with_state(&self.instance, |state, _| state.findings.policy.clone()).flatten();
-        let mut describers = policy.iter().flat_map(|policy| &policy.describers);
+    fn describe(&self, output: &dyn Any, fallback: String) -> String {
+        let Some(instance) = &self.instance else {
+            return fallback;
+        };
+        let mut describers = instance.shared.policy.iter().flat_map(|it| &it.describers);
         let message = describers.find_map(|it| it(output));
         message.or_else(|| message_in(output)).unwrap_or_else(|| {
             format!("{fallback}, whose message needs `.describe_errors::<T, E>()`")
@@ -132,7 +181,8 @@ impl Running {
     /// Like [`poll`](Self::poll), and records a panic as the task's error.
     fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
-            if with_state(&self.instance, |state, _| state.ignores_lost_panics) == Some(false) {
+            let counts = |it| with_state(it, |state, _| state.ignores_lost_panics) == Some(false);
+            if self.instance.as_deref().is_none_or(counts) {
                 self.end = TaskChange::Panicked(payload_text(&*payload));
             }
             resume_unwind(payload);
@@ -141,51 +191,42 @@ impl Running {
 
     /// Polls the task through `poll`. It is not generic, because every spawned future has its own type.
     fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
+        let number = self.number;
         let _entered = Entered {
-            outer: CURRENT.replace(Some(self.number)),
+            outer: CURRENT.replace(Some(number)),
             outer_last_used: LAST_USED.replace(self.last_used),
             last_used: &mut self.last_used,
         };
         let _subscriber = enter_subscriber();
-        let shared = &self.instance.shared;
-        let now = shared.now();
-        let polled_at = self.polled_at.replace(now);
-        // The world needs the waker from the first poll. Later polls skip the lock if they can.
-        let needs_lock = polled_at.is_none() || shared.inspects_tasks.load(Ordering::Relaxed);
-        let is_inspected = if needs_lock {
-            shared.lock().tracked.before_poll(self.number, waker)
-        } else {
-            false
-        };
-        if !is_inspected {
-            self.activity.set(now);
-            let Some(timer_at) = &mut self.timer_at else {
-                return poll(waker);
-            };
-            // A census run distinguishes the work that reaches a task from its own periodic work.
-            HAS_TIMER_ELAPSED.set(false);
-            poll(waker);
-            if HAS_TIMER_ELAPSED.get() {
-                *timer_at = now;
-            } else if now > *timer_at + REPLY_TIME
-                && let Some(task) = shared.lock().tracked.all.get_mut(&self.number)
-            {
-                task.served_at = now;
+        if let Some(NodeInstance { shared, .. }) = self.instance.as_deref() {
+            let now = shared.now();
+            let polled_at = self.polled_at.replace(now);
+            if polled_at.is_none() {
+                (shared.inspections.wakers.lock()).insert(number, waker.clone());
             }
-            return;
+            if shared.inspections.take_due(number) {
+                let wait = poll_and_inspect(shared, waker, polled_at.unwrap_or(now), poll);
+                return shared.lock().journal.ownership.tasks.set_wait(number, wait);
+            }
         }
-        let wait = poll_and_inspect(shared, waker, now - polled_at.unwrap_or(now), poll);
-        if let Some(task) = shared.lock().tracked.all.get_mut(&self.number) {
-            task.wait = Some(Box::new(wait));
+        TIMERS.take();
+        poll(waker);
+        if self.reports_polls {
+            send(
+                self.instance.as_deref(),
+                number,
+                TaskEvent::Polled(TIMERS.get()),
+            );
         }
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        with_state(&self.instance, |state, now| {
-            tasks::ended(state, now, self.number, &self.end);
-        });
+        let instance = self.instance.as_deref();
+        // The waker must be dropped outside the lock.
+        drop(instance.map(|it| it.shared.inspections.wakers.lock().remove(&self.number)));
+        send(instance, self.number, TaskEvent::Ended(self.end.clone()));
     }
 }
 
@@ -211,7 +252,7 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
         });
         if let Poll::Ready(output) = &polled {
-            let error = error_in(output).map(|text| running.describe(output, &text));
+            let error = error_in(output).map(|text| running.describe(output, text));
             let error = error.or_else(|| (running.inner_error)(output));
             running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;
@@ -220,11 +261,12 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
     }
 }
 
-/// The part of a join handle that reports its use. The default one belongs to no task.
+/// The part of a join handle that reports its use.
 #[derive(Debug, Default)]
 pub struct TaskOwner {
-    instance: AssertUnwindSafe<Weak<NodeInstance>>,
-    number: u64,
+    instance: AssertUnwindSafe<Option<Weak<NodeInstance>>>,
+    /// `None` if the task is not tracked.
+    number: Option<u64>,
     was_awaited: bool,
 }
 
@@ -234,65 +276,65 @@ impl TaskOwner {
         self.was_awaited = true;
     }
 
+    /// Records that the task is about to be spawned in a `JoinSet`.
+    pub fn collected(&self) {
+        self.send(TaskEvent::Collected);
+    }
+
     /// Records that the program has checked, without waiting, whether the task has finished.
     pub fn checked(&self) {
-        if let Some(instance) = self.instance.upgrade() {
-            with_state(&instance, |state, _| state.tracked.checked(self.number));
-        }
+        self.send(TaskEvent::Checked);
     }
 
     /// Records that the program has received the task's result.
     pub fn joined(&self) {
-        self.set(Handle::Joined);
+        self.send(TaskEvent::Joined);
     }
 
-    fn set(&self, handle: Handle) {
-        if let Some(instance) = self.instance.upgrade() {
-            with_state(&instance, |state, now| {
-                tasks::set_handle(state, now, self.number, handle);
-            });
+    fn send(&self, event: TaskEvent) {
+        let Some(number) = self.number else { return };
+        match self.instance.as_ref().map(Weak::upgrade) {
+            None => send(None, number, event),
+            Some(Some(instance)) => send(Some(&instance), number, event),
+            Some(None) => {}
         }
     }
 }
 
 impl Drop for TaskOwner {
     fn drop(&mut self) {
-        self.set(if self.was_awaited {
-            Handle::Abandoned
+        self.send(if self.was_awaited {
+            TaskEvent::Abandoned
         } else {
-            Handle::Detached
+            TaskEvent::Detached
         });
     }
 }
 
-/// Prepares a future that the caller spawns on `runtime`. `Code` is the type of the program's future
-/// or closure. Without a runtime, the results have no effect.
+/// Prepares a future that the caller spawns on `runtime`, or else on tokio. `Code` is the type of the
+/// program's future or closure. Outside a node and a process host, the results have no effect.
 #[track_caller]
 pub fn track<Code, F>(
     runtime: Option<&SimRuntime>,
     future: F,
     inner_error: InnerError,
 ) -> (Tracked<F>, TaskOwner) {
-    let location = Location::caller();
-    let running = runtime.and_then(|runtime| {
-        let place = runtime.0.shared.lock().locations.label(location);
-        let site = Site::at(place, function_name(type_name::<Code>()).into());
-        let mut running = Running::new(runtime, Some(site), None)?;
+    let mut running = Running::spawned(runtime, type_name::<Code>());
+    if let Some(running) = &mut running {
         running.inner_error = inner_error;
-        Some(running)
-    });
-    let owner = running.as_ref().map(|running| TaskOwner {
-        instance: AssertUnwindSafe(Arc::downgrade(&running.instance)),
-        number: running.number,
+    }
+    let owner = TaskOwner {
+        instance: AssertUnwindSafe(runtime.map(|it| Arc::downgrade(&it.0))),
+        number: running.as_ref().map(|it| it.number),
         was_awaited: false,
-    });
-    (Tracked { future, running }, owner.unwrap_or_default())
+    };
+    (Tracked { future, running }, owner)
 }
 
 /// Prepares the main future of the program `name`, or a thread of the calling program. Neither can
 /// be an orphan.
 pub(crate) fn track_program<F>(runtime: &SimRuntime, name: Option<Label>, future: F) -> Tracked<F> {
-    let running = Running::new(runtime, None, name);
+    let running = Running::on_node(runtime, None, name);
     Tracked { future, running }
 }
 
@@ -323,7 +365,9 @@ pub fn timed_out(start: TimeoutStart, future: &str, waker: &Waker) {
         return;
     };
     with_state(&runtime.0, |state, now| {
-        state.tracked.timed_out(since);
+        if let Some(number) = current_task() {
+            on_task(state, now, number, TaskEvent::TimedOut { since });
+        }
         if state.annotator.is_none() {
             return;
         }

@@ -2,26 +2,33 @@
 //!
 //! The task is polled with a new waker, which every pending operation must clone. Sockets and timers
 //! belong to the simulator, which finds the clone among their waiters. For any other operation, the
-//! backtrace of the `clone` call shows the primitive and the `await`.
+//! backtrace of the `clone` call shows the primitive and the `await`. That depends on the build, so
+//! it can only describe a finding or add a warning.
 
 #![expect(unsafe_code, reason = "only a raw waker can observe that it is cloned")]
 
 use std::backtrace::Backtrace;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
 
-use super::verdict::Operation;
+use steadfast::__private::collections::{SortedMap, SortedSet};
+
+use crate::check::ownership::{Operation, Wait};
+use crate::plan::SimulationModel;
 use crate::run::call_site::library_call;
-use crate::run::runtime::Shared;
+use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::task::{WakerId, io_waits};
+use crate::run::runtime::{Shared, State};
 use crate::sync::Mutex;
+use crate::trace::annotation::{ProgramEvent, TaskChange};
 
 /// The maximum number of backtraces of one poll.
 const BACKTRACES_MAX: usize = 8;
 
 /// The time, in nanoseconds, beyond which a timer stands for a wait without end.
-const TIMER_MAX: u64 = 366 * 86_400 * 1_000_000_000;
+pub(super) const TIMER_MAX: u64 = 366 * 86_400 * 1_000_000_000;
 
 /// Parts of the paths of tokio's primitives. The first row whose parts all occur applies.
 const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
@@ -52,12 +59,61 @@ const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
     (&["runtime/task/"], Operation::Signal, "another task"),
 ];
 
-/// The pending operations of a task.
-pub(super) struct Wait {
-    pub(super) operations: Vec<Operation>,
-    pub(super) description: String,
-    /// The time since the task last ran, in nanoseconds.
-    pub(super) idle: u64,
+/// The maximum number of tasks of a host that are checked for being threads.
+const THREADS_CHECKED_MAX: usize = 3;
+
+/// The means to make tasks determine what they are waiting for.
+#[derive(Default)]
+pub(crate) struct Inspections {
+    pub(super) wakers: Mutex<SortedMap<u64, Waker>>,
+    /// The tasks whose next poll is inspected. Ordinary polls only read `has_begun`.
+    due: Mutex<SortedSet<u64>>,
+    has_begun: AtomicBool,
+}
+
+impl Inspections {
+    pub(super) fn take_due(&self, number: u64) -> bool {
+        self.has_begun.load(Ordering::Relaxed) && self.due.lock().remove(&number)
+    }
+}
+
+/// Wakes the first tasks of each site, which then determine what they are waiting for.
+pub(crate) fn inspect(shared: &Shared, mut numbers: Vec<u64>, per_site_max: usize) {
+    let Inspections {
+        wakers,
+        due,
+        has_begun,
+    } = &shared.inspections;
+    has_begun.store(true, Ordering::Relaxed);
+    let mut counts = SortedMap::<_, usize>::new();
+    numbers.retain(|number| {
+        let state = shared.lock();
+        let task = state.journal.ownership.tasks.get(Some(*number));
+        task.is_some_and(|task| {
+            let count = counts.entry((task.host, task.site.clone())).or_default();
+            *count += 1;
+            // The threads of a process wait inside the simulator.
+            let mut others = state
+                .node(task.host)
+                .tasks
+                .values()
+                .take(THREADS_CHECKED_MAX);
+            *count <= per_site_max && (task.site.is_some() || !others.any(|it| it.is_thread))
+        })
+    });
+    for number in numbers {
+        due.lock().insert(number);
+        let waker = wakers.lock().get(&number).cloned();
+        waker.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Annotates the waits of the inspected tasks.
+pub(crate) fn describe_waits(state: &mut State, now: u64) {
+    for (source, wait) in state.journal.ownership.waits() {
+        let event = ProgramEvent::Task(TaskChange::Waiting(wait));
+        annotate_as(state, now, source, event);
+    }
 }
 
 /// A pending operation other than I/O.
@@ -73,7 +129,7 @@ impl Primitive {
         description: "a timer",
     };
     const TERMINATION_SIGNAL: Self = Self {
-        operation: Operation::Listen,
+        operation: Operation::Shutdown,
         description: "a termination signal",
     };
 }
@@ -135,11 +191,11 @@ pub fn own_waker(waker: &Waker) -> Waker {
     probe.forward.clone()
 }
 
-/// Polls a task that last ran `idle` nanoseconds ago, and returns what it is waiting for.
+/// Polls a task that last ran at the time `since`, and returns what it is waiting for.
 pub(super) fn poll_and_inspect(
     shared: &Shared,
     waker: &Waker,
-    idle: u64,
+    since: u64,
     poll: &mut dyn FnMut(&Waker),
 ) -> Wait {
     let mut probe = Probe {
@@ -178,11 +234,14 @@ pub(super) fn poll_and_inspect(
     {
         primitives.push(Primitive::TERMINATION_SIGNAL);
     }
+    let mut observed = operations.clone();
+    observed.extend(primitives.iter().map(|it| it.operation));
     let mut place = None;
     for clone in probe.clones.get_mut() {
         let (paths, caller) = library_call(&clone.backtrace.to_string());
         place = place.or(caller);
         let primitive = primitive(&paths);
+        observed.extend((!clone.is_by_simulator).then_some(Operation::Unknown));
         if !clone.is_by_simulator && !primitives.contains(&primitive) {
             primitives.push(primitive);
         }
@@ -198,10 +257,15 @@ pub(super) fn poll_and_inspect(
     }
     let mut description = descriptions.join(" or ");
     description.extend(place.map(|place| format!(" {place}")));
+    // Stored capsules keep the verdicts that backtraces have decided.
+    if state.model < SimulationModel::V4 {
+        observed.clone_from(&operations);
+    }
     Wait {
-        operations,
+        observed,
+        guessed: operations,
         description,
-        idle,
+        since,
     }
 }
 

@@ -6,30 +6,14 @@ use steadfast::runtime::NodeId;
 
 use super::kernel::{Endpoint, Sockets};
 use super::packet::EndpointId;
+use crate::check::ownership::{ConnectionStatus, Link};
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
-use crate::run::runtime::ownership::{Link, current_task, is_repeated_use, source, used};
+use crate::run::runtime::ownership::{current_task, is_repeated_use, source};
 use crate::trace::annotation::ProgramEvent;
 
 /// The number of bytes of a write that its annotation keeps.
 const SHOWN_BYTES_MAX: usize = 1_024;
-
-/// The state of a connection, as seen from both of its ends.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ConnectionStatus {
-    /// Whether the program has not closed its socket.
-    pub(crate) is_held: bool,
-    /// Whether both programs hold their sockets, and the connection works.
-    pub(crate) is_connected: bool,
-    /// Whether the other end has vanished without notice.
-    pub(crate) is_half_open: bool,
-    /// Whether a retransmission or a keepalive probe will detect that.
-    pub(crate) will_time_out: bool,
-    /// Whether the program has written since it last read data.
-    pub(crate) awaits_reply: bool,
-    /// Whether the program at the other end has.
-    pub(crate) owes_reply: bool,
-}
 
 impl Sockets {
     fn get(&self, id: EndpointId) -> Option<&Endpoint> {
@@ -47,6 +31,7 @@ impl Sockets {
             peer.is_some_and(|peer| !peer.connection.is_released() && !peer.connection.is_broken());
         ConnectionStatus {
             is_held: true,
+            is_accepted: !end.owns_port,
             is_connected: has_peer && !end.connection.is_broken(),
             is_half_open: !has_peer && !end.connection.readiness().read_closed,
             will_time_out: !has_peer && end.connection.deadline().is_some(),
@@ -55,11 +40,16 @@ impl Sockets {
         }
     }
 
-    /// Returns the number of connections that a host holds and has accepted.
-    pub(crate) fn connections(&self, host: NodeId) -> usize {
-        let ends = self.ends.iter().map(|(_, end)| end);
-        ends.filter(|end| end.host == host && !end.owns_port && !end.connection.is_released())
-            .count()
+    /// Returns the connections that a host holds.
+    pub(crate) fn connections(&self, host: NodeId) -> Vec<ConnectionStatus> {
+        let ends = self.ends.iter().filter(|(_, end)| end.host == host);
+        let ids = ends.map(|(slot, end)| EndpointId {
+            slot: slot as u32,
+            number: end.number,
+        });
+        ids.map(|id| self.status(id))
+            .filter(|it| it.is_held)
+            .collect()
     }
 
     /// Returns `true` if a task is waiting for a connection or a datagram.
@@ -140,10 +130,11 @@ fn record_use(state: &mut State, now: u64, id: EndpointId) {
         let link = Link {
             end: id,
             is_accepted: !end.owns_port,
+            is_with_client: end.peer_host == state.workload_host(),
             remote: end.remote,
             opened_at: end.opened_at,
         };
-        used(state, now, end.host, link);
+        (state.journal.ownership.tasks).used(now, end.host, current_task(), link);
     }
 }
 

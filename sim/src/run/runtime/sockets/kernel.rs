@@ -451,7 +451,8 @@ impl<'a> Kernel<'a> {
         let variation = self.variation((host, port), (peer_host, to.port()));
         let id = self.insert(Endpoint {
             task: self.state.polled_task(host),
-            program: self.state.tracked.program(current_task()),
+            program: (self.state.journal.ownership.tasks.get(current_task()))
+                .and_then(|task| task.program.clone()),
             opened_at: self.now,
             awaits_reply: false,
             owns_port: true,

@@ -3,14 +3,7 @@
 use std::net::SocketAddr;
 
 use super::connection::Segment;
-
-/// Identifies a connection endpoint during its lifetime.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct EndpointId {
-    pub(super) slot: u32,
-    /// Distinguishes the endpoint from earlier ones in the same slot.
-    pub(super) number: u64,
-}
+pub(super) use crate::check::ownership::EndpointId;
 
 /// A packet sent by a socket.
 #[derive(Debug, Clone)]

@@ -53,7 +53,7 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
         let place = place.map_or("", |(line, _column)| line);
         // The function that has panicked is unknown.
         let site = Site::at(place.into(), place.into());
-        let policy = state.findings.policy.clone();
+        let policy = &instance.shared.policy;
         let is_allowed = policy.as_ref().is_some_and(|policy| policy.allows(&site));
         if state.ignores_lost_panics || is_allowed || is_caught_within_task(&backtrace.to_string())
         {

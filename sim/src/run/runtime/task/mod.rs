@@ -114,14 +114,10 @@ pub(crate) fn start_detached<F>(
     if instance.is_alive() {
         let ordinal = register_task(instance, Owner::Detached, name, place);
         let handle = run(instance, ordinal, task, is_seen);
-        let mut state = instance.shared.lock();
-        if instance.node == state.workload_host()
-            && let Some(run) = state
-                .census_run
-                .as_mut()
-                .filter(|run| run.repeating_since.is_some())
+        if let Some(tasks) = &mut *instance.shared.census.client_tasks.lock()
+            && instance.node == instance.shared.lock().workload_host()
         {
-            run.client_tasks.push(handle.abort_handle());
+            tasks.push(handle.abort_handle());
         }
     }
 }

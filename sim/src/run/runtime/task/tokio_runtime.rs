@@ -27,7 +27,7 @@ use super::current::{current, run_on, swap_current};
 use super::library_panics::{self, check_panics};
 use super::park::Parks;
 use crate::plan::SimulationModel;
-use crate::run::runtime::ownership::{Group, recount};
+use crate::run::runtime::ownership::count_library_tasks;
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
 use crate::sync::Mutex;
 
@@ -352,13 +352,7 @@ impl Future for Driver {
         let alive = metrics.num_alive_tasks();
         if this.counted != alive && instance.is_alive() {
             this.counted = alive;
-            recount(
-                &mut shared.lock(),
-                now,
-                instance.node,
-                Group::Libraries,
-                |_| alive,
-            );
+            count_library_tasks(&mut shared.lock(), now, instance.node, alive);
         }
         shared.restore_time(outer_time);
         let idle = tokio_runtime.idle_time(now);

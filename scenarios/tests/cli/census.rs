@@ -1,0 +1,107 @@
+//! `steadfast test` finds the leaks and lost errors of hosts in any language.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+use crate::harness::{CommandOutput, Steadfast};
+use crate::test_files::{assert_result, test_in};
+
+/// A server that executes its argument for each connection. Its `kept` objects stay open.
+const SERVER: &str = "
+import os, socket, sys, threading, time
+kept, listener = [], socket.create_server(('', 80))
+def thread(work): threading.Thread(target=work, daemon=True).start()
+def child(work): return os.fork() or os._exit(work() or 0)
+def reaches(host):
+    with socket.socket() as link: return link.connect_ex((host, 80)) == 0
+while True:
+    with listener.accept()[0] as link: exec(sys.argv[1])
+";
+
+/// Runs that server with `work`, before the lines `more`. Returns `None` without Python.
+fn test(steadfast: &Steadfast, work: &str, more: &str) -> Option<CommandOutput> {
+    if !std::path::Path::new("/usr/bin/python3").exists() {
+        assert!(std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none());
+        return None;
+    }
+    steadfast.write("server.py", SERVER);
+    let file = format!(
+        r#"
+[hosts.app]
+command = '''/usr/bin/python3 -SB server.py "{work}"'''
+ready = {{ port = 80 }}
+[workload]
+clients = "bash -c 'for i in 1 2 3; do sleep 0.3; : >/dev/tcp/app/80; done'"
+duration = "1s"
+{more}"#
+    );
+    Some(test_in(steadfast, &file))
+}
+
+const CALM: &str = "[faults]\nkinds = []";
+const CHECKED: &str = "check_tasks = true\n[faults]\nkinds = []";
+
+#[test]
+fn each_kind_of_leak_and_lost_error_is_a_warning() {
+    let work = "kept += [link.dup(), open('server.py'), socket.socket(), os.pipe()]; \
+                thread(threading.Event().wait); thread(lambda: 1 / 0); child(os.abort); \
+                child(lambda: os.execlp('sleep', 'sleep', 'inf'))";
+    let Some(output) = test(&Steadfast::new(), work, CALM) else {
+        return;
+    };
+    assert_result(&output, 0, &["passed"]);
+    for part in [
+        "threads of python3 leak",
+        "child processes of python3 leak",
+        "`sleep inf`, which python3 started",
+        "zombie processes of python3 leak",
+        "server.py, opened for reading",
+        "a TCP socket that never connected",
+        "`accept` on port 80",
+        "such as a pipe",
+        "was killed by SIGABRT",
+        "Exception in thread",
+        "`check_tasks = true` makes this a failure",
+    ] {
+        output.assert_stderr_contains(part);
+    }
+}
+
+#[test]
+fn pools_timeouts_and_stopped_children_are_no_findings() {
+    let work = "kept = kept[-3:] + [link.dup()]; thread(lambda: time.sleep(600)); \
+                id = child(lambda: time.sleep(9)); os.kill(id, 9); os.waitpid(id, 0); \
+                os.system('env --default-signal=PIPE yes | true')";
+    let Some(output) = test(&Steadfast::new(), work, CHECKED) else {
+        return;
+    };
+    assert_result(&output, 0, &["passed"]);
+    assert!(!output.stderr.contains("warning"), "{}", output.stderr);
+    output.assert_stderr_contains("not checked: leaks within a client");
+}
+
+#[test]
+fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
+    let (steadfast, work) = (Steadfast::new(), "os.pipe()");
+    let allow = r#"allow_sites = ["python3/descriptors"]"#;
+    let Some(allowed) = test(&steadfast, work, &format!("{allow}\n{CHECKED}")) else {
+        return;
+    };
+    assert_result(&allowed, 0, &["passed"]);
+    steadfast.write("t.toml", steadfast.read("t.toml").replace(allow, ""));
+    let output = steadfast.run("test t.toml --seeds 0..1 --journal j");
+    assert_result(&output, 10, &["descriptors of python3 leak", allow]);
+    assert_result(&steadfast.run("merge j"), 10, &[]);
+}
+
+#[test]
+fn leak_that_needs_a_fault_grows_with_its_repetitions() {
+    let more = r#"
+[hosts.db]
+command = "/usr/bin/python3 -SB server.py pass"
+ready = { port = 80 }
+[faults]
+schedule = [{ kind = "kill", host = "db", at = "100ms", for = "600ms" }]"#;
+    if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or os.pipe()", more) {
+        output.assert_stderr_contains("descriptors of python3 leak");
+    }
+}

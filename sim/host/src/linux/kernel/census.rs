@@ -1,0 +1,322 @@
+//! The evidence of leaks and swallowed errors in processes. Collecting it does not affect the run.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use nix::errno::Errno;
+use nix::libc;
+use steadfast_sim::__private::host::{
+    Holding, Member, ProcessProblem, ProcessTasks, Resource, is_alive, node, report_process,
+    run_time, unmonitored,
+};
+use steadfast_sim::SimRuntime;
+
+use super::call::Call;
+use super::descriptor::{Description, Object};
+use super::family::PROCESSES_MAX;
+use super::machine::Machine;
+use super::signal::Info;
+use super::socket::Protocol;
+use super::thread::{THREADS_MAX, Thread};
+use super::{Exit, Kernel};
+
+/// The maximum size of a task's report, and of the output that is searched for its error.
+const REPORT_MAX: usize = 1 << 20;
+const OUTPUT_MAX: usize = 16 << 10;
+
+/// The number of bytes of a child's command line that describe it.
+const COMMAND_MAX: usize = 100;
+
+/// The start and a further part of the line with which a runtime prints an error that no code has
+/// handled: for the threads of Python and the JVM, and for asyncio, Rust and Ruby.
+const UNCAUGHT: [(&str, &str); 4] = [
+    ("Exception in thread ", ""),
+    ("", "Task exception was never retrieved"),
+    ("thread '", " panicked at "),
+    ("#<Thread:", " terminated with exception"),
+];
+
+/// The times of the creation and the last use of a resource.
+#[derive(Clone, Default)]
+pub(super) struct Usage {
+    created_at: u64,
+    used_at: Cell<u64>,
+}
+
+impl Usage {
+    pub(super) fn new(runtime: &SimRuntime) -> Self {
+        Self {
+            created_at: run_time(runtime),
+            used_at: Cell::new(0),
+        }
+    }
+
+    pub(super) fn touch(&self, runtime: &SimRuntime) {
+        self.used_at.set(run_time(runtime));
+    }
+
+    const fn member(&self, description: String) -> Member {
+        Member {
+            created_at: self.created_at,
+            used_at: self.used_at.get(),
+            description,
+        }
+    }
+}
+
+/// The evidence about one process.
+#[derive(Default)]
+pub(super) struct Record {
+    pub(super) usage: Usage,
+    /// The name of the process that has started it.
+    creator: Option<String>,
+    /// Present once it has reported through `steadfast-tokio`.
+    pub(super) tasks: RefCell<Option<ProcessTasks>>,
+    /// Whether its last write without a reader was to a pipe, whose `SIGPIPE` ends a pipeline.
+    pub(super) has_broken_pipe: Cell<bool>,
+    /// Whether its disk has failed, to which an abort is a correct response.
+    has_disk_error: Cell<bool>,
+    /// An uncaught error on its main thread, which is lost only if the process keeps running.
+    main_error: RefCell<Option<String>>,
+}
+
+impl Record {
+    pub(super) fn new(runtime: &SimRuntime, parent: Option<&Kernel>) -> Self {
+        Self {
+            usage: Usage::new(runtime),
+            creator: parent.map(name),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn on_error(&self, error: Errno) {
+        if matches!(error, Errno::EIO | Errno::ENOSPC) {
+            self.has_disk_error.set(true);
+        }
+    }
+}
+
+fn name(kernel: &Kernel) -> String {
+    kernel.executable.borrow().name.display().to_string()
+}
+
+/// Returns a name that is padded with zeros.
+fn unpadded(name: &[u8]) -> String {
+    String::from_utf8_lossy(name)
+        .trim_end_matches('\0')
+        .to_owned()
+}
+
+/// Serves the call with which `steadfast-tokio` reports an event of a task.
+pub(super) fn receive_report(
+    Call {
+        kernel,
+        thread,
+        memory,
+    }: Call<'_>,
+) {
+    let [address, len, ..] = thread.tracee.system_call().arguments;
+    let mut tasks = kernel.record.tasks.borrow_mut();
+    let tasks = tasks.get_or_insert_with(|| ProcessTasks::new(&kernel.runtime));
+    let bytes = memory.read(address, (len as usize).min(REPORT_MAX)).ok();
+    let result = bytes.and_then(|it| tasks.receive(&it, &mut thread.output.borrow_mut()));
+    (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
+}
+
+/// Remembers output with which a task may log its error.
+pub(super) fn on_output(call: Call<'_>, bytes: &[u8]) {
+    if call.kernel.record.tasks.borrow().is_some() {
+        let mut output = call.thread.output.borrow_mut();
+        output.extend(bytes);
+        let excess = output.len().saturating_sub(OUTPUT_MAX);
+        output.drain(..excess);
+    }
+}
+
+/// Reports a line of standard error that shows an uncaught exception or panic.
+pub(super) fn on_error_line(kernel: &Kernel, line: &str) {
+    if !(UNCAUGHT.iter()).any(|(start, part)| line.starts_with(start) && line.contains(part)) {
+        return;
+    }
+    let detail = format!("it printed: {line}");
+    if line.contains("thread 'main'") || line.contains("thread \"main\"") {
+        kernel.record.main_error.replace(Some(detail));
+    } else {
+        report_process(
+            &kernel.runtime,
+            &name(kernel),
+            ProcessProblem::FailedThread,
+            &detail,
+        );
+    }
+}
+
+/// Reports a child that a signal is about to kill, unless that is a way to stop it.
+pub(super) fn on_fatal_signal(kernel: &Kernel, info: Info) {
+    let record = &kernel.record;
+    let is_own = info.process == kernel.id;
+    let is_accident = match info.signal {
+        // A handler may raise these again.
+        libc::SIGHUP | libc::SIGINT | libc::SIGQUIT | libc::SIGTERM => false,
+        libc::SIGKILL => is_own,
+        libc::SIGPIPE => !record.has_broken_pipe.get(),
+        libc::SIGABRT if record.has_disk_error.get() => false,
+        _ => is_own || info.code == libc::SI_KERNEL,
+    };
+    if is_accident && let Some(child) = describe_child(kernel) {
+        let detail = format!(
+            "{child}, was {}, which no fault sent",
+            Exit::Signal(info.signal)
+        );
+        report_process(
+            &kernel.runtime,
+            &name(kernel),
+            ProcessProblem::Killed,
+            &detail,
+        );
+    }
+}
+
+/// Lists the resources of all processes, and reports the problems of those that still run.
+pub(super) fn inventory() -> Vec<Holding> {
+    let mut holdings = Vec::new();
+    for machine in Machine::all().iter().filter(|it| is_alive(&it.runtime)) {
+        let mut add = |owner, resource, members| {
+            let limit = match resource {
+                Resource::Threads => Some(THREADS_MAX),
+                Resource::Children | Resource::Zombies => Some(PROCESSES_MAX),
+                Resource::LibraryTasks
+                | Resource::Sockets
+                | Resource::Files
+                | Resource::Descriptors
+                | Resource::Connections => None,
+            };
+            let host = node(&machine.runtime);
+            holdings.push(Holding {
+                host,
+                owner,
+                resource,
+                limit,
+                members,
+            });
+        };
+        let mut descendants = BTreeMap::<_, Vec<_>>::new();
+        for kernel in machine.select(|it| !it.has_ended()) {
+            for (resource, members) in resources(&kernel) {
+                add(name(&kernel), resource, members);
+            }
+            let Record { creator, usage, .. } = &kernel.record;
+            if let Some((creator, child)) = creator.clone().zip(describe_child(&kernel)) {
+                let children = descendants.entry((creator, Resource::Children));
+                children.or_default().push(usage.member(child));
+            }
+            report_survivor(&kernel);
+        }
+        for zombie in machine.zombies.borrow().iter() {
+            let parent = machine.process(zombie.parent).as_deref().map(name);
+            let description = format!(
+                "`{}`, for whose exit its parent never waits",
+                unpadded(&zombie.name)
+            );
+            let member = Member {
+                created_at: zombie.ended_at,
+                used_at: 0,
+                description,
+            };
+            let zombies = descendants.entry((parent.unwrap_or_default(), Resource::Zombies));
+            zombies.or_default().push(member);
+        }
+        for ((owner, resource), members) in descendants {
+            add(owner, resource, members);
+        }
+    }
+    holdings
+}
+
+fn report_survivor(kernel: &Kernel) {
+    let report =
+        |problem, detail: &str| report_process(&kernel.runtime, &name(kernel), problem, detail);
+    if let Some(detail) = kernel.record.main_error.take() {
+        report(ProcessProblem::FailedThread, &detail);
+    }
+    let has_workers =
+        (kernel.threads.borrow().values()).any(|it| it.name.get().starts_with(b"tokio-"));
+    let has_epoll =
+        (kernel.descriptors.borrow().usage()).any(|(it, _)| matches!(it.object, Object::Epoll(_)));
+    let has_runtime = has_workers || has_epoll && kernel.executable.borrow().is_linked;
+    if has_runtime && kernel.record.tasks.borrow().is_none() {
+        let remedy = "a process reports its tasks only if it uses `steadfast-tokio` in place of \
+                      tokio, and is built with `--cfg madsim`";
+        report(ProcessProblem::UnexaminedTasks, remedy);
+    }
+}
+
+/// Returns the threads, descriptors and library tasks that a process has created.
+fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
+    let threads = kernel.threads.borrow();
+    let threads = threads.values().filter(|it| it.id != kernel.id);
+    let threads = threads.map(|it| it.usage.member(describe_thread(it)));
+    let mut resources = BTreeMap::from([(Resource::Threads, Vec::from_iter(threads))]);
+    for (description, usage) in kernel.descriptors.borrow().usage() {
+        if usage.created_at > kernel.record.usage.created_at {
+            let (resource, text) = describe_descriptor(description);
+            resources
+                .entry(resource)
+                .or_default()
+                .push(usage.member(text));
+        }
+    }
+    if let Some(tasks) = &*kernel.record.tasks.borrow() {
+        resources.insert(Resource::LibraryTasks, tasks.library_tasks());
+    }
+    resources
+}
+
+fn describe_child(kernel: &Kernel) -> Option<String> {
+    let creator = kernel.record.creator.as_ref()?;
+    let process = kernel.threads.borrow().values().next()?.tracee.process();
+    let mut line =
+        unmonitored(|| std::fs::read(format!("/proc/{process}/cmdline"))).unwrap_or_default();
+    line.truncate(COMMAND_MAX);
+    let line = unpadded(&line).replace('\0', " ");
+    Some(format!("`{line}`, which {creator} started"))
+}
+
+fn describe_thread(thread: &Thread) -> String {
+    let call = thread.tracee.system_call().name();
+    match &*unpadded(&thread.name.get()) {
+        "" => format!("a thread without a name, which waits in `{call}`"),
+        name => format!("the thread {name:?}, which waits in `{call}`"),
+    }
+}
+
+fn describe_descriptor(description: &Description) -> (Resource, String) {
+    let (resource, text) = match &description.object {
+        Object::File(_) | Object::Installed(_) => {
+            let path = description.path().unwrap_or_default();
+            let mode = if description.is_writable() {
+                "writing"
+            } else {
+                "reading"
+            };
+            return (
+                Resource::Files,
+                format!("{}, opened for {mode}", path.display()),
+            );
+        }
+        Object::Socket(socket) => match &socket.protocol {
+            Protocol::Tcp(tcp) => return tcp.describe(),
+            Protocol::Udp(_) => (Resource::Sockets, "a UDP socket"),
+            Protocol::Local(_) => (Resource::Sockets, "a Unix socket"),
+            Protocol::Netlink(_) => (Resource::Sockets, "a netlink socket"),
+        },
+        Object::Device(_) => (Resource::Descriptors, "a device in /dev"),
+        Object::Pipe(_) => (Resource::Descriptors, "a pipe"),
+        Object::Counter(_) => (Resource::Descriptors, "one from `eventfd`"),
+        Object::Timer(_) => (Resource::Descriptors, "one from `timerfd_create`"),
+        Object::Epoll(_) => (Resource::Descriptors, "one from `epoll_create`"),
+        Object::Signals(_) => (Resource::Descriptors, "one from `signalfd`"),
+        Object::Watcher(_) => (Resource::Descriptors, "one from `inotify_init`"),
+    };
+    (resource, text.to_owned())
+}

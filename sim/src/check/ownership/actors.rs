@@ -1,0 +1,169 @@
+//! The user's actors and workers: the helpers that they leave behind, and their failures.
+
+use steadfast::__private::audit::{ActorEvidence, EncodedValue};
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::Label;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::NodeId;
+
+use super::growth::Population;
+use super::{Group, Kind, Ownership, Problem, REPEATS_MIN, Site};
+use crate::trace::annotation::Source;
+
+/// The size of a run's messages and replies, in bytes, after which no more are checked.
+const ENCODED_BYTES_MAX: usize = 64 << 20;
+
+/// The actors of a run.
+#[derive(Default)]
+pub(crate) struct Actors {
+    /// The type of each running instance.
+    instances: SortedMap<ProcessId, &'static str>,
+    /// The path of each running process.
+    paths: SortedMap<ProcessId, Label>,
+    /// The number of failures without a fault, by node and by actor type or path.
+    failures: SortedMap<(NodeId, Site), u64>,
+    /// The actors that processes have spawned, by node and number.
+    helpers: SortedMap<(NodeId, u64), Helper>,
+    /// Those processes, each with its host once it has exited and has left its helpers behind.
+    spawners: SortedMap<ProcessId, Option<Source>>,
+    /// The processes that have started after the workload of a census run. A repetition of the test's
+    /// body may have started them, so their helpers are not counted.
+    repeated: SortedSet<ProcessId>,
+    /// The types of the actors that have registered a name, and so need no address.
+    named: SortedSet<&'static str>,
+    /// The messages and replies that have yet to be decoded, with their nodes and actor types.
+    pub(crate) encoded: Vec<(NodeId, &'static str, EncodedValue)>,
+    encoded_bytes: usize,
+}
+
+/// An actor that a process has spawned.
+struct Helper {
+    actor: &'static str,
+    spawner: ProcessId,
+    is_referenced: bool,
+    /// The time at which it was spawned, if it is counted.
+    counted_since: Option<u64>,
+}
+
+/// Returns the site of an actor type. All instances of a generic type share it.
+pub(crate) fn actor_site(actor: &'static str) -> Site {
+    Site::named(actor.split('<').next().unwrap_or(actor))
+}
+
+impl Actors {
+    pub(super) fn add_helpers(&self, group: &Group, population: &mut Population) {
+        let helpers = self.helpers.range((group.host, 0)..=(group.host, u64::MAX));
+        for (_, helper) in helpers.filter(|(_, it)| actor_site(it.actor) == group.site) {
+            population.spawns.extend(helper.counted_since);
+            if !helper.is_referenced && !self.named.contains(helper.actor) {
+                population.unowned.extend(helper.counted_since);
+            }
+        }
+    }
+
+    /// Returns the spawned actors whose spawner and address are both gone.
+    pub(super) fn orphans(&self) -> Vec<(Source, Site)> {
+        let helpers = self.helpers.values().filter(|it| !it.is_referenced);
+        let orphan =
+            |it: &Helper| Some((self.spawners[&it.spawner].clone()?, actor_site(it.actor)));
+        helpers.filter_map(orphan).collect()
+    }
+
+    pub(crate) fn on_register(&mut self, process: ProcessId) {
+        self.named.extend(self.instances.get(&process));
+    }
+
+    pub(super) fn remove_host(&mut self, host: NodeId) {
+        self.instances.retain(|process, _| process.node != host);
+        self.paths.retain(|process, _| process.node != host);
+        self.helpers.retain(|(node, _), _| *node != host);
+        self.spawners.retain(|process, _| process.node != host);
+    }
+}
+
+impl Ownership {
+    pub(crate) fn on_actor(&mut self, now: u64, node: NodeId, evidence: &ActorEvidence) {
+        let is_in_test = self.is_in_test();
+        let actors = &mut self.actors;
+        match evidence {
+            ActorEvidence::Started { actor, process } => {
+                actors
+                    .instances
+                    .extend(is_in_test.then_some((*process, *actor)));
+            }
+            ActorEvidence::Encoded { actor, value } => {
+                if is_in_test && actors.encoded_bytes < ENCODED_BYTES_MAX {
+                    actors.encoded_bytes += value.size();
+                    actors.encoded.push((node, actor, value.clone()));
+                }
+            }
+            ActorEvidence::Spawned { actor, number, by } => {
+                let is_counted = !actors.repeated.contains(by);
+                let helper = Helper {
+                    counted_since: is_counted.then_some(now),
+                    actor,
+                    spawner: *by,
+                    is_referenced: true,
+                };
+                actors.helpers.insert((node, *number), helper);
+                actors.spawners.insert(*by, None);
+                let group = Kind::Actors.of(node, actor_site(actor));
+                (self.counts).change(now, group, |it| it + usize::from(is_counted));
+            }
+            ActorEvidence::Unreferenced(number) => {
+                if let Some(helper) = actors.helpers.get_mut(&(node, *number)) {
+                    helper.is_referenced = false;
+                }
+            }
+            ActorEvidence::Stopped(number) => {
+                let helper = actors.helpers.remove(&(node, *number));
+                if let Some(helper) = helper.filter(|it| it.counted_since.is_some()) {
+                    let group = Kind::Actors.of(node, actor_site(helper.actor));
+                    self.counts.change(now, group, |count| count - 1);
+                }
+            }
+            ActorEvidence::ErrorDropped { .. }
+            | ActorEvidence::Unsendable { .. }
+            | ActorEvidence::Step { .. } => {}
+        }
+    }
+
+    pub(crate) fn on_spawn(&mut self, process: ProcessId, path: &Label) {
+        self.actors.paths.insert(process, path.clone());
+        if self.is_repeating() {
+            self.actors.repeated.insert(process);
+        }
+    }
+
+    /// Records the exit of a process. `is_unexplained` means that nothing excuses its failure.
+    pub(crate) fn on_exit(
+        &mut self,
+        process: ProcessId,
+        source: Source,
+        reason: &ExitReason,
+        is_unexplained: bool,
+    ) {
+        let actors = &mut self.actors;
+        let path = actors.paths.remove(&process).map(Site::named);
+        let actor = actors.instances.remove(&process).map(actor_site);
+        actors.repeated.remove(&process);
+        // A worker that returns may only have had the job of spawning actors.
+        if let Some(spawner) = actors.spawners.get_mut(&process) {
+            *spawner = (reason.is_abnormal() || actor.is_some()).then(|| source.clone());
+        }
+        if let (Some(actor), ExitReason::Panic(text)) = (&actor, reason) {
+            self.report(Problem::Panic, actor, source, text);
+        } else if matches!(reason, ExitReason::Panic(_) | ExitReason::Error(_))
+            && let Some(site) = actor.or(path).filter(|_| is_unexplained)
+        {
+            let failures = actors
+                .failures
+                .entry((process.node, site.clone()))
+                .or_default();
+            *failures += 1;
+            if *failures >= REPEATS_MIN {
+                self.report(Problem::FailedProcess, &site, source, &reason.to_string());
+            }
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Problems that need not fail a run, grouped by their site.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::growth::Growth;
+use super::{Kind, Site};
+use crate::trace::annotation::Source;
+use crate::trace::render::OneLine;
+
+/// The number of panics or failures in one run from which a process counts as failing repeatedly.
+pub(crate) const REPEATS_MIN: u64 = 3;
+
+/// The number of counts that a finding lists before the last one.
+const LISTED_MAX: usize = 5;
+
+/// The maximum length of a finding's description, in characters.
+const DETAIL_MAX: usize = 500;
+
+/// The end of a finding whose tasks have had less than [`WAIT_MAX`](super::WAIT_MAX) to end.
+pub(super) const CUT_SHORT: &str =
+    "; the wait has reached its limit of events, so a long job would look the same";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Problem {
+    Undecodable,
+    Panic,
+    Leak(Kind),
+    OrphanedTask,
+    OrphanedActor,
+    SwallowedError,
+    SwallowedPanic,
+    DroppedReply,
+    /// A child process has died of a signal that neither a fault nor another process has sent.
+    KilledChild,
+    /// The runtime of a process has printed the uncaught exception or panic of a thread.
+    FailedThread,
+    /// Only a backtrace or a guess suggests that a task is an orphan.
+    PossibleOrphan,
+    /// A task has logged the error that was never read. This only clears its site, and is not shown.
+    LoggedError,
+    /// A process runs tasks of tokio without reporting them.
+    UnexaminedTasks,
+    /// An operation of a client, or a request to an actor, has failed with no fault to explain it.
+    FailedOperation,
+    /// A worker or an actor has failed with no fault to explain it.
+    FailedProcess,
+    /// `SystemBuilder::run` would have returned an error, with no fault to explain it.
+    SystemError,
+    /// A program has returned an error after the final signal. The stop of its peers may explain it.
+    ExitError,
+    /// A count has grown, and the census run could not examine it.
+    UnexaminedGrowth,
+}
+
+impl Problem {
+    pub(crate) const fn is_leak(self) -> bool {
+        matches!(self, Self::Leak(_))
+    }
+
+    pub(crate) const fn is_orphan(self) -> bool {
+        matches!(
+            self,
+            Self::OrphanedTask | Self::OrphanedActor | Self::PossibleOrphan
+        )
+    }
+}
+
+/// All occurrences of one problem at one site, in one run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Finding {
+    pub(crate) problem: Problem,
+    pub(crate) site: Site,
+    pub(crate) count: u64,
+    /// The successive counts of a site that has grown.
+    pub(super) growth: Option<Growth>,
+    /// The source and the description of the first occurrence.
+    pub(crate) source: Source,
+    pub(crate) detail: String,
+}
+
+impl Finding {
+    /// Creates a finding whose occurrences have yet to be counted.
+    pub(super) fn new(problem: Problem, site: Site, source: Source, detail: &str) -> Self {
+        Self {
+            problem,
+            site,
+            count: 0,
+            growth: None,
+            source,
+            detail: detail.chars().take(DETAIL_MAX).collect(),
+        }
+    }
+
+    pub(crate) fn heading(&self) -> String {
+        let (place, function) = (OneLine(&self.site.place), OneLine(&self.site.function));
+        let growth = self
+            .growth
+            .as_ref()
+            .map(describe_growth)
+            .unwrap_or_default();
+        let counted = |noun: &str| match self.count {
+            1 => format!("1 {noun}"),
+            count => format!("{count} {noun}s"),
+        };
+        let tasks = format!("{} spawned at {place} (`{function}`)", counted("task"));
+        let actors = format!("{} of the type `{place}`", counted("actor"));
+        let times = counted("time");
+        let unexplained = "with no fault to explain it";
+        match self.problem {
+            Problem::Undecodable => {
+                format!("no other node can decode a message or reply of the actor `{place}`")
+            }
+            Problem::Panic => format!("the actor `{place}` panicked {times}"),
+            Problem::Leak(kind) => {
+                let members = match kind {
+                    Kind::Tasks => tasks,
+                    Kind::Actors => actors,
+                    Kind::Libraries => format!("{} that libraries spawned", counted("task")),
+                    Kind::Unjoined => format!("the results of {tasks}"),
+                    Kind::Resource(it) => format!("{} {} of {function}", self.count, it.words().1),
+                };
+                format!("orphan: {members} leak: {growth}")
+            }
+            Problem::UnexaminedGrowth => {
+                format!("cannot determine whether {place} leaks; its count was {growth}")
+            }
+            Problem::UnexaminedTasks => format!("the tasks of {function} were not checked"),
+            Problem::ExitError => format!("`{place}` returned an error after the final signal"),
+            Problem::SwallowedPanic => format!("swallowed error: {tasks} panicked"),
+            Problem::OrphanedTask => format!("orphan: {tasks} never finished"),
+            Problem::PossibleOrphan => format!("possible orphan: {tasks} did not finish"),
+            Problem::OrphanedActor => format!("orphan: {actors} never stopped"),
+            Problem::SwallowedError | Problem::LoggedError => {
+                format!("swallowed error: {tasks} returned an error that was never read")
+            }
+            Problem::DroppedReply => format!(
+                "swallowed error: the actor `{place}` replied with an error to {} without a caller",
+                counted("message")
+            ),
+            Problem::KilledChild => {
+                format!("swallowed error: the child process {function} died of a signal {times}")
+            }
+            Problem::FailedThread => {
+                format!("swallowed error: {function} had an uncaught exception or panic {times}")
+            }
+            Problem::FailedOperation => {
+                format!("the operation `{place}` failed {times} {unexplained}")
+            }
+            Problem::FailedProcess => format!("`{place}` keeps failing {unexplained}"),
+            Problem::SystemError => {
+                format!("the system would have exited with an error, {unexplained}")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (host, detail) = (OneLine(&self.source.name), OneLine(&self.detail));
+        write!(f, "{}\n  on {host}: {detail}", self.heading())
+    }
+}
+
+fn describe_growth(growth: &Growth) -> String {
+    match growth {
+        Growth::Time { counts, interval } => {
+            let interval = duration_text(Duration::from_nanos(*interval));
+            format!("{} at intervals of {interval}", list(counts))
+        }
+        Growth::Repetitions(counts) => format!("{} after each run of the clients", list(counts)),
+        Growth::Rounds(counts) => format!("{} after each round of work", list(counts)),
+        Growth::Pauses(counts) => format!("{} after each pause of the clients", list(counts)),
+        Growth::Unexamined(counts) => list(counts),
+    }
+}
+
+fn list(counts: &[usize]) -> String {
+    let mut texts = Vec::from_iter(counts.iter().map(ToString::to_string));
+    if texts.len() > LISTED_MAX + 1 {
+        texts.splice(LISTED_MAX..texts.len() - 1, ["…".to_owned()]);
+    }
+    texts.join(", ")
+}
+
+/// Returns the length of a wait, in a unit that suits it.
+pub(super) fn duration_text(duration: Duration) -> String {
+    match duration.as_secs() {
+        0..10 => format!("{duration:.1?}"),
+        seconds @ 10..600 => format!("{seconds} s"),
+        seconds @ 600..36_000 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3_600),
+    }
+}

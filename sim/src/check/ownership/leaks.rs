@@ -1,0 +1,384 @@
+//! Applies the rules of `growth` to the groups of a census run.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::Label;
+
+use super::finding::{CUT_SHORT, duration_text};
+use super::growth::{Growth, Population, Repeated};
+use super::tasks::{Code, Spawner, Task};
+use super::{
+    CensusRun, EndpointId, Finding, Group, Holding, Kind, Operation, Ownership, Problem,
+    Surroundings, WAIT_MAX,
+};
+
+/// The time that separates two rounds of a host's own work. A pool may start its tasks one after
+/// another.
+const PAUSE_MIN: u64 = 100_000_000;
+
+/// The time after its creation within which the use of a resource belongs to the same request.
+const FIRST_USE: u64 = 1_000_000_000;
+
+/// The groups of a census run that have members and are not allowed, at one time.
+pub(crate) struct Survey<'a> {
+    around: &'a dyn Surroundings,
+    run: &'a CensusRun,
+    now: u64,
+    samples: Vec<Sample<'a>>,
+}
+
+/// The live members of a group.
+struct Sample<'a> {
+    group: &'a Group,
+    is_client: bool,
+    tasks: Vec<&'a Task>,
+    holding: Option<&'a Holding>,
+    population: Population,
+}
+
+impl Ownership {
+    /// Returns the present state of a census run.
+    pub(crate) fn survey<'a>(
+        &'a self,
+        around: &'a dyn Surroundings,
+        now: u64,
+    ) -> Option<Survey<'a>> {
+        let run = self.census_run.as_ref()?;
+        let mut tasks = SortedMap::<_, Vec<_>>::new();
+        for task in self.tasks.running.values() {
+            tasks.entry(task.group(Kind::Tasks)).or_default().push(task);
+        }
+        let mut samples = Vec::new();
+        for (group, rises) in &self.counts.rises {
+            if rises.is_empty() || !self.examines(&group.site) {
+                continue;
+            }
+            let mut sample = Sample {
+                group,
+                is_client: around.source(group.host).node.is_none(),
+                tasks: tasks.remove(&Some(group.clone())).unwrap_or_default(),
+                holding: self.counts.holdings.get(group),
+                population: Population::default(),
+            };
+            let mut rises = rises.clone();
+            // Each repetition stands for new processes, which say nothing about the original clients.
+            if sample.is_client {
+                rises.retain(|time| *time <= run.start());
+                sample.tasks.retain(|task| task.spawned_at <= run.start());
+            }
+            sample.population = self.population(around, run, &sample, rises);
+            samples.push(sample);
+        }
+        Some(Survey {
+            around,
+            run,
+            now,
+            samples,
+        })
+    }
+
+    fn population(
+        &self,
+        around: &dyn Surroundings,
+        run: &CensusRun,
+        sample: &Sample<'_>,
+        rises: Vec<u64>,
+    ) -> Population {
+        let group = sample.group;
+        let mut population = Population {
+            rises,
+            pause_min: PAUSE_MIN,
+            ..Population::default()
+        };
+        match group.kind {
+            Kind::Tasks => self.add_tasks(around, run, sample, &mut population),
+            Kind::Actors => self.actors.add_helpers(group, &mut population),
+            Kind::Libraries => {
+                // Each open connection may have a task.
+                let connections = around.connections(group.host);
+                let accepted = connections.iter().filter(|it| it.is_accepted).count();
+                population.unowned = population.rises.iter().copied().skip(accepted).collect();
+                population.spawns = population.rises.clone();
+                population.spawner_ran_at = self.ran_at(group, |_| true);
+            }
+            Kind::Unjoined => {
+                let ends = self.tasks.unjoined.values().filter(|(it, _)| it == group);
+                population.spawns = ends.map(|(_, time)| *time).collect();
+                population.spawns.compact_sort();
+            }
+            Kind::Resource(_) => {
+                let members = sample.holding.iter().flat_map(|it| &it.members);
+                population.spawns = members.clone().map(|it| it.created_at).collect();
+                let unused = members.filter(|it| it.used_at < it.created_at + FIRST_USE);
+                population.unowned = unused.map(|it| it.created_at).collect();
+                let examined = run.clients_started_at..run.last_start();
+                population.unowned.retain(|time| examined.contains(time));
+                population.limit = sample.holding.and_then(|it| it.limit);
+                population.repeated = Repeated::Unknown;
+            }
+        }
+        if run.has_faults && group.kind != Kind::Tasks {
+            population.unowned.clear();
+        }
+        if sample.is_client || run.has_faults {
+            // A level count shows no bound: a client has dropped its pools, and the faults have ended.
+            population.spawner_ran_at = 0;
+        } else if run.failure.is_some() {
+            // A client that has failed may have reached the host, but not the spawner.
+            let ran_at = self.ran_at(group, |code| *code != Code::Site(group.site.clone()));
+            population.spawner_ran_at = population.spawner_ran_at.max(ran_at);
+        }
+        population
+    }
+
+    fn add_tasks(
+        &self,
+        around: &dyn Surroundings,
+        run: &CensusRun,
+        sample: &Sample<'_>,
+        population: &mut Population,
+    ) {
+        let Sample { group, tasks, .. } = sample;
+        let spawners = SortedSet::from_iter(tasks.iter().map(|task| &task.spawned_by));
+        population.spawner_ran_at = self.ran_at(group, |code| spawners.contains(&code));
+        population.spawns = tasks.iter().map(|task| task.spawned_at).collect();
+        population.unowned = unowned(around, tasks, run.has_faults);
+        // The end of a task's own round may overlap with the next one.
+        population.is_in_use = tasks
+            .windows(3)
+            .any(|it| it[0].served_at > it[2].spawned_at);
+        let mut purposes = tasks.iter().map(|task| &task.purpose);
+        let is_for_requests =
+            (purposes.clone()).all(|it| it.origin.is_some_and(|it| it.is_accepted));
+        // The tasks of a client or of requests need no pause to differ from the start of a pool.
+        if sample.is_client || is_for_requests && run.failure.is_some() {
+            population.pause_min = 1;
+        }
+        let ran_at = self.ran_at(group, |code| *code == Code::Site(group.site.clone()));
+        let is_dormant = ran_at <= run.start()
+            && purposes.all(|it| {
+                it.origin.is_some_and(|origin| origin.is_with_client)
+                    && it
+                        .link
+                        .is_none_or(|link| !around.connection(link.end).is_connected)
+            });
+        population.repeated = if tasks.iter().any(|task| task.spawn.is_in_process) {
+            Repeated::Unknown
+        } else if is_for_requests && run.failure.is_none() {
+            Repeated::Requests { is_dormant }
+        } else {
+            Repeated::Spawner
+        };
+    }
+
+    /// Returns the last time at which the selected code ran on the host of a group.
+    fn ran_at<'a>(&'a self, group: &Group, selects: impl Fn(&'a Code) -> bool) -> u64 {
+        let times = self.tasks.ran_at.iter();
+        let times = times.filter(|((host, code), _)| *host == group.host && selects(code));
+        times.map(|(_, time)| *time).max().unwrap_or(0)
+    }
+}
+
+impl Survey<'_> {
+    fn any(&self, holds: impl Fn(&Population) -> bool) -> bool {
+        self.samples.iter().any(|it| holds(&it.population))
+    }
+
+    /// Returns the count of each group.
+    pub(crate) fn counts(&self) -> SortedMap<Group, usize> {
+        let count = |it: &Sample<'_>| (it.group.clone(), it.population.rises.len());
+        self.samples.iter().map(count).collect()
+    }
+
+    /// Returns `true` if a count that repetitions may still raise has risen after `since`.
+    pub(crate) fn has_risen(&self, since: u64) -> bool {
+        self.any(|it| {
+            it.rises.last().is_some_and(|time| *time > since)
+                && (self.run.late.is_empty() || it.has_kept_growth(self.run))
+        })
+    }
+
+    /// Returns `true` if the early repetitions have left members behind.
+    pub(crate) fn has_kept_growth(&self) -> bool {
+        self.any(|it| it.has_kept_growth(self.run))
+    }
+
+    /// Returns `true` if another repetition could exceed a limit of the simulator.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.any(|it| it.is_crowded(self.run))
+    }
+
+    /// Returns `true` if a group leaks, unless its members end.
+    pub(crate) fn has_leak(&self) -> bool {
+        self.any(|it| it.growth(self.run, self.now).is_some())
+    }
+
+    /// Returns `true` if a group may be reported, unless its members end.
+    pub(crate) fn may_leak(&self) -> bool {
+        self.has_kept_growth() || self.has_leak() || self.any(|it| it.doubt(self.run).is_some())
+    }
+
+    /// Returns the tasks of the groups that would be reported.
+    pub(crate) fn reported_tasks(&self) -> Vec<u64> {
+        let samples = self.samples.iter().filter(|Sample { population, .. }| {
+            population.growth(self.run, self.now).is_some() || population.doubt(self.run).is_some()
+        });
+        let tasks = samples.flat_map(|sample| &sample.tasks);
+        tasks
+            .filter_map(|it| Some(it.spawn.source.task.as_ref()?.0))
+            .collect()
+    }
+
+    /// Returns the groups that leak, and those that could not be examined. `is_complete` is whether
+    /// their members have had the time to end.
+    pub(crate) fn findings(&self, is_complete: bool) -> Vec<Finding> {
+        let samples = self.samples.iter().filter(|it| !self.awaits_timeout(it));
+        samples
+            .filter_map(|it| self.finding(it, is_complete))
+            .collect()
+    }
+
+    fn finding(&self, sample: &Sample<'_>, is_complete: bool) -> Option<Finding> {
+        let Sample {
+            group, population, ..
+        } = sample;
+        let growth = population.growth(self.run, self.now);
+        let (problem, growth) = match growth.filter(|_| is_complete) {
+            Some(growth) => (Problem::Leak(group.kind), growth),
+            // The counts of the clients need no repetition.
+            None if is_complete && sample.is_client => return None,
+            None => (
+                Problem::UnexaminedGrowth,
+                Growth::Unexamined(population.doubt(self.run)?),
+            ),
+        };
+        let mut detail = self.describe(sample);
+        if let Some(failure) = &self.run.failure {
+            detail += &format!("; the clients failed when they were repeated: {failure}");
+        } else if problem == Problem::UnexaminedGrowth {
+            detail += "; later work did not use them: they leak if a limit was reached, or if the \
+                       host ignores repeated requests";
+        }
+        let first = sample.tasks.first().map(|it| it.spawn.source.clone());
+        let source = first.unwrap_or_else(|| self.around.source(group.host));
+        let mut finding = Finding::new(problem, group.site.clone(), source, &detail);
+        finding.count = population.spawns.len() as u64;
+        finding.growth = Some(growth);
+        Some(finding)
+    }
+
+    /// Returns `true` if the members are still within a timeout that outlasts the run.
+    fn awaits_timeout(&self, sample: &Sample<'_>) -> bool {
+        let has_timeout = |task: &&Task| {
+            let wait = task.wait.as_ref()?;
+            let is_idle = wait.since <= task.spawned_at.midpoint(self.now);
+            Some(is_idle && wait.observed.contains(&Operation::Timer))
+        };
+        // Each repetition of a fault leaves connections that only their keepalive probes will end.
+        let expiring = self.around.connections(sample.group.host).into_iter();
+        let expiring = expiring.filter(|it| it.will_time_out).count();
+        let added = sample
+            .population
+            .rises
+            .iter()
+            .filter(|it| **it > self.run.start());
+        let is_explained = self.run.has_faults && expiring > 0 && 2 * expiring >= added.count();
+        is_explained && sample.population.repeated == Repeated::Unknown
+            || sample.tasks.iter().filter_map(has_timeout).min() == Some(true)
+    }
+
+    /// Describes the members of a group, and the connections that they hold open.
+    fn describe(&self, sample: &Sample<'_>) -> String {
+        let waited = Duration::from_nanos(self.run.wait_end(self.now) - self.run.start());
+        let waits = sample.tasks.iter().filter_map(|it| it.wait.as_ref());
+        let members = sample.holding.iter().flat_map(|it| &it.members);
+        let members = members.filter(|it| it.created_at >= self.run.clients_started_at);
+        let texts = waits
+            .map(|it| &it.description)
+            .chain(members.map(|it| &it.description));
+        // The oldest task may be the one for which all the others are waiting.
+        let state = match (sample.group.kind, most_frequent(texts.collect())) {
+            (Kind::Tasks, Some(wait)) => &format!("still wait for {wait}"),
+            (Kind::Resource(_), Some(member)) => &format!("remain, such as {member}"),
+            (Kind::Tasks | Kind::Resource(_), None) => "remain",
+            (Kind::Actors, _) => {
+                "still run; an actor from `spawn` belongs to the node, and runs until it is stopped"
+            }
+            (Kind::Libraries, _) => {
+                "still run; the real tokio, on which `TaskTracker` and axum spawn, shows only \
+                 their number"
+            }
+            (Kind::Unjoined, _) => {
+                "are still in a `JoinSet`, which keeps them until they are joined"
+            }
+        };
+        let mut text = format!(
+            "{} after the test's workload, they {state}",
+            duration_text(waited)
+        );
+        let purposes = sample.tasks.iter().map(|task| &task.purpose);
+        let ends = purposes.filter_map(|it| Some(it.link.or(it.origin)?.end));
+        let ends = SortedSet::from_iter(ends.filter(|end| self.around.connection(*end).is_held));
+        // A single connection is more likely one that the spawner holds.
+        if let count @ 2.. = ends.len()
+            && let Some(peer) = ends.first().and_then(|it| self.around.peer(*it))
+        {
+            text += &format!("; {count} of their connections are open, the first with {peer}");
+        }
+        if waited < WAIT_MAX && self.run.failure.is_none() {
+            text += CUT_SHORT;
+        }
+        text
+    }
+}
+
+fn most_frequent(texts: Vec<&String>) -> Option<&String> {
+    let mut counts = SortedMap::<_, usize>::new();
+    for text in &texts {
+        *counts.entry(*text).or_default() += 1;
+    }
+    texts.into_iter().max_by_key(|text| counts[text])
+}
+
+/// Something that explains a task, if it is the only one of its site that serves it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Served {
+    Connection(EndpointId),
+    Peer(IpAddr),
+    Client(Label),
+}
+
+/// Returns the times at which the tasks without a purpose of their own have lost their handles.
+fn unowned(around: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -> Vec<u64> {
+    let served = |Task { purpose, spawn, .. }: &Task| {
+        let connection = purpose.origin.filter(|link| {
+            let status = around.connection(link.end);
+            // A handler that has ended without its reply has left its helpers behind.
+            let is_forsaken = purpose.spawner != Spawner::Running && status.owes_reply;
+            link.is_accepted && status.is_connected && !is_forsaken
+        });
+        [
+            connection.map(|link| Served::Connection(link.end)),
+            (purpose.link.or(purpose.origin)).map(|link| Served::Peer(link.remote.ip())),
+            spawn.program.clone().map(Served::Client),
+        ]
+    };
+    let mut counts = SortedMap::<_, usize>::new();
+    for one in tasks.iter().flat_map(|task| served(task)).flatten() {
+        *counts.entry(one).or_default() += 1;
+    }
+    // Faults can spread the start of a pool over any time, but end the connections of leaked tasks.
+    let has_lost_connection = |Task { purpose, .. }: &Task| {
+        let link = purpose.link.or(purpose.origin);
+        link.is_some_and(|link| !link.is_accepted && !around.connection(link.end).is_connected)
+    };
+    let tasks = tasks.iter().filter(|task| {
+        !served(task).iter().flatten().any(|it| counts[it] == 1)
+            && (!has_faults || has_lost_connection(task))
+    });
+    let mut times = Vec::from_iter(tasks.filter_map(|task| task.handle.dropped_at()));
+    times.compact_sort();
+    times
+}

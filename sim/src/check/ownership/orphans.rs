@@ -1,0 +1,380 @@
+//! The rules that find a single orphan, which a fault has left behind. Leaks that grow are counted
+//! instead.
+//!
+//! A task is a *suspect* if the reason for which it was spawned may have ended. It is an orphan if it
+//! is still a suspect long after the faults and the clients, and does not behave like a worker that a
+//! request has started for later requests too. In doubt, it is not reported.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::__private::collections::{SortedMap, SortedSet};
+
+use super::finding::{CUT_SHORT, duration_text};
+use super::tasks::{Handle, SiteHistory, Spawner, Task};
+use super::{ConnectionStatus, Kind, Ownership, Problem, Site, Surroundings, Timers, WAIT_MAX};
+use crate::trace::annotation::Source;
+
+/// The time that suspects have to finish. It exceeds TCP's connect timeout and longest backoff.
+pub(crate) const LINGER: Duration = Duration::from_secs(150);
+
+/// The time without a poll after which a task's timer is a timeout, and not that of a loop.
+const IDLE_MIN: Duration = Duration::from_secs(70);
+
+/// A kind of pending operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    /// A new connection or a datagram.
+    Listen,
+    /// A termination signal.
+    Shutdown,
+    /// Any other I/O, on a socket or a stalled disk.
+    Socket,
+    Timer,
+    /// One that the simulator does not implement. Only a backtrace can refine it into those below.
+    Unknown,
+    /// The next message on a channel.
+    Queue,
+    /// A notification, which may be rare.
+    Signal,
+    /// A reply, a lock or room in a channel, which another task owes.
+    Handoff,
+}
+
+/// The pending operations of a task.
+pub(crate) struct Wait {
+    /// The operations as the simulator sees them, in every build. Only these can fail a run.
+    pub(crate) observed: Vec<Operation>,
+    /// The same, refined by backtraces. These lead only to warnings.
+    pub(crate) guessed: Vec<Operation>,
+    pub(crate) description: String,
+    /// The time at which the task last ran.
+    pub(crate) since: u64,
+}
+
+impl Wait {
+    pub(super) fn in_process(since: u64, timers: Timers) -> Self {
+        let (operation, description) = if timers.is_pending {
+            (Operation::Timer, "a timer")
+        } else {
+            (Operation::Unknown, "a socket, a channel or another future")
+        };
+        let description = description.to_owned();
+        Self {
+            observed: vec![operation],
+            guessed: vec![operation],
+            description,
+            since,
+        }
+    }
+}
+
+/// The reason why a task is a suspect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Cause {
+    Abandoned,
+    Replaced,
+    PeerVanished,
+    ConnectionEnded,
+    SpawnerFailed,
+    SpawnerTimedOut,
+    /// It is detached, and other tasks of its site have finished.
+    Straggler,
+}
+
+impl Cause {
+    /// Returns `true` if it also holds for a long job that a request has started on purpose.
+    const fn fits_a_job(self) -> bool {
+        matches!(
+            self,
+            Self::ConnectionEnded | Self::SpawnerFailed | Self::Straggler
+        )
+    }
+
+    const fn describe(self) -> &'static str {
+        match self {
+            Self::Abandoned => "its owner stopped waiting for it without aborting it",
+            Self::Replaced => "its connection has ended, and a new task serves the next one",
+            Self::PeerVanished => "its peer has vanished, and it has no timeout or keepalive",
+            Self::ConnectionEnded => "the connection for which it was spawned has ended",
+            Self::SpawnerFailed => "the task that spawned it has failed",
+            Self::SpawnerTimedOut => "the operation that spawned it has timed out",
+            Self::Straggler => "its handle was dropped, and it has no timeout",
+        }
+    }
+}
+
+/// The reason why a run must continue to reach a verdict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Suspicion {
+    UnreadError,
+    Task(Cause),
+    Actor,
+}
+
+/// A running task with the state of its connections.
+struct Suspect<'a> {
+    number: u64,
+    site: &'a Site,
+    task: &'a Task,
+    siblings: &'a SiteHistory,
+    /// The accepted connection for which it was spawned.
+    request: Option<ConnectionStatus>,
+    /// The connection that it used last, unless that is the one of its request.
+    upstream: Option<ConnectionStatus>,
+}
+
+impl Suspect<'_> {
+    const fn is_detached(&self) -> bool {
+        matches!(self.task.handle, Handle::Detached(_))
+    }
+
+    const fn serves_request(&self) -> bool {
+        self.request.is_some() && self.task.purpose.has_used_origin
+    }
+
+    /// Returns the reasons for suspicion, strongest first.
+    fn causes(&self) -> impl Iterator<Item = Cause> + use<> {
+        let Self { task, request, .. } = *self;
+        let purpose = &task.purpose;
+        // Without its connections, a detached task cannot be distinguished from a service.
+        let is_detached = self.is_detached() && !task.spawn.is_in_process;
+        let is_half_open = self.upstream.or(request).is_some_and(|it| it.is_half_open);
+        let is_forsaken = request.is_none() && purpose.spawner == Spawner::Failed;
+        let is_late = !self.serves_request() && self.siblings.succeeded > 0;
+        let causes = [
+            matches!(task.handle, Handle::Abandoned(_)).then_some(Cause::Abandoned),
+            (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
+            is_half_open.then_some(Cause::PeerVanished),
+            request.and_then(|it| (!it.is_connected).then_some(Cause::ConnectionEnded)),
+            (is_detached && is_forsaken).then_some(Cause::SpawnerFailed),
+            (is_detached && purpose.has_timed_out).then_some(Cause::SpawnerTimedOut),
+            (is_detached && is_late).then_some(Cause::Straggler),
+        ];
+        causes.into_iter().flatten()
+    }
+
+    /// Returns the reason why a task that is waiting for any of `operations` is an orphan. `is_idle`
+    /// means that it has not run for a long time, and `has_deadline` that a timeout may yet end it.
+    fn verdict(
+        &self,
+        operations: &[Operation],
+        is_idle: bool,
+        has_deadline: bool,
+    ) -> Option<Cause> {
+        use Operation::{Handoff, Listen, Queue, Shutdown, Socket, Unknown};
+        let awaits = |any: &[Operation]| operations.iter().any(|it| any.contains(it));
+        let is_singleton = self.siblings.spawned == 1;
+        let awaits_reply = self.upstream.is_some_and(|status| status.awaits_reply);
+        let is_owed = |it: &Operation| *it == Handoff || *it == Socket && awaits_reply;
+        let is_stuck = is_idle && operations.iter().all(is_owed);
+        // Its siblings were stopped, but the error path of its own spawner skipped that.
+        let was_forgotten =
+            self.task.purpose.spawner == Spawner::Failed && self.siblings.succeeded > 0;
+        // An idle worker, or the driver of a pooled connection.
+        let is_worker = awaits(&[Queue, Unknown]) && !was_forgotten
+            || awaits(&[Socket]) && self.upstream.is_some_and(|status| status.is_connected);
+        self.causes().find(|cause| match cause {
+            _ if awaits(&[Listen]) => false,
+            // A task that is owed a reply may also watch for the shutdown.
+            Cause::Abandoned if awaits(&[Shutdown]) => !is_singleton && awaits(&[Handoff, Unknown]),
+            // A program may wait briefly for an early failure of a service, and then detach it.
+            Cause::Abandoned => !(is_singleton && self.task.purpose.is_sending),
+            _ if has_deadline || awaits(&[Shutdown]) => false,
+            Cause::Replaced => true,
+            Cause::PeerVanished => is_idle && awaits(&[Socket]) && !awaits(&[Queue, Unknown]),
+            Cause::ConnectionEnded => {
+                let is_per_request = self.serves_request() || self.is_detached() && !is_singleton;
+                self.request.is_some_and(|status| status.is_held)
+                    || is_stuck && !self.is_subscription()
+                    || is_per_request && !is_worker
+            }
+            Cause::SpawnerFailed => is_stuck || !is_worker,
+            Cause::SpawnerTimedOut => is_stuck || self.siblings.succeeded > 0 && !is_worker,
+            Cause::Straggler => is_stuck,
+        })
+    }
+
+    /// Returns `true` if the server has adopted it. It may then wait for data, as a lost request does.
+    fn is_subscription(&self) -> bool {
+        let task = self.task;
+        let is_adopted = task.handle.dropped_at().is_none()
+            && (task.spawn.parent.is_none() || task.purpose.spawner != Spawner::Running);
+        is_adopted && !self.serves_request() && self.siblings.succeeded == 0
+    }
+}
+
+/// A task that is an orphan unless it finishes.
+pub(crate) struct Orphan {
+    number: u64,
+    problem: Problem,
+    cause: Cause,
+    /// Whether it may be a long job, or within a timeout of its own.
+    may_finish: bool,
+}
+
+impl Orphan {
+    pub(crate) fn is_certain(&self) -> bool {
+        self.problem == Problem::OrphanedTask
+    }
+}
+
+impl Ownership {
+    /// Returns the running suspects among the tasks of the workload.
+    fn suspects<'a>(&'a self, around: &dyn Surroundings) -> Vec<Suspect<'a>> {
+        let suspect = |(number, task): (&u64, &'a Task)| {
+            let request = task.purpose.origin.filter(|link| link.is_accepted);
+            let upstream = task.purpose.link.filter(|link| Some(*link) != request);
+            let suspect = Suspect {
+                number: *number,
+                site: task.spawn.site.as_ref().filter(|it| self.examines(it))?,
+                task,
+                siblings: self.tasks.sites.get(&task.group(Kind::Tasks)?)?,
+                request: request.map(|link| around.connection(link.end)),
+                upstream: upstream.map(|link| around.connection(link.end)),
+            };
+            suspect.causes().next().map(|_| suspect)
+        };
+        let last = self.tasks.last_of_workload.unwrap_or(0);
+        self.tasks
+            .running
+            .range(..=last)
+            .filter_map(suspect)
+            .collect()
+    }
+
+    pub(crate) fn suspected_tasks(&self, around: &dyn Surroundings) -> Vec<u64> {
+        self.suspects(around).iter().map(|it| it.number).collect()
+    }
+
+    /// Counts the tasks and actors that may be orphans, and the errors that may never be read.
+    pub(crate) fn suspicions(
+        &self,
+        around: &dyn Surroundings,
+    ) -> SortedMap<(Site, Suspicion), u64> {
+        let mut counts = SortedMap::new();
+        let mut add = |site: &Site, suspicion| {
+            if self.examines(site) {
+                *counts.entry((site.clone(), suspicion)).or_default() += 1;
+            }
+        };
+        for suspect in self.suspects(around) {
+            if let Some(cause) = suspect.causes().next() {
+                add(suspect.site, Suspicion::Task(cause));
+            }
+        }
+        for (number, unread) in &self.tasks.unread {
+            if Some(*number) <= self.tasks.last_of_workload && !self.tasks.awaits_join(unread) {
+                add(&unread.group.site, Suspicion::UnreadError);
+            }
+        }
+        for (_, site) in self.actors.orphans() {
+            add(&site, Suspicion::Actor);
+        }
+        counts
+    }
+
+    /// Returns the inspected suspects that are orphans. They have had the time `waited` to finish.
+    pub(crate) fn orphans(
+        &self,
+        around: &dyn Surroundings,
+        now: u64,
+        waited: Duration,
+    ) -> Vec<Orphan> {
+        let is_idle =
+            |wait: &Wait| Duration::from_nanos(now - wait.since) >= IDLE_MIN.min(waited / 2);
+        let has_deadline = |task: &Task| {
+            let link = task.purpose.link;
+            let will_time_out = link.is_some_and(|link| around.connection(link.end).will_time_out);
+            task.wait.as_ref().is_some_and(|wait| {
+                is_idle(wait) && wait.observed.contains(&Operation::Timer)
+                    || will_time_out && wait.observed.contains(&Operation::Socket)
+            })
+        };
+        // The task that reaches its deadline may end the others of its connection.
+        let timed = self.tasks.running.values().filter(|it| has_deadline(it));
+        let timed: SortedSet<_> = timed
+            .filter_map(|it| Some(it.purpose.origin?.end))
+            .collect();
+        let judge = |suspect: Suspect<'_>| {
+            let Suspect { number, task, .. } = suspect;
+            let wait = task.wait.as_ref()?;
+            let origin = task.purpose.origin;
+            let may_end = has_deadline(task) || origin.is_some_and(|it| timed.contains(&it.end));
+            let verdict = |operations| suspect.verdict(operations, is_idle(wait), may_end);
+            let may_be_service = task.spawn.is_in_process && suspect.siblings.spawned == 1;
+            let (problem, cause) = match verdict(&wait.observed) {
+                Some(cause) if !may_be_service => (Problem::OrphanedTask, cause),
+                Some(_) | None => (Problem::PossibleOrphan, verdict(&wait.guessed)?),
+            };
+            // The unknown operation may be a timeout of the real tokio.
+            let may_time_out = is_idle(wait) && wait.observed.contains(&Operation::Unknown);
+            let may_finish = may_end || may_time_out || cause.fits_a_job();
+            Some(Orphan {
+                number,
+                problem,
+                cause,
+                may_finish,
+            })
+        };
+        self.suspects(around)
+            .into_iter()
+            .filter_map(judge)
+            .collect()
+    }
+
+    /// Returns `true` if a longer wait may clear an orphan.
+    pub(crate) fn may_finish(&self, orphan: &Orphan) -> bool {
+        orphan.may_finish && self.tasks.running.contains_key(&orphan.number)
+    }
+
+    /// Reports those that are still running after the time `waited`, and the orphaned actors.
+    pub(crate) fn report_orphans(&mut self, orphans: &[Orphan], waited: Duration) {
+        for orphan in orphans {
+            if let Some(task) = self.tasks.running.get(&orphan.number)
+                && let (Some(site), Some(wait)) = (task.spawn.site.clone(), &task.wait)
+            {
+                let mut detail = format!(
+                    "{}; {} after the faults and clients ended, it still waits for {}",
+                    orphan.cause.describe(),
+                    duration_text(waited),
+                    wait.description
+                );
+                if orphan.is_certain() && orphan.may_finish && waited < WAIT_MAX {
+                    detail += CUT_SHORT;
+                }
+                self.report(orphan.problem, &site, task.spawn.source.clone(), &detail);
+            }
+        }
+        for (source, site) in self.actors.orphans() {
+            let detail = "the process that spawned it has exited, and its address was dropped; an \
+                          actor from `spawn` belongs to the node, so use `spawn_child` for a helper";
+            self.report(Problem::OrphanedActor, &site, source, detail);
+        }
+    }
+
+    /// Describes each distinct wait of the inspected tasks of a site, except for listening.
+    pub(crate) fn waits(&self) -> Vec<(Source, String)> {
+        let is_listening = |it: &Operation| matches!(it, Operation::Listen | Operation::Shutdown);
+        let mut waits = SortedMap::<_, Vec<&Source>>::new();
+        for (number, Task { spawn, wait, .. }) in &self.tasks.running {
+            if let Some(wait) = wait
+                .as_ref()
+                .filter(|it| !it.observed.iter().any(is_listening))
+            {
+                // Programs have no site, and each has its own name.
+                let key = (
+                    spawn.host,
+                    spawn.site.as_ref().ok_or(*number),
+                    &wait.description,
+                );
+                waits.entry(key).or_default().push(&spawn.source);
+            }
+        }
+        let described = waits.into_iter().map(|((.., wait), all)| match all.len() {
+            1 => (all[0].clone(), wait.clone()),
+            count => (all[0].clone(), format!("{wait} (one of {count})")),
+        });
+        described.collect()
+    }
+}

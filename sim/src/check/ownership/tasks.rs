@@ -1,0 +1,512 @@
+//! The owner, the connection and the result of each tokio task.
+
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use super::{Group, Kind, Ownership, Problem, Site, Wait};
+use crate::trace::annotation::{Source, TaskChange};
+
+/// The time after a task's own timer within which a wake-up may be the reply to what it did then.
+const REPLY_TIME: u64 = 200_000_000;
+
+/// Identifies a connection endpoint during its lifetime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EndpointId {
+    pub(crate) slot: u32,
+    /// Distinguishes the endpoint from earlier ones in the same slot.
+    pub(crate) number: u64,
+}
+
+/// The state of a connection, as seen from both of its ends.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ConnectionStatus {
+    /// Whether the program has not closed its socket.
+    pub(crate) is_held: bool,
+    pub(crate) is_accepted: bool,
+    /// Whether both programs hold their sockets, and the connection works.
+    pub(crate) is_connected: bool,
+    /// Whether the other end has vanished without notice.
+    pub(crate) is_half_open: bool,
+    /// Whether a retransmission or a keepalive probe will detect that.
+    pub(crate) will_time_out: bool,
+    /// Whether the program has written since it last read data.
+    pub(crate) awaits_reply: bool,
+    /// Whether the program at the other end has.
+    pub(crate) owes_reply: bool,
+}
+
+/// A TCP connection that a task has used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Link {
+    pub(crate) end: EndpointId,
+    pub(crate) is_accepted: bool,
+    pub(crate) is_with_client: bool,
+    pub(crate) remote: SocketAddr,
+    pub(crate) opened_at: u64,
+}
+
+/// The start of a task.
+pub(crate) struct Spawn {
+    pub(crate) host: NodeId,
+    /// The program. The checker adds the task.
+    pub(crate) source: Source,
+    /// `None` for the main task or a thread of a program.
+    pub(crate) site: Option<Site>,
+    pub(crate) parent: Option<u64>,
+    /// The name of its program, unless a library has spawned it or an ancestor.
+    pub(crate) program: Option<Label>,
+    /// Whether it runs in an operating-system process, where its connections are unknown.
+    pub(crate) is_in_process: bool,
+}
+
+/// The timers that a task has used in one poll.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Timers {
+    pub(crate) has_elapsed: bool,
+    pub(crate) is_pending: bool,
+}
+
+/// An event of a task or of its handle.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum TaskEvent {
+    /// Only the runs that examine tasks report polls.
+    Polled(Timers),
+    /// It has logged this text as a warning or an error.
+    Warned(String),
+    /// A timeout has elapsed that it created at this time.
+    TimedOut {
+        since: u64,
+    },
+    Ended(TaskChange),
+    /// Its handle has entered a `JoinSet`.
+    Collected,
+    /// The program has checked, without waiting, whether it has finished.
+    Checked,
+    Joined,
+    /// Its handle was dropped without being awaited.
+    Detached,
+    /// Its handle was awaited, and dropped before it returned the result.
+    Abandoned,
+}
+
+/// The state of a task's join handle, with the time at which it was dropped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Handle {
+    Held,
+    Collected,
+    Detached(u64),
+    Abandoned(u64),
+}
+
+impl Handle {
+    pub(super) const fn dropped_at(self) -> Option<u64> {
+        match self {
+            Self::Held | Self::Collected => None,
+            Self::Detached(time) | Self::Abandoned(time) => Some(time),
+        }
+    }
+}
+
+/// The state of the task that has spawned a task.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Spawner {
+    #[default]
+    Running,
+    Returned,
+    /// It has returned an error, has panicked or was aborted.
+    Failed,
+}
+
+/// The code whose last poll a census run remembers.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Code {
+    Site(Site),
+    Program(u64),
+    Libraries,
+}
+
+/// The purpose of a task, and the events that may have ended it.
+#[derive(Default)]
+pub(super) struct Purpose {
+    /// The connection for which it was spawned.
+    pub(super) origin: Option<Link>,
+    pub(super) has_used_origin: bool,
+    /// The connection that it used last.
+    pub(super) link: Option<Link>,
+    pub(super) spawner: Spawner,
+    /// Whether its spawner has reconnected, and spawned the same task for the new connection.
+    pub(super) is_replaced: bool,
+    /// Whether it was spawned within a timeout, or just before one, that has elapsed.
+    pub(super) has_timed_out: bool,
+    /// Whether it still sends data, after the faults and the clients.
+    pub(super) is_sending: bool,
+}
+
+/// A running task.
+pub(super) struct Task {
+    pub(super) spawn: Spawn,
+    pub(super) spawned_at: u64,
+    pub(super) spawned_by: Code,
+    pub(super) handle: Handle,
+    pub(super) purpose: Purpose,
+    /// The time of its start or of its last timer.
+    timer_at: u64,
+    /// The last time at which something other than its own timers woke it.
+    pub(super) served_at: u64,
+    /// The time and the text of the last warning or error that it has logged.
+    warning: Option<(u64, String)>,
+    pub(super) wait: Option<Box<Wait>>,
+}
+
+impl Task {
+    fn code(&self, number: u64) -> Code {
+        (self.spawn.site.clone()).map_or(Code::Program(number), Code::Site)
+    }
+
+    pub(super) fn group(&self, kind: Kind) -> Option<Group> {
+        Some(kind.of(self.spawn.host, self.spawn.site.clone()?))
+    }
+}
+
+/// The error of a task, which has yet to be read.
+pub(super) struct Unread {
+    pub(super) group: Group,
+    source: Source,
+    /// The problem if it never is.
+    problem: Problem,
+    message: String,
+    was_seen_finished: bool,
+}
+
+/// The tasks that one site has spawned on one incarnation.
+#[derive(Default)]
+pub(super) struct SiteHistory {
+    pub(super) spawned: u64,
+    /// The number of tasks that have returned without an error.
+    pub(super) succeeded: u64,
+    /// The number of times that the program has checked whether they have finished.
+    checks: u64,
+    /// The latest task that was spawned for a connection to each address.
+    latest: SortedMap<SocketAddr, u64>,
+}
+
+/// The tasks of a run, by number.
+#[derive(Default)]
+pub(crate) struct Tasks {
+    pub(super) running: SortedMap<u64, Task>,
+    pub(super) unread: SortedMap<u64, Unread>,
+    /// The finished tasks in a `JoinSet`, with the times of their ends.
+    pub(super) unjoined: SortedMap<u64, (Group, u64)>,
+    /// The spawner, the spawn time and the number of each running task, for range queries.
+    children: SortedSet<(u64, u64, u64)>,
+    pub(super) sites: SortedMap<Group, SiteHistory>,
+    pub(super) ran_at: SortedMap<(NodeId, Code), u64>,
+    /// The number of reported polls.
+    pub(crate) polls: u64,
+    last_number: u64,
+    /// The last task that was spawned before the end of the workload, once that has come.
+    pub(super) last_of_workload: Option<u64>,
+    /// Whether the simulator is stopping all hosts at once, so that errors are expected.
+    pub(crate) is_stopping: bool,
+    /// The last accepted connection that an untracked task, such as one of axum, used on each host.
+    library_links: SortedMap<NodeId, Link>,
+    /// The time of the last poll in which a task's error was read.
+    error_read_at: Option<u64>,
+    /// The first task of each host that failed before the final signal, and was joined after it.
+    joined_at_exit: SortedMap<NodeId, Unread>,
+}
+
+impl Tasks {
+    pub(crate) fn get(&self, number: Option<u64>) -> Option<&Spawn> {
+        Some(&self.running.get(&number?)?.spawn)
+    }
+
+    pub(crate) fn numbers(&self) -> Vec<u64> {
+        self.running.keys().copied().collect()
+    }
+
+    pub(crate) const fn end_workload(&mut self) {
+        self.last_of_workload = Some(self.last_number);
+    }
+
+    pub(crate) fn set_wait(&mut self, number: u64, wait: Wait) {
+        if let Some(task) = self.running.get_mut(&number) {
+            task.wait = Some(Box::new(wait));
+        }
+    }
+
+    /// Records that a task, or else a library, has used a connection.
+    pub(crate) fn used(&mut self, now: u64, host: NodeId, number: Option<u64>, link: Link) {
+        let Some(task) = number.and_then(|number| self.running.get_mut(&number)) else {
+            self.ran_at.insert((host, Code::Libraries), now);
+            if link.is_accepted {
+                self.library_links.insert(host, link);
+            }
+            return;
+        };
+        let purpose = &mut task.purpose;
+        let previous = purpose.link.replace(link);
+        if previous.is_some_and(|previous| previous.end == link.end) {
+            return;
+        }
+        // A task was spawned for an accepted connection if that is older, and is the first that it uses.
+        let is_inherited = link.opened_at <= task.spawned_at;
+        if purpose.origin == Some(link) || link.is_accepted && is_inherited && previous.is_none() {
+            purpose.origin = Some(link);
+            purpose.has_used_origin = true;
+        } else if link.is_accepted || purpose.origin.is_some_and(|it| it.remote == link.remote) {
+            // It serves several clients, or reconnects by itself.
+            purpose.origin = None;
+            purpose.has_used_origin = false;
+        }
+    }
+
+    /// Records that a task has sent data.
+    #[inline]
+    pub(crate) fn sent(&mut self, number: Option<u64>) {
+        if self.last_of_workload.is_some()
+            && let Some(task) = number.and_then(|number| self.running.get_mut(&number))
+        {
+            task.purpose.is_sending = true;
+        }
+    }
+
+    /// Returns the connection on whose behalf the spawner is running.
+    fn inherited_link(&self, spawn: &Spawn, is_open: impl Fn(&Link) -> bool) -> Option<Link> {
+        let Some(parent) = spawn.parent.and_then(|it| self.running.get(&it)) else {
+            return self.library_links.get(&spawn.host).copied().filter(is_open);
+        };
+        let links = [parent.purpose.link.filter(is_open), parent.purpose.origin];
+        // A request that the parent serves takes precedence over the connections that it has opened.
+        links.into_iter().flatten().min_by_key(|it| !it.is_accepted)
+    }
+
+    fn polled(&mut self, now: u64, number: u64, timers: Timers) -> Option<()> {
+        self.polls += 1;
+        let task = self.running.get_mut(&number)?;
+        self.ran_at
+            .insert((task.spawn.host, task.code(number)), now);
+        if timers.has_elapsed {
+            task.timer_at = now;
+        } else if now > task.timer_at + REPLY_TIME {
+            task.served_at = now;
+        }
+        if task.spawn.is_in_process {
+            task.wait = Some(Box::new(Wait::in_process(now, timers)));
+        }
+        Some(())
+    }
+
+    fn update_children(&mut self, parent: u64, since: u64, update: impl Fn(&mut Purpose)) {
+        for (.., child) in self.children.range((parent, since, 0)..(parent + 1, 0, 0)) {
+            if let Some(child) = self.running.get_mut(child) {
+                update(&mut child.purpose);
+            }
+        }
+    }
+
+    fn checked(&mut self, number: u64) -> Option<()> {
+        let group = match self.unread.get_mut(&number) {
+            Some(unread) => {
+                unread.was_seen_finished = true;
+                unread.group.clone()
+            }
+            None => self.running.get(&number)?.group(Kind::Tasks)?,
+        };
+        self.sites.get_mut(&group)?.checks += 1;
+        Some(())
+    }
+
+    /// Returns `true` if a task has failed since the last round of a loop that joins the finished tasks
+    /// of its site from time to time.
+    pub(super) fn awaits_join(&self, unread: &Unread) -> bool {
+        let history = self.sites.get(&unread.group);
+        !unread.was_seen_finished && history.is_some_and(|it| it.checks > 1 && it.spawned > 1)
+    }
+
+    pub(super) fn remove_host(&mut self, host: NodeId) {
+        self.running.retain(|_, task| task.spawn.host != host);
+        self.unjoined.retain(|_, (group, _)| group.host != host);
+        self.ran_at.retain(|(other, _), _| *other != host);
+        self.library_links.remove(&host);
+        if !self.is_stopping {
+            self.sites.retain(|group, _| group.host != host);
+            self.unread.retain(|_, unread| unread.group.host != host);
+        }
+    }
+}
+
+impl Ownership {
+    /// Registers a task, and returns its number.
+    pub(crate) fn spawned(
+        &mut self,
+        now: u64,
+        mut spawn: Spawn,
+        status: &dyn Fn(EndpointId) -> ConnectionStatus,
+    ) -> u64 {
+        let tasks = &mut self.tasks;
+        tasks.last_number += 1;
+        let number = tasks.last_number;
+        spawn.source.task = spawn.site.as_ref().map(|it| (number, it.place.clone()));
+        let origin = tasks.inherited_link(&spawn, |link| status(link.end).is_held);
+        let spawner = (spawn.parent).and_then(|it| Some(tasks.running.get(&it)?.code(it)));
+        let task = Task {
+            spawn,
+            spawned_at: now,
+            spawned_by: spawner.unwrap_or(Code::Libraries),
+            handle: Handle::Held,
+            purpose: Purpose {
+                origin,
+                ..Purpose::default()
+            },
+            timer_at: now,
+            served_at: 0,
+            warning: None,
+            wait: None,
+        };
+        if let Some(group) = task.group(Kind::Tasks) {
+            let history = tasks.sites.entry(group.clone()).or_default();
+            history.spawned += 1;
+            (tasks.children).extend(task.spawn.parent.map(|it| (it, now, number)));
+            // A task for a new connection to an address replaces the task for one that has ended.
+            if let Some(link) = origin.filter(|link| !link.is_accepted)
+                && let Some(previous) = history.latest.insert(link.remote, number)
+                && let Some(Task { purpose, .. }) = tasks.running.get_mut(&previous)
+                && let Some(old) = purpose.origin.filter(|old| *old != link)
+            {
+                purpose.is_replaced = !status(old.end).is_connected;
+            }
+            self.counts.change(now, group, |count| count + 1);
+        }
+        tasks.running.insert(number, task);
+        number
+    }
+
+    /// Applies an event. Returns `None` if it no longer matters, as after the end of its task.
+    pub(crate) fn on_task(&mut self, now: u64, number: u64, event: TaskEvent) -> Option<()> {
+        let tasks = &mut self.tasks;
+        match event {
+            TaskEvent::Polled(timers) => tasks.polled(now, number, timers)?,
+            TaskEvent::Warned(text) => tasks.running.get_mut(&number)?.warning = Some((now, text)),
+            TaskEvent::TimedOut { since } => {
+                tasks.update_children(number, since, |it| it.has_timed_out = true);
+            }
+            TaskEvent::Ended(end) => self.ended(now, number, end)?,
+            TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
+            TaskEvent::Checked => tasks.checked(number)?,
+            TaskEvent::Joined => self.released(now, number, None)?,
+            TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,
+            TaskEvent::Abandoned => self.released(now, number, Some(Handle::Abandoned(now)))?,
+        }
+        Some(())
+    }
+
+    fn ended(&mut self, now: u64, number: u64, end: TaskChange) -> Option<()> {
+        let tasks = &mut self.tasks;
+        let task = tasks.running.remove(&number)?;
+        let group = task.group(Kind::Tasks)?;
+        if let Some(parent) = task.spawn.parent {
+            tasks.children.remove(&(parent, task.spawned_at, number));
+        }
+        let mut spawner = Spawner::Failed;
+        if end == TaskChange::Returned {
+            tasks.sites.get_mut(&group)?.succeeded += 1;
+            spawner = Spawner::Returned;
+        }
+        tasks.update_children(number, 0, |child| child.spawner = spawner);
+        self.counts.change(now, group.clone(), |count| count - 1);
+        if task.handle == Handle::Collected {
+            let group = task.group(Kind::Unjoined)?;
+            tasks.unjoined.insert(number, (group.clone(), now));
+            self.counts.change(now, group, |count| count + 1);
+        }
+        let is_panic = matches!(end, TaskChange::Panicked(_));
+        let (TaskChange::Failed(message) | TaskChange::Panicked(message)) = end else {
+            return Some(());
+        };
+        let problem = match task.warning {
+            _ if tasks.is_stopping => return None,
+            _ if is_panic => Problem::SwallowedPanic,
+            Some((time, text)) if time == now || text.contains(&message) => Problem::LoggedError,
+            Some(_) | None => Problem::SwallowedError,
+        };
+        let source = task.spawn.source;
+        let unread = Unread {
+            group,
+            source,
+            problem,
+            message,
+            was_seen_finished: false,
+        };
+        if task.handle.dropped_at().is_some() {
+            self.swallow(unread, task.handle);
+        } else {
+            tasks.unread.insert(number, unread);
+        }
+        Some(())
+    }
+
+    /// Records that a handle was `dropped`, or else has returned its result.
+    fn released(&mut self, now: u64, number: u64, dropped: Option<Handle>) -> Option<()> {
+        let tasks = &mut self.tasks;
+        if let Some((group, _)) = tasks.unjoined.remove(&number) {
+            self.counts.change(now, group, |count| count - 1);
+        }
+        let Some(unread) = tasks.unread.remove(&number) else {
+            tasks.running.get_mut(&number)?.handle = dropped?;
+            return Some(());
+        };
+        match dropped {
+            _ if tasks.is_stopping && tasks.awaits_join(&unread) => {}
+            // Code that returns the first error of several tasks drops the others in the same poll.
+            Some(handle) if tasks.error_read_at != Some(now) => self.swallow(unread, handle),
+            Some(_) | None => {
+                tasks.error_read_at = Some(now);
+                if tasks.is_stopping {
+                    let host = unread.group.host;
+                    tasks.joined_at_exit.entry(host).or_insert(unread);
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Reports the errors that not even the shutdown of their programs has read.
+    pub(crate) fn report_unread_errors(&mut self) {
+        for (number, unread) in std::mem::take(&mut self.tasks.unread) {
+            if Some(number) <= self.tasks.last_of_workload && !self.tasks.awaits_join(&unread) {
+                self.swallow(unread, Handle::Held);
+            }
+        }
+    }
+
+    /// Reports the error that a program has returned after the final signal.
+    pub(crate) fn report_exit_error(&mut self, host: NodeId, source: Source, error: &str) {
+        // That task failed while all hosts were running, so their stop does not explain the error.
+        if let Some(unread) = self.tasks.joined_at_exit.remove(&host) {
+            let reason =
+                format!("it was joined only at the shutdown, and `main` returned: {error}");
+            return self.report_unread(unread, &reason);
+        }
+        let site = Site::named(source.name.clone());
+        self.report(Problem::ExitError, &site, source, error);
+    }
+
+    fn swallow(&mut self, unread: Unread, handle: Handle) {
+        let reason = match handle {
+            Handle::Abandoned(_) => "its owner had stopped waiting for it",
+            Handle::Detached(_) => "its handle or `JoinSet` was dropped",
+            Handle::Held | Handle::Collected => "its handle or `JoinSet` was never joined",
+        };
+        self.report_unread(unread, reason);
+    }
+
+    fn report_unread(&mut self, unread: Unread, reason: &str) {
+        let detail = format!("{} ({reason})", unread.message);
+        self.report(unread.problem, &unread.group.site, unread.source, &detail);
+    }
+}

@@ -1,0 +1,225 @@
+//! The checker's verdicts on short sequences of events.
+
+use super::*;
+use crate::trace::annotation::TaskChange;
+
+const HOST: NodeId = NodeId(1);
+const SECOND: u64 = 1_000_000_000;
+
+/// A host whose connections have all ended.
+struct Server;
+
+impl Surroundings for Server {
+    fn source(&self, host: NodeId) -> Source {
+        Source {
+            node: Some(host),
+            name: "server".into(),
+            task: None,
+        }
+    }
+
+    fn connection(&self, _end: EndpointId) -> ConnectionStatus {
+        ConnectionStatus::default()
+    }
+
+    fn peer(&self, _end: EndpointId) -> Option<String> {
+        None
+    }
+
+    fn connections(&self, _host: NodeId) -> Vec<ConnectionStatus> {
+        Vec::new()
+    }
+}
+
+fn checker() -> Ownership {
+    Ownership {
+        allowed: Some(Vec::new()),
+        ..Ownership::default()
+    }
+}
+
+/// Spawns a task, and applies `events` to it one nanosecond apart.
+fn spawn(checker: &mut Ownership, now: u64, events: &[TaskEvent]) -> u64 {
+    let spawn = Spawn {
+        host: HOST,
+        source: Server.source(HOST),
+        site: Some(Site::named("job")),
+        parent: None,
+        program: None,
+        is_in_process: false,
+    };
+    let number = checker.spawned(now, spawn, &|end| Server.connection(end));
+    for (time, event) in (now..).zip(events) {
+        checker.on_task(time, number, event.clone());
+    }
+    number
+}
+
+fn problems(findings: impl IntoIterator<Item = Finding>) -> Vec<Problem> {
+    findings.into_iter().map(|it| it.problem).collect()
+}
+
+#[test]
+fn error_is_swallowed_unless_it_is_joined_or_logged() {
+    use TaskEvent::{Detached, Ended, Joined, Warned};
+    let failed = || Ended(TaskChange::Failed("refused".into()));
+    let panicked = Ended(TaskChange::Panicked("refused".into()));
+    let logged = || Warned("it was refused".into());
+    let cases = [
+        (vec![Detached, failed()], Some(Problem::SwallowedError)),
+        (vec![failed(), Detached], Some(Problem::SwallowedError)),
+        (vec![failed()], Some(Problem::SwallowedError)),
+        (vec![failed(), Joined, Detached], None),
+        (vec![logged(), failed()], Some(Problem::LoggedError)),
+        (
+            vec![Warned("slow".into()), failed()],
+            Some(Problem::SwallowedError),
+        ),
+        (vec![logged(), panicked], Some(Problem::SwallowedPanic)),
+    ];
+    for (events, expected) in cases {
+        let mut checker = checker();
+        spawn(&mut checker, 0, &events);
+        checker.tasks.end_workload();
+        checker.report_unread_errors();
+        assert_eq!(
+            problems(checker.take_findings()),
+            expected.as_slice(),
+            "{events:?}"
+        );
+    }
+}
+
+#[test]
+fn backtrace_can_only_add_a_warning() {
+    use Operation::{Handoff, Queue, Timer};
+    let cases = [
+        (TaskEvent::Abandoned, Queue, Some(Problem::OrphanedTask)),
+        (TaskEvent::Abandoned, Timer, Some(Problem::OrphanedTask)),
+        (TaskEvent::Detached, Handoff, Some(Problem::PossibleOrphan)),
+        (TaskEvent::Detached, Queue, None),
+    ];
+    for (event, guess, expected) in cases {
+        let mut checker = checker();
+        spawn(&mut checker, 0, &[TaskEvent::Ended(TaskChange::Returned)]);
+        let number = spawn(&mut checker, 0, &[event]);
+        let wait = Wait {
+            observed: vec![Operation::Unknown],
+            guessed: vec![guess],
+            description: String::new(),
+            since: 0,
+        };
+        checker.tasks.set_wait(number, wait);
+        checker.tasks.end_workload();
+        let orphans = checker.orphans(&Server, 150 * SECOND, LINGER);
+        checker.report_orphans(&orphans, LINGER);
+        assert_eq!(
+            problems(checker.take_findings()),
+            expected.as_slice(),
+            "{guess:?}"
+        );
+    }
+}
+
+/// Returns the problems of a census run that has `early` runs of ten seconds, a wait, and `late` more.
+/// `run` receives the index and the start of each.
+fn census(early: u64, late: u64, mut run: impl FnMut(&mut Ownership, u64, u64)) -> Vec<Problem> {
+    const LENGTH: u64 = 10 * SECOND;
+    const WAIT_END: u64 = 1_000 * SECOND;
+    let mut checker = checker();
+    let starts = (0..early).map(|it| it * LENGTH);
+    let starts = starts.chain((0..late).map(|it| WAIT_END + it * LENGTH));
+    for (index, start) in (0..).zip(starts) {
+        run(&mut checker, index, start + 1);
+    }
+    checker.census_run = Some(CensusRun {
+        early: (1..=early).map(|it| it * LENGTH).collect(),
+        late: (0..=late).map(|it| WAIT_END + it * LENGTH).collect(),
+        ..CensusRun::default()
+    });
+    problems(
+        checker
+            .survey(&Server, 2 * WAIT_END)
+            .unwrap()
+            .findings(true),
+    )
+}
+
+#[test]
+fn finished_tasks_leak_until_their_set_joins_them() {
+    let events = [
+        TaskEvent::Collected,
+        TaskEvent::Ended(TaskChange::Returned),
+        TaskEvent::Joined,
+    ];
+    let with = |events| {
+        census(5, 8, |checker, _, now| {
+            spawn(checker, now, events);
+        })
+    };
+    assert_eq!(with(&events[..2]), [Problem::Leak(Kind::Unjoined)]);
+    assert_eq!(with(&events), []);
+    assert_eq!(with(&events[1..2]), []);
+}
+
+#[test]
+fn tasks_of_requests_that_are_ignored_the_second_time_leak_if_they_never_run() {
+    let with = |poll: Option<Timers>| {
+        census(3, 0, |checker, index, start| {
+            for number in 1..=5 {
+                let now = start + number * SECOND;
+                let link = Link {
+                    end: EndpointId { slot: 0, number },
+                    is_accepted: true,
+                    is_with_client: true,
+                    remote: ([10, 0, 0, 9], 1).into(),
+                    opened_at: now,
+                };
+                checker.tasks.used(now, HOST, None, link);
+                if index == 0 {
+                    spawn(checker, now, &[TaskEvent::Detached]);
+                    checker.tasks.used(now, HOST, Some(number), link);
+                } else if let Some(timers) = poll {
+                    checker.on_task(now, number, TaskEvent::Polled(timers));
+                }
+            }
+        })
+    };
+    assert_eq!(with(None), [Problem::Leak(Kind::Tasks)]);
+    let tick = Timers {
+        has_elapsed: true,
+        is_pending: true,
+    };
+    assert_eq!(with(Some(tick)), [Problem::UnexaminedGrowth]);
+    assert_eq!(with(Some(Timers::default())), []);
+}
+
+#[test]
+fn threads_leak_unless_they_level_off_and_are_used_again() {
+    let with = |early, late, added: u64, bound, used_at| {
+        let mut members = Vec::new();
+        census(early, late, |checker, _, start| {
+            let times = (0..added).map(|it| start + it * 9 * SECOND / added);
+            members.extend(times.map(|created_at| Member {
+                created_at,
+                used_at,
+                description: String::new(),
+            }));
+            members.truncate(bound);
+            checker.counts.set_inventory(vec![Holding {
+                host: HOST,
+                owner: "server".to_owned(),
+                resource: Resource::Threads,
+                limit: Some(1_000),
+                members: members.clone(),
+            }]);
+        })
+    };
+    let leak = [Problem::Leak(Kind::Resource(Resource::Threads))];
+    assert_eq!(with(5, 8, 1, usize::MAX, 0), leak);
+    assert_eq!(with(5, 8, 5, 32, u64::MAX), []);
+    assert_eq!(with(5, 8, 5, 32, 0), [Problem::UnexaminedGrowth]);
+    // The simulator's limit leaves no room for further repetitions.
+    assert_eq!(with(3, 0, 300, usize::MAX, 0), leak);
+    assert_eq!(with(1, 0, 600, usize::MAX, 0), [Problem::UnexaminedGrowth]);
+}

@@ -1,0 +1,75 @@
+//! The end of a test's own run: gives the suspects time to finish, and reports the orphans among them.
+
+use std::time::Duration;
+
+use super::census::STEP_MIN;
+use super::director::{Aborted, Director, INSPECTION_TIME};
+use crate::check::ownership::{LINGER, Ownership};
+use crate::run::runtime::ownership::{Observation, Policy, describe_waits, inspect, observe};
+use crate::run::runtime::{State, heal_rest};
+
+/// The number of events within which an apparent orphan can turn out to be a long job.
+const JOB_EVENTS: u64 = 20_000;
+
+/// The maximum number of tasks per site whose waits are determined, each in about a millisecond.
+const INSPECTED_MAX: usize = 1_000;
+
+impl Director<'_> {
+    /// Stops the run of a test. Unless it lingers, the test may examine its suspects in a replay.
+    pub(super) async fn stop_test(&self, policy: &Policy) -> Result<(), Aborted> {
+        self.shared.lock().journal.ownership.tasks.end_workload();
+        if !policy.lingers() {
+            for ((site, reason), count) in self.query(|it, state| it.suspicions(state)) {
+                observe(&self.shared, Observation::Suspects(site, reason, count));
+            }
+            return self.stop().await;
+        }
+        self.linger(policy).await?;
+        self.stop().await?;
+        self.shared.lock().journal.ownership.report_unread_errors();
+        Ok(())
+    }
+
+    async fn linger(&self, policy: &Policy) -> Result<(), Aborted> {
+        self.apply(heal_rest);
+        // Leave half of the remaining records for the stop.
+        let records = || self.shared.lock().journal.records();
+        let records_max = records().midpoint(self.shared.plan.limits.records_max);
+        let mut waited = Duration::ZERO;
+        while waited < LINGER && records() < records_max {
+            if self.query(|it, state| it.suspicions(state).is_empty()) {
+                return Ok(());
+            }
+            // Back off, so that a long wait takes few steps.
+            let step = (waited / 4).max(STEP_MIN).min(LINGER - waited);
+            self.sleep(step).await?;
+            waited += step;
+        }
+        let suspects = self.query(|it, state| it.suspected_tasks(state));
+        inspect(&self.shared, suspects, INSPECTED_MAX);
+        self.sleep(INSPECTION_TIME).await?;
+        let inspected_at = self.shared.now();
+        let orphans = self.query(|it, state| it.orphans(state, inspected_at, waited));
+        // A run that can fail must be the same in every build, so no guess may prolong it.
+        let awaited = (orphans.iter()).filter(|it| it.is_certain() || !policy.checks_tasks);
+        let may_finish = || self.query(|it, _| awaited.clone().any(|one| it.may_finish(one)));
+        // Only a run that would report these waits longer, so all others keep their digests.
+        if may_finish() {
+            self.wait_while(|events| {
+                events < JOB_EVENTS && records() < records_max && may_finish()
+            })
+            .await?;
+        }
+        let now = self.shared.now();
+        let waited = waited + Duration::from_nanos(now - inspected_at);
+        let mut state = self.shared.lock();
+        state.journal.ownership.report_orphans(&orphans, waited);
+        describe_waits(&mut state, now);
+        Ok(())
+    }
+
+    pub(super) fn query<T>(&self, query: impl FnOnce(&Ownership, &State) -> T) -> T {
+        let state = self.shared.lock();
+        query(&state.journal.ownership, &state)
+    }
+}
