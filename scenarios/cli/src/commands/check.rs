@@ -62,7 +62,7 @@ Models and their operations, as (value of invoke; value of ok):
              delete (null; null), cas; every operation requires a key
   lock       acquire (null; true, an increasing fencing token, or false if held),
              release (null; true, or false if not held by this process)
-  set        add (value; null), read (null; list); the last read is final
+  set        add (value; null), read (null; list); the last reads are final
   list-append
              txn (steps such as [[\"append\",1,5],[\"r\",2,null]]; the same steps, with
              the list of each read); requires --isolation

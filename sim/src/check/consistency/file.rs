@@ -23,7 +23,7 @@ const FINDINGS_MAX: usize = 10;
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum FileModel {
-    /// A set, whose last read is final.
+    /// A set, whose last reads are final.
     Set,
     /// Transactions.
     ListAppend(Isolation),

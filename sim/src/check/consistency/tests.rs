@@ -127,6 +127,35 @@ fn last_read_of_a_set_is_final_in_each_notation_of_jepsen() {
 }
 
 #[test]
+fn every_final_read_of_a_set_is_judged_but_no_stale_read_before_them() {
+    use FileVerdict::{Invalid, Valid};
+
+    // `+1` is an addition. `2?` invokes a read by process 2, and `2[1]` completes it.
+    let event = |word: &str| match word.split_at(1) {
+        ("+", value) => ["invoke", "ok"]
+            .map(|kind| format!("{{:process 0 :type :{kind} :f :add :value {value}}}\n"))
+            .concat(),
+        (process, "?") => format!("{{:process {process} :type :invoke :f :read :value nil}}\n"),
+        (process, list) => format!("{{:process {process} :type :ok :f :read :value {list}}}\n"),
+    };
+    for (events, expected) in [
+        ("+1 2? 3? 2[1] 3[1]", Valid),
+        ("+1 2? 3? 2[] 3[1]", Invalid),
+        ("+1 2? 3? 2[1] 3[]", Invalid),
+        ("+1 2? 3? 2[1,1] 3[1]", Invalid),
+        ("+1 2? 2[] 3? 3[1]", Invalid),
+        ("+1 2? 3? 2[] 3[1] 2? 2[1]", Valid),
+        ("+1 2? +2 3? 2[] 3[1,2]", Valid),
+        ("2? 2[] +1 2? 2[] 3? 3[1]", Valid),
+        ("2? 2[] +1 2? 3? 2[] 3[1]", Invalid),
+    ] {
+        let text: String = events.split(' ').map(event).collect();
+        let report = check_file(text.as_bytes(), None, FileModel::Set).unwrap();
+        assert_eq!(report.verdict, expected, "{events}");
+    }
+}
+
+#[test]
 fn transaction_needs_no_name_but_valid_steps_and_a_matching_result() {
     let error = |call: &str, result: &str| {
         let text = format!(

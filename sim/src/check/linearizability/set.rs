@@ -8,7 +8,7 @@ use steadfast::Label;
 
 use super::recorded::Recorded;
 use crate::check::framework::{Checker, Findings, invariants};
-use crate::history::{Invocation, Operation, Outcome, Value, Vocabulary};
+use crate::history::{Invocation, Moment, Operation, Outcome, Value, Vocabulary};
 use crate::trace::Record;
 
 invariants! {
@@ -132,8 +132,64 @@ pub(in crate::check) struct Violation {
     pub(in crate::check) detail: String,
 }
 
-/// Returns the first violation of each set. Without a `reader`, the last successful read of a set is
-/// final. `unit` is that of the history's positions.
+/// The rule that selects the final reads.
+enum Finality<'a> {
+    /// All reads of this process.
+    Reader(&'a str),
+    /// A file does not mark them, so they follow from the order of its operations.
+    Inferred {
+        /// The processes that have read before the additions to all sets were over.
+        early_readers: BTreeSet<&'a Label>,
+    },
+}
+
+impl<'a> Finality<'a> {
+    fn infer(operations: &'a [SetOperation]) -> Self {
+        let end = end_of_additions(operations.iter());
+        let is_early = |it: &&SetOperation| it.call == Call::Read && Some(it.invoked) < end;
+        let early = operations.iter().filter(is_early);
+        Self::Inferred {
+            early_readers: early.map(|read| &read.process).collect(),
+        }
+    }
+
+    /// Returns the invocations of the final reads among the operations of one set.
+    fn select(&self, operations: &[&SetOperation]) -> BTreeSet<Moment> {
+        let mut reads = operations.to_vec();
+        reads.retain(|it| it.call == Call::Read && matches!(it.outcome, Outcome::Ok(_)));
+        match self {
+            Self::Reader(reader) => reads.retain(|read| read.is_by(reader)),
+            Self::Inferred { early_readers } => {
+                let end = end_of_additions(operations.iter().copied());
+                let last = reads.last().map(|read| read.invoked);
+                let mut processes = BTreeSet::new();
+                reads.reverse();
+                // A process may poll until its replica has converged.
+                reads.retain(|read| processes.insert(&read.process));
+                reads.retain(|read| {
+                    // The workload may end with a stale read, well before the final ones.
+                    let is_workload =
+                        early_readers.contains(&read.process) && read.completed < last;
+                    Some(read.invoked) == last || Some(read.invoked) > end && !is_workload
+                });
+            }
+        }
+        reads.iter().map(|read| read.invoked).collect()
+    }
+}
+
+/// Returns the last moment at which an addition was invoked or acknowledged.
+fn end_of_additions<'a>(operations: impl Iterator<Item = &'a SetOperation>) -> Option<Moment> {
+    let ends = operations.filter_map(|it| match (&it.call, &it.outcome) {
+        (Call::Add(_), Outcome::Ok(_)) => it.completed,
+        (Call::Add(_), _) => Some(it.invoked),
+        (Call::Read, _) => None,
+    });
+    ends.max()
+}
+
+/// Returns the first violation of each set. Without a `reader`, the final reads are inferred. `unit`
+/// is that of the history's positions.
 pub(in crate::check) fn check(
     operations: &[SetOperation],
     reader: Option<&str>,
@@ -143,7 +199,8 @@ pub(in crate::check) fn check(
     for operation in operations {
         sets.entry(&operation.key).or_default().push(operation);
     }
-    let violations = sets.values().map(|set| check_set(set, reader, unit));
+    let finality = reader.map_or_else(|| Finality::infer(operations), Finality::Reader);
+    let violations = sets.values().map(|set| check_set(set, &finality, unit));
     violations.filter_map(Result::err).collect()
 }
 
@@ -164,7 +221,7 @@ pub(in crate::check) fn weakness(operations: &[SetOperation]) -> Option<&'static
 /// Checks the operations of one set, which are in the order of their invocations.
 fn check_set(
     operations: &[&SetOperation],
-    reader: Option<&str>,
+    finality: &Finality<'_>,
     unit: &str,
 ) -> Result<(), Violation> {
     let mut additions = Vec::new();
@@ -181,11 +238,8 @@ fn check_set(
             (Call::Read, _) => {}
         }
     }
-    let last = reads.last().map(|(read, _)| read.invoked);
-    let is_final = |read: &SetOperation| match reader {
-        Some(reader) => read.is_by(reader),
-        None => Some(read.invoked) == last,
-    };
+    let final_reads = finality.select(operations);
+    let is_final = |read: &SetOperation| final_reads.contains(&read.invoked);
     let mut acknowledged = additions.clone();
     acknowledged.retain(|(_, addition)| matches!(addition.outcome, Outcome::Ok(_)));
     let last_read = reads.iter().rfind(|(read, _)| is_final(read));
@@ -193,20 +247,21 @@ fn check_set(
         last_read.is_none_or(|(read, _)| addition.completed > Some(read.invoked))
     });
     for (read, values) in reads {
+        let is_final = is_final(read);
         let mut counts = SortedMap::<&Value, usize>::new();
         for value in values.iter() {
             let count = counts.entry(value).or_default();
             // A scan during additions may return a value twice.
-            *count = if is_final(read) { *count + 1 } else { 1 };
+            *count = if is_final { *count + 1 } else { 1 };
         }
-        if is_final(read) {
+        if is_final {
             check_losses(&counts, &acknowledged, read, unit)?;
         }
         counts.retain(|value, count| *count > possible.get(value).copied().unwrap_or(0));
         if let Some((first, _)) = counts.first_key_value() {
             let text = format!(
                 "{} read has values that are repeated, failed or were never added: {}",
-                if is_final(read) { "the final" } else { "a" },
+                if is_final { "the final" } else { "a" },
                 list(counts.keys().copied())
             );
             let of_first = additions.iter().filter(|(value, _)| value == first);
