@@ -36,6 +36,10 @@ unit package *args:
 etcd: (unit "steadfast" "store::etcd")
     STEADFAST_REQUIRE_ETCD=1 cargo test --workspace --test etcd
 
+# Check the litmus tests of the ext4 model on loop devices (needs root and e2fsprogs).
+ext4 *args:
+    unshare --mount tests/ext4/litmus.py {{args}}
+
 # Build the program with which the tests of process hosts run popular crates.
 host-crates:
     cargo build --locked --manifest-path sim/host/tests/crates/Cargo.toml --target-dir target/crates

@@ -2,7 +2,9 @@
 
 use std::collections::BinaryHeap;
 
-use super::{Change, Durability, FileContent, PAGE, Pending, SyncPoint, copy, resize, write};
+use super::{
+    Change, Durability, FileContent, PAGE, Pending, SyncPoint, copy, resize, write, writes,
+};
 use crate::plan::Key;
 use crate::trace::annotation::OnExt4;
 
@@ -14,6 +16,8 @@ const SECTOR: usize = 512;
 pub(super) struct Progress {
     /// The number of changes whose length is committed.
     committed: u64,
+    /// The number of changes whose blocks are committed, with or without their data.
+    pub(super) allocated: u64,
     /// The number of changes that have their offsets, and the length of the file after them.
     placed: u64,
     len: usize,
@@ -87,11 +91,64 @@ impl FileContent {
         }
     }
 
-    /// Makes a pseudorandom part of the data durable, as after early writeback. `uncommitted` is
-    /// the point after the first change that the journal has lost, from which on nothing survives.
-    /// Returns whether the durable contents changed.
-    pub(super) fn write_back_ordered(&mut self, key: Key, uncommitted: Option<SyncPoint>) -> bool {
-        let end = uncommitted.map_or(self.begin_sync(), |point| SyncPoint(point.0 - 1));
+    /// Sets whether the blocks of the last change are allocated only at writeback.
+    pub(crate) fn set_delayed(&mut self, is_delayed: bool) {
+        if let Some(last) = self.changes.last_mut() {
+            last.is_delayed = is_delayed;
+        }
+    }
+
+    pub(crate) fn has_delayed_blocks(&self) -> bool {
+        self.changes.iter().any(|pending| pending.is_delayed)
+    }
+
+    /// Makes the blocks and the whole length at `point` durable, without any data.
+    pub(crate) fn commit_allocation(&mut self, point: SyncPoint) {
+        self.commit_length(point);
+        self.journaled.allocated = self.journaled.allocated.max(point.0);
+    }
+
+    /// Extends the file with zeros over the writes before the position `allocated`, and returns
+    /// whether it grew. This is the last step of a crash, because unwritten extents hide torn data.
+    pub(super) fn expose_unwritten(&mut self, allocated: u64) -> bool {
+        let count = self.covered(SyncPoint(allocated));
+        let ends = writes(&mut self.changes[..count]).map(|(at, data)| *at + data.len());
+        match (ends.max(), &mut self.durable) {
+            (Some(end), Some(durable)) if end > durable.len() => {
+                resize(durable, end);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the end of the committed changes, given the point after the first uncommitted one.
+    pub(super) fn committed_end(&self, uncommitted: Option<SyncPoint>) -> SyncPoint {
+        uncommitted.map_or(self.begin_sync(), |point| SyncPoint(point.0 - 1))
+    }
+
+    /// Like [`write_back_ordered`](Self::write_back_ordered), but the last commit may have come
+    /// while the data was being written.
+    pub(super) fn write_back_unwritten(&mut self, key: Key, end: SyncPoint) -> bool {
+        if !self.has_delayed_blocks() {
+            // Overwrites do not depend on the journal.
+            return self.write_back_ordered(key, end, self.begin_sync());
+        }
+        let is_torn = self.write_back_ordered(key, end, end);
+        let key = key.with_text("unwritten");
+        let count = key.with(0).below(self.covered(end) as u64 + 1);
+        key.chance(0.5) && self.expose_unwritten(self.retired + count) || is_torn
+    }
+
+    /// Makes a pseudorandom part of the data durable, as after early writeback: that in new blocks
+    /// before `end`, and that in existing ones before `in_place_end`. Returns whether the durable
+    /// contents changed.
+    pub(super) fn write_back_ordered(
+        &mut self,
+        key: Key,
+        end: SyncPoint,
+        in_place_end: SyncPoint,
+    ) -> bool {
         let before = self.durable.as_deref().map(copy);
         self.fix_offsets();
         if key.with_text("allocation").chance(0.5) {
@@ -102,12 +159,12 @@ impl FileContent {
         let unit = if is_fine { SECTOR } else { PAGE };
         // The length is left to the journal.
         let length_point = 0;
-        self.write_units(key, unit, self.covered(end), length_point);
+        self.write_units(key, unit, self.covered(in_place_end), length_point);
         self.durable != before
     }
 
     /// Makes a prefix of the changes before `end` durable, which may end with the first blocks of
-    /// a write. A file gains blocks only in this way, so they always have their data.
+    /// a write. New blocks get their data only in this way, so they are never torn.
     fn write_prefix(&mut self, key: Key, end: SyncPoint) {
         let count = self.covered(end) as u64;
         let whole = key.below(count + 1);

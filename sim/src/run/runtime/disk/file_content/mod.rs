@@ -30,6 +30,8 @@ pub(super) enum Survivors {
     Subset(Key),
     /// A pseudorandom part that ext4 allows, given the point after the first uncommitted change.
     Ordered(Key, Option<SyncPoint>),
+    /// The same with `dioread_nolock`, where new blocks can survive as unwritten extents.
+    Unwritten(Key, Option<SyncPoint>),
 }
 
 /// A change to a file that is not yet durable.
@@ -90,6 +92,8 @@ enum Durability {
 struct Pending {
     change: Change,
     durability: Durability,
+    /// Whether it needs new blocks, which ext4 allocates only at writeback.
+    is_delayed: bool,
 }
 
 /// The effect of a crash on a file with unsynced changes.
@@ -242,7 +246,9 @@ impl FileContent {
         self.changes.is_empty() && self.content == self.durable
     }
 
+    /// Accounts for the last change, which has written `data`.
     fn note_written(&mut self, at: usize, data: &[u8]) {
+        self.set_delayed(at + data.len() > self.allocated.next_multiple_of(PAGE));
         if at <= self.allocated.next_multiple_of(PAGE) {
             self.allocated = self.allocated.max(at + data.len());
         }
@@ -252,9 +258,9 @@ impl FileContent {
     }
 
     pub(super) fn append(&mut self, data: &[u8]) {
+        self.change(Change::Append(data.to_vec()));
         self.note_written(self.content.as_ref().map_or(0, Vec::len), data);
         self.content.get_or_insert_default().extend_from_slice(data);
-        self.change(Change::Append(data.to_vec()));
     }
 
     /// Writes at an offset, or appends if there is none.
@@ -264,9 +270,11 @@ impl FileContent {
             return self.append(data);
         };
         write(content, at, data);
+        self.change(Change::Write {
+            at,
+            data: data.to_vec(),
+        });
         self.note_written(at, data);
-        let data = data.to_vec();
-        self.change(Change::Write { at, data });
     }
 
     pub(super) fn resize(&mut self, len: usize) {
@@ -304,7 +312,10 @@ impl FileContent {
         self.retired += count as u64;
         let mut len = 0;
         let mut synced: Option<Range<usize>> = None;
-        for Pending { change, durability } in self.changes.drain(..count) {
+        for Pending {
+            change, durability, ..
+        } in self.changes.drain(..count)
+        {
             if let Some(next) = change.written(self.durable.as_ref().map_or(0, Vec::len)) {
                 let all = synced.get_or_insert(next.clone());
                 *all = all.start.min(next.start)..all.end.max(next.end);
@@ -338,7 +349,9 @@ impl FileContent {
         for index in 0..count {
             // If the earlier changes survive a crash, they must not undo this one.
             let (earlier, later) = self.changes.split_at_mut(index);
-            let Pending { change, durability } = &mut later[0];
+            let Pending {
+                change, durability, ..
+            } = &mut later[0];
             if *durability == Durability::Lost {
                 continue;
             }
@@ -417,8 +430,15 @@ impl FileContent {
             Survivors::Nothing => false,
             Survivors::Prefix(key) => self.tear(key) > 0,
             Survivors::Subset(key) => self.write_back(key),
-            Survivors::Ordered(key, uncommitted) => self.write_back_ordered(key, uncommitted),
+            Survivors::Ordered(key, uncommitted) => {
+                let end = self.committed_end(uncommitted);
+                self.write_back_ordered(key, end, end)
+            }
+            Survivors::Unwritten(key, uncommitted) => {
+                self.write_back_unwritten(key, self.committed_end(uncommitted))
+            }
         };
+        self.expose_unwritten(self.journaled.allocated);
         self.retired += self.changes.len() as u64;
         self.changes.clear();
         let before = self.content.take().unwrap_or_default();
@@ -443,6 +463,7 @@ impl FileContent {
         self.changes.push(Pending {
             change,
             durability: Durability::Unsynced,
+            is_delayed: false,
         });
     }
 
@@ -460,7 +481,10 @@ impl FileContent {
             .changes
             .iter()
             .filter(|pending| pending.durability == Durability::Unsynced);
-        for Pending { change, durability } in changes.by_ref().take(whole) {
+        for Pending {
+            change, durability, ..
+        } in changes.by_ref().take(whole)
+        {
             make_durable(&mut self.durable, change.clone(), *durability);
             survivors += 1;
         }
@@ -498,7 +522,13 @@ impl FileContent {
     fn write_units(&mut self, key: Key, unit: usize, count: usize, length_point: u64) {
         let durable = self.durable.get_or_insert_default();
         let mut len = durable.len();
-        for (index, Pending { change, durability }) in (0..).zip(&self.changes[..count]) {
+        for (
+            index,
+            Pending {
+                change, durability, ..
+            },
+        ) in (0..).zip(&self.changes[..count])
+        {
             let (at, data) = match change {
                 Change::Append(data) => (len, data),
                 Change::Write { at, data } => (*at, data),

@@ -43,10 +43,10 @@ impl FileTree {
         for (path, entry) in &self.names {
             let name = path.to_string_lossy();
             let inode = entry.inode();
-            let survivors = match ordered {
-                Some(key) => {
-                    Survivors::Ordered(key.with_text(&name), first_uncommitted.get(&inode).copied())
-                }
+            let uncommitted = first_uncommitted.get(&inode).copied();
+            let survivors = match ordered.map(|key| key.with_text(&name)) {
+                Some(key) if self.has_unwritten_extents() => Survivors::Unwritten(key, uncommitted),
+                Some(key) => Survivors::Ordered(key, uncommitted),
                 None => self.unordered_survivors(unordered, &name),
             };
             let crashed = entry
@@ -101,7 +101,7 @@ impl FileTree {
         let unsynced = self.log.unsynced();
         let is_journaled = self.file_system.is_journaled();
         let recovered = self.log.crash(|index| match survivors {
-            Survivors::Nothing | Survivors::Ordered(..) => false,
+            Survivors::Nothing | Survivors::Ordered(..) | Survivors::Unwritten(..) => false,
             Survivors::Subset(key) if !is_journaled => key.with(index).chance(0.5),
             Survivors::Subset(key) | Survivors::Prefix(key) => index < key.below(unsynced + 1),
         });

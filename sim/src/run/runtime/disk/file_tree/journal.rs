@@ -1,10 +1,14 @@
-//! The journal of ext4 with its default options: `data=ordered`, `delalloc` and `auto_da_alloc`.
+//! The journal of ext4 with its default options: `data=ordered`, `delalloc`, `auto_da_alloc` and
+//! `dioread_nolock`.
 //!
 //! Every change adds a record, and records commit only in order: [`COMMIT_INTERVAL`] after the
 //! oldest one, or at a sync. The record of a write does not carry its data, which waits for a sync
 //! of its file or for [writeback](super::writeback). A new file can therefore be durable and empty.
-//! Only a replacement, by rename or by truncation, puts the data into the same order. So does a
-//! direct write, which is in the device's cache when it returns: each commit flushes that cache.
+//! A direct write is in the device's cache when it returns, and each commit flushes that cache.
+//!
+//! A replacement, by rename or by truncation, starts writeback at once. That records the new blocks
+//! as *unwritten extents*, which read as zeros, and records the data when the device has written it.
+//! A commit does not wait for the second record, except under [`SimulationModel::V3`].
 //!
 //! A POSIX disk keeps a journal too. Its commits make nothing durable, and only determine whether
 //! ext4 could have lost a change.
@@ -19,7 +23,10 @@ use super::{Entry, FileTree, SyncPoint};
 use crate::plan::{Key, SimulationModel};
 
 /// The default of the mount option `commit`, in nanoseconds.
-const COMMIT_INTERVAL: u64 = 5_000_000_000;
+pub(super) const COMMIT_INTERVAL: u64 = 5_000_000_000;
+
+/// The time that a busy device needs for the writeback of a replacement, in nanoseconds.
+const WRITEBACK_TIME: u64 = 50_000_000;
 
 /// The change that a commit of a record makes durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +35,8 @@ pub(super) enum Step {
     Names(u64),
     /// The length that ext4 stores for the file at this point.
     Length(SyncPoint),
+    /// The blocks and the whole length of the file at this point, without their data.
+    Allocation(SyncPoint),
     /// The contents of the file at this point.
     Data(SyncPoint),
     /// The bytes from `start` to `end` of the file at this point.
@@ -60,6 +69,8 @@ pub(super) struct Journal {
     start: u64,
     /// The position in the directory changes up to which they are committed.
     pub(super) names_end: u64,
+    /// The records that the writeback in progress will add, with their future times.
+    in_flight: VecDeque<Record>,
     /// The truncations whose handles were open at the last access.
     truncated: Vec<Truncation>,
     /// The time of the last access to the disk.
@@ -72,6 +83,7 @@ impl Journal {
             running: VecDeque::new(),
             start: 0,
             names_end: 0,
+            in_flight: VecDeque::new(),
             truncated: Vec::new(),
             now: 0,
         }
@@ -112,7 +124,7 @@ impl Journal {
             match record.step {
                 Step::Names(_) => break,
                 Step::Direct { point, .. } => record.step = Step::Length(point),
-                Step::Length(_) | Step::Data(_) => {}
+                Step::Length(_) | Step::Allocation(_) | Step::Data(_) => {}
             }
         }
     }
@@ -127,6 +139,7 @@ impl Journal {
     /// among them, by inode.
     pub(super) fn abort(&mut self) -> SortedMap<u64, SyncPoint> {
         self.truncated.clear();
+        self.in_flight.clear();
         let mut first_changes = SortedMap::new();
         for Record { entry, step, .. } in self.take(self.end()) {
             if let Step::Length(point) = step {
@@ -153,6 +166,10 @@ impl FileTree {
         self.model >= SimulationModel::V3
     }
 
+    pub(super) fn has_unwritten_extents(&self) -> bool {
+        self.model >= SimulationModel::V4
+    }
+
     /// Returns whether commits make changes durable.
     pub(super) fn is_ext4(&self) -> bool {
         self.has_journal() && self.file_system.is_journaled()
@@ -168,14 +185,22 @@ impl FileTree {
         }
     }
 
-    /// Orders the data of a file, which replaces earlier data, before all later records.
+    /// Starts the writeback of a file that replaces earlier data, as `auto_da_alloc` does.
     pub(super) fn order_data(&mut self, entry: &Entry) {
         if self.has_journal()
             && let Ok(mut content) = entry.content()
         {
             content.collect_mapped(0..usize::MAX);
-            if content.has_changes() {
-                self.record(entry, Step::Data(content.begin_sync()));
+            let point = content.begin_sync();
+            if !self.has_unwritten_extents() && content.has_changes() {
+                self.record(entry, Step::Data(point));
+            } else if content.has_delayed_blocks() {
+                self.record(entry, Step::Allocation(point));
+                self.journal.in_flight.push_back(Record {
+                    time: self.journal.now.saturating_add(WRITEBACK_TIME),
+                    entry: entry.clone(),
+                    step: Step::Data(point),
+                });
             }
         }
     }
@@ -186,13 +211,15 @@ impl FileTree {
         entry: &Entry,
         range: Range<usize>,
     ) {
-        if let Ok(point) = entry.content().map(|content| content.begin_sync()) {
+        if let Ok(mut content) = entry.content() {
+            content.set_delayed(false);
+            let point = content.begin_sync();
             let Range { start, end } = range;
             self.record(entry, Step::Direct { point, start, end });
         }
     }
 
-    /// Orders the data of a truncated file once all clones of `handle` have been dropped.
+    /// Starts the writeback of a truncated file once all clones of `handle` have been dropped.
     pub(in crate::run::runtime::disk) fn order_data_on_close(
         &mut self,
         entry: &Entry,
@@ -206,19 +233,30 @@ impl FileTree {
         }
     }
 
-    /// Catches up with the closes and the periodic commit since the last access. A destructor
-    /// cannot lock the disk, so a close counts as part of the access before it.
+    /// Catches up with the closes, their writeback and the periodic commit since the last access. A
+    /// destructor cannot lock the disk, so a close counts as part of the access before it.
     pub(super) fn advance_journal(&mut self, now: u64) {
         let is_closed = |it: &mut Truncation| it.handle.strong_count() == 0;
         let closed: Vec<_> = self.journal.truncated.extract_if(.., is_closed).collect();
         for Truncation { entry, .. } in closed {
             self.order_data(&entry);
         }
+        while let Some(record) = self.journal.in_flight.pop_front_if(|it| it.time <= now) {
+            self.commit_if_due(record.time);
+            // A sync of the file may have overtaken the writeback.
+            if record.entry.content().is_ok_and(|it| it.has_changes()) {
+                self.journal.running.push_back(record);
+            }
+        }
+        self.commit_if_due(now);
+        self.journal.now = now;
+    }
+
+    fn commit_if_due(&mut self, now: u64) {
         let oldest = self.journal.running.front();
         if oldest.is_some_and(|record| record.time.saturating_add(COMMIT_INTERVAL) <= now) {
             self.commit(self.journal.end());
         }
-        self.journal.now = now;
     }
 
     /// Commits the records before `end`.
@@ -231,6 +269,11 @@ impl FileTree {
                 Step::Names(end) => self.journal.names_end = end,
                 Step::Length(point) => {
                     lengths.insert(entry.inode(), (entry, point));
+                }
+                Step::Allocation(point) => {
+                    if is_ext4 && let Ok(mut content) = entry.content() {
+                        content.commit_allocation(point);
+                    }
                 }
                 Step::Direct { point, start, end } if is_ext4 => {
                     if let Ok(mut content) = entry.content() {

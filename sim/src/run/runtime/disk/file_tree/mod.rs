@@ -369,7 +369,7 @@ impl FileTree {
             (Ok(Entry::Folder(_)), true) if below(&self.names, to).next().is_some() => {
                 return Err(Errno::ENOTEMPTY);
             }
-            // ext4 writes the data of a file that replaces another one before the rename.
+            // ext4 starts the writeback of a file that replaces another one before the rename.
             (Ok(_), _) => self.order_data(&moved),
             (Err(Errno::ENOENT), _) => self.check_parent(to)?,
             (Err(error), _) => return Err(error),

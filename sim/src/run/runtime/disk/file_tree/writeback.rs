@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 
 use steadfast::__private::collections::SortedMap;
 
+use super::journal::COMMIT_INTERVAL;
 use super::{Entry, FileContent, FileSystem, FileTree, SyncPoint};
 use crate::sync::Mutex;
 
@@ -52,7 +53,7 @@ impl DiskPoint {
 pub(super) struct Writeback {
     /// The end of the interval in which the disk was last accessed.
     interval_end: u64,
-    /// The changes of each interval of the last [`EXPIRY`], with the time at which they are due.
+    /// The changes of each recent interval, with the time at which they are due.
     pub(super) waiting: VecDeque<(u64, DiskPoint)>,
     /// The bytes of the changes that count towards [`DIRTY_MAX`], and their files by number.
     dirty_len: usize,
@@ -156,7 +157,13 @@ impl FileTree {
         if self.has_journal() && point.len >= DIRTY_MAX as u64 {
             return self.write_back_all();
         }
-        let due = end.saturating_add(EXPIRY);
+        // New blocks are reachable only after the commit that follows their writeback.
+        let commit = if self.has_unwritten_extents() {
+            COMMIT_INTERVAL
+        } else {
+            0
+        };
+        let due = end.saturating_add(EXPIRY + commit);
         self.writeback.waiting.push_back((due, point));
         while let Some((_, point)) = self.writeback.waiting.pop_front_if(|(due, _)| *due <= now) {
             if self.has_journal() {

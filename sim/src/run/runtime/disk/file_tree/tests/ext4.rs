@@ -1,18 +1,15 @@
-//! The outcomes of crashes on ext4, compared with those that two studies have published:
-//!
-//! - ALICE: Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014. Its Table 1 lists
-//!   the persistence properties of `ext4-ordered`.
-//! - Ferrite: Bornholt et al., "Specifying and Checking File System Crash-Consistency Models",
-//!   ASPLOS 2016, with its litmus tests.
+//! The outcomes of crashes on ext4. `litmus.txt` has those that are also checked on real ext4.
 
 use super::*;
 use crate::trace::annotation::{OnExt4, Remainder};
-use Op::{Append, Close, Create, Direct, Overwrite, Remove, Rename, Sync, Truncate, Wait};
+use Op::{
+    Allocate, Append, Close, Create, Direct, Overwrite, Remove, Rename, Sync, Truncate, Wait,
+};
 
 const SECOND: u64 = 1_000_000_000;
 
 /// The number of torn crashes after each operation.
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 400;
 
 /// An operation on files whose names are letters. Its data is one repeated letter.
 #[derive(Debug, Clone, Copy)]
@@ -23,6 +20,8 @@ enum Op {
     Overwrite(char, usize, char, usize),
     /// The same with `O_DIRECT`.
     Direct(char, usize, char, usize),
+    /// An `fallocate` that extends the file to this length.
+    Allocate(char, usize),
     /// An open with `O_TRUNC`.
     Truncate(char),
     /// The close of all files.
@@ -35,12 +34,55 @@ enum Op {
     Wait(u64),
 }
 
+impl Op {
+    fn parse(text: &str) -> Self {
+        match *text.split(' ').collect::<Vec<_>>() {
+            ["create", name] => Create(letter(name)),
+            ["append", name, data] => Append(letter(name), letter(data), number(data)),
+            ["overwrite", name, at, data] => {
+                Overwrite(letter(name), number(at), letter(data), number(data))
+            }
+            ["direct", name, at, data] => {
+                Direct(letter(name), number(at), letter(data), number(data))
+            }
+            ["allocate", name, len] => Allocate(letter(name), number(len)),
+            ["truncate", name] => Truncate(letter(name)),
+            ["close"] => Close,
+            ["rename", from, to] => Rename(letter(from), letter(to)),
+            ["remove", name] => Remove(letter(name)),
+            ["sync", name] => Sync(letter(name)),
+            ["wait", second] => Wait(second.parse().unwrap()),
+            _ => panic!("unknown operation: {text}"),
+        }
+    }
+}
+
+fn letter(word: &str) -> char {
+    word.chars().next_back().unwrap()
+}
+
+fn number(word: &str) -> usize {
+    match word.trim_end_matches(char::is_alphabetic) {
+        "" => 0,
+        digits => digits.parse().unwrap(),
+    }
+}
+
 fn path(name: char) -> PathBuf {
     absolute(Path::new(&name.to_string()))
 }
 
 /// Runs a program on a disk that has durable files of `o`s with these lengths.
 fn run(file_system: FileSystem, files: &[(char, usize)], program: &[Op]) -> FileTree {
+    run_under(SimulationModel::V4, file_system, files, program)
+}
+
+fn run_under(
+    model: SimulationModel,
+    file_system: FileSystem,
+    files: &[(char, usize)],
+    program: &[Op],
+) -> FileTree {
     let mut tree = FileTree::new();
     tree.file_system = file_system;
     for (name, len) in files {
@@ -50,7 +92,7 @@ fn run(file_system: FileSystem, files: &[(char, usize)], program: &[Op]) -> File
     let mut open = Arc::new(());
     for op in program {
         let file = |tree: &FileTree, name| tree.find(&path(name)).unwrap();
-        let tree = tree.at(now, SimulationModel::V3);
+        let tree = tree.at(now, model);
         match *op {
             Create(name) => drop(tree.open(&path(name), WRITE).unwrap()),
             Append(name, data, len) => tree.write(&file(tree, name), None, &vec![data as u8; len]),
@@ -60,6 +102,10 @@ fn run(file_system: FileSystem, files: &[(char, usize)], program: &[Op]) -> File
             Direct(name, at, data, len) => {
                 tree.write(&file(tree, name), Some(at), &vec![data as u8; len]);
                 tree.order_direct_write(&file(tree, name), at..at + len);
+            }
+            Allocate(name, len) => {
+                tree.resize(&file(tree, name), len);
+                file(tree, name).content().unwrap().allocated = len;
             }
             Truncate(name) => {
                 tree.resize(&file(tree, name), 0);
@@ -72,7 +118,7 @@ fn run(file_system: FileSystem, files: &[(char, usize)], program: &[Op]) -> File
             Wait(second) => now = second * SECOND,
         }
     }
-    tree.at(now, SimulationModel::V3);
+    tree.at(now, model);
     tree
 }
 
@@ -87,255 +133,88 @@ fn state(tree: &FileTree) -> String {
     files.collect::<Vec<_>>().join(" ")
 }
 
-/// A program, and every state in which a crash after one of its operations may leave the disk.
-struct Litmus {
-    name: &'static str,
-    files: &'static [(char, usize)],
-    program: &'static [Op],
-    allowed: &'static [&'static str],
-    /// States that the study allows and the model does not produce.
-    gaps: &'static [&'static str],
+/// An entry of `litmus.txt`.
+struct Litmus(&'static str);
+
+impl Litmus {
+    fn with(key: &str) -> Vec<Self> {
+        let all = include_str!("litmus.txt").split("\n\n").map(Self);
+        let found: Vec<_> = all.filter(|it| it.field(key).is_some()).collect();
+        assert!(!found.is_empty());
+        found
+    }
+
+    fn field(&self, key: &str) -> Option<&'static str> {
+        let mut lines = self.0.lines();
+        lines.find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
+    }
+
+    fn program(&self) -> Vec<Op> {
+        let text = self.field("program").unwrap();
+        text.split("; ").map(Op::parse).collect()
+    }
+
+    fn states(&self, key: &str, model: SimulationModel) -> Vec<String> {
+        let earlier = self.field("v3").filter(|_| model == SimulationModel::V3);
+        let states = earlier.or(self.field(key)).unwrap().split(" | ");
+        states.map(|state| state.replace('-', "")).collect()
+    }
+
+    fn crash(&self, model: SimulationModel, program: &[Op], torn: Option<Key>) -> String {
+        let files = self.field("files").unwrap_or_default().split_whitespace();
+        let files: Vec<_> = files
+            .map(|it| (letter(&it[..1]), number(&it[2..])))
+            .collect();
+        let mut tree = run_under(model, FileSystem::Ext4, &files, program);
+        tree.crash(torn, Detailed);
+        state(&tree)
+    }
+
+    fn torn_states(&self, model: SimulationModel, program: &[Op]) -> SortedSet<String> {
+        let keys = (0..SEEDS).map(|seed| Some(Key::new(seed, "crash").with(program.len() as u64)));
+        let keys = keys.chain([None]);
+        keys.map(|torn| self.crash(model, program, torn)).collect()
+    }
 }
 
-const ALICE: &[Litmus] = &[
-    Litmus {
-        name: "a single-sector overwrite is atomic",
-        files: &[('f', 512)],
-        program: &[Overwrite('f', 0, 'a', 512)],
-        allowed: &["f=512o", "f=512a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a single-sector append is atomic",
-        files: &[('f', 4096)],
-        program: &[Append('f', 'a', 512)],
-        allowed: &["f=4096o", "f=4096o512a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "an overwrite within a block is not atomic",
-        files: &[('f', 1024)],
-        program: &[Overwrite('f', 0, 'a', 1024)],
-        allowed: &["f=1024o", "f=512a512o", "f=512o512a", "f=1024a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a single-block append is atomic",
-        files: &[('f', 0)],
-        program: &[Append('f', 'a', 4096)],
-        allowed: &["f=", "f=4096a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a multi-block append is not atomic, but leaves a prefix",
-        files: &[('f', 0)],
-        program: &[Append('f', 'a', 8200)],
-        allowed: &["f=", "f=4096a", "f=8192a", "f=8200a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a directory operation is atomic",
-        files: &[('f', 1), ('g', 2)],
-        program: &[Rename('f', 'g')],
-        allowed: &["f=1o g=2o", "g=1o"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "an overwrite is not ordered before later operations",
-        files: &[('f', 1)],
-        program: &[Overwrite('f', 0, 'a', 1), Create('g')],
-        allowed: &["f=1o", "f=1a", "f=1o g=", "f=1a g="],
-        gaps: &[],
-    },
-    Litmus {
-        name: "an append and a rename over a file are ordered before later operations",
-        files: &[('f', 1), ('t', 0)],
-        program: &[Append('t', 'a', 2), Rename('t', 'f'), Create('g')],
-        allowed: &["f=1o t=", "f=1o t=2a", "f=2a", "f=2a g="],
-        gaps: &[],
-    },
-    Litmus {
-        name: "an append after O_TRUNC is ordered before operations after the close",
-        files: &[('f', 1)],
-        program: &[Truncate('f'), Append('f', 'a', 2), Close, Create('g')],
-        allowed: &["f=1o", "f=", "f=2a", "f=2a g="],
-        gaps: &[],
-    },
-    Litmus {
-        name: "appends of blocks to one file are ordered",
-        files: &[('f', 0)],
-        program: &[Append('f', 'a', 4096), Append('f', 'b', 4096)],
-        allowed: &["f=", "f=4096a", "f=4096a4096b"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "an append is not ordered before later operations",
-        files: &[('f', 0)],
-        program: &[Append('f', 'a', 1), Create('g')],
-        allowed: &["f=", "f=1a", "f= g=", "f=1a g="],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a directory operation is ordered before later operations",
-        files: &[('f', 1), ('g', 0)],
-        program: &[Remove('g'), Create('h'), Overwrite('f', 0, 'a', 1)],
-        allowed: &["f=1o g=", "f=1o", "f=1o h=", "f=1a h="],
-        gaps: &[],
-    },
-];
-
-const FERRITE: &[Litmus] = &[
-    // Ferrite's disk writes whole blocks, so the rest of the first block is within one sector.
-    Litmus {
-        name: "prefix append: the rest of a block can be zeros",
-        files: &[('f', 4000)],
-        program: &[Append('f', 'a', 13), Append('f', 'b', 2500)],
-        allowed: &[
-            "f=4000o",
-            "f=4000o13_",
-            "f=4000o13a",
-            "f=4000o96_",
-            "f=4000o13a83_",
-            "f=4000o13a83b",
-            "f=4000o13a2500b",
-        ],
-        gaps: &[],
-    },
-    Litmus {
-        name: "overwrites of two blocks of one file are not ordered",
-        files: &[('f', 4097)],
-        program: &[Overwrite('f', 4096, 'a', 1), Overwrite('f', 0, 'b', 1)],
-        allowed: &["f=4097o", "f=4096o1a", "f=1b4096o", "f=1b4095o1a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "overwrites of two files are not ordered",
-        files: &[('f', 1), ('g', 1)],
-        program: &[Overwrite('f', 0, 'a', 1), Overwrite('g', 0, 'b', 1)],
-        allowed: &["f=1o g=1o", "f=1a g=1o", "f=1o g=1b", "f=1a g=1b"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a sync of a file implies one of its directory",
-        files: &[('g', 1)],
-        program: &[
-            Create('f'),
-            Append('f', 'a', 1),
-            Sync('f'),
-            Overwrite('g', 0, 'b', 1),
-        ],
-        allowed: &["g=1o", "f= g=1o", "f=1a g=1o", "f=1a g=1b"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "create via rename is not atomic",
-        files: &[],
-        program: &[Create('t'), Append('t', 'a', 2), Rename('t', 'f')],
-        allowed: &["", "t=", "t=2a", "f=", "f=2a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "create via rename is atomic with a sync",
-        files: &[],
-        program: &[
-            Create('t'),
-            Append('t', 'a', 2),
-            Sync('t'),
-            Rename('t', 'f'),
-        ],
-        allowed: &["", "t=", "t=2a", "f=2a"],
-        gaps: &[],
-    },
-    // The model follows the kernel's documentation of `auto_da_alloc`, and ALICE.
-    Litmus {
-        name: "replace via rename is not atomic",
-        files: &[('f', 1)],
-        program: &[Create('t'), Append('t', 'a', 2), Rename('t', 'f')],
-        allowed: &["f=1o", "f=1o t=", "f=1o t=2a", "f=2a"],
-        gaps: &["f="],
-    },
-];
-
-/// Neither study covers direct writes. These follow the kernel's "Explicit volatile write back cache
-/// control", and the barriers of ext4's journal.
-const DIRECT: &[Litmus] = &[
-    Litmus {
-        name: "a direct write is not atomic",
-        files: &[('f', 1024)],
-        program: &[Direct('f', 0, 'a', 1024)],
-        allowed: &["f=1024o", "f=512a512o", "f=512o512a", "f=1024a"],
-        gaps: &[],
-    },
-    Litmus {
-        name: "a direct write is ordered before a later change to a directory",
-        files: &[('f', 0)],
-        program: &[Direct('f', 0, 'a', 512), Rename('f', 'g')],
-        allowed: &["f=", "f=512a", "g=512a"],
-        gaps: &[],
-    },
-];
-
 #[test]
-fn crashes_leave_exactly_the_published_states() {
-    for litmus in ALICE.iter().chain(FERRITE).chain(DIRECT) {
-        let mut found = SortedSet::new();
-        for end in 1..=litmus.program.len() {
-            let torn = (0..SEEDS).map(|seed| Some(Key::new(seed, "crash").with(end as u64)));
-            for torn in torn.chain([None]) {
-                let mut tree = run(FileSystem::Ext4, litmus.files, &litmus.program[..end]);
-                tree.crash(torn, Detailed);
-                found.insert(state(&tree));
-            }
+fn torn_crashes_leave_exactly_the_listed_states() {
+    for litmus in Litmus::with("torn") {
+        let program = litmus.program();
+        for model in [SimulationModel::V3, SimulationModel::V4] {
+            let found: SortedSet<_> = (1..=program.len())
+                .flat_map(|end| litmus.torn_states(model, &program[..end]))
+                .collect();
+            let allowed = litmus.states("torn", model).into_iter().collect();
+            assert_eq!(found, allowed, "{model:?}\n{}", litmus.0);
         }
-        let found: SortedSet<&str> = found.iter().map(String::as_str).collect();
-        let allowed = litmus.allowed.iter().copied().collect();
-        assert_eq!(found, allowed, "{}", litmus.name);
-        assert!(!litmus.gaps.iter().any(|gap| found.contains(gap)));
     }
 }
 
 #[test]
 fn plain_crash_keeps_what_commits_and_writeback_have_stored() {
-    let new: &[Op] = &[Create('t'), Append('t', 'a', 2), Rename('t', 'g')];
-    let replace: &[Op] = &[Create('t'), Append('t', 'a', 2), Rename('t', 'f')];
-    let rewrite: &[Op] = &[Truncate('f'), Append('f', 'a', 2)];
-    let append: &[Op] = &[Append('f', 'a', 2)];
-    let direct: &[Op] = &[Overwrite('f', 0, 'b', 1), Direct('f', 1, 'a', 2)];
-    let cases: &[(&[Op], &[Op], &str)] = &[
-        (direct, &[Wait(4)], "f=1o"),
-        (direct, &[Wait(5)], "f=1o2a"),
-        (direct, &[Create('g'), Sync('g')], "f=1o2a g="),
-        (new, &[Wait(4)], "f=1o"),
-        (new, &[Wait(5)], "f=1o g="),
-        (new, &[Wait(34)], "f=1o g="),
-        (new, &[Wait(35)], "f=1o g=2a"),
-        (new, &[Sync('/')], "f=1o g="),
-        (new, &[Sync('f')], "f=1o"),
-        (new, &[Append('f', 'b', 1), Sync('f')], "f=1o1b g="),
-        (replace, &[Wait(4)], "f=1o"),
-        (replace, &[Wait(5)], "f=2a"),
-        (replace, &[Sync('/')], "f=2a"),
-        (rewrite, &[Close, Wait(4)], "f=1o"),
-        (rewrite, &[Close, Wait(5)], "f=2a"),
-        (rewrite, &[Wait(5)], "f="),
-        (
-            rewrite,
-            &[Wait(5), Append('f', 'b', 1), Sync('f')],
-            "f=2a1b",
-        ),
-        (append, &[Wait(5)], "f=1o2_"),
-        (
-            append,
-            &[Wait(5), Append('f', 'b', 1), Wait(35)],
-            "f=1o2a1_",
-        ),
-        (append, &[Wait(20), Truncate('f'), Wait(35)], "f="),
-    ];
-    for (start, rest, expected) in cases {
-        for file_system in [FileSystem::Ext4, FileSystem::Ext4Flushing] {
-            let mut tree = run(file_system, &[('f', 1)], &[*start, *rest].concat());
+    for litmus in Litmus::with("plain") {
+        let program = litmus.program();
+        for model in [SimulationModel::V3, SimulationModel::V4] {
+            let states = litmus.states("plain", model);
+            let found = litmus.crash(model, &program, None);
+            assert_eq!(found, states[0], "{model:?}\n{}", litmus.0);
+            for state in &states[1..] {
+                let torn = litmus.torn_states(model, &program);
+                assert!(torn.contains(state), "{}", litmus.0);
+            }
+        }
+    }
+}
+
+#[test]
+fn commits_and_writeback_come_exactly_at_their_intervals() {
+    for file_system in [FileSystem::Ext4, FileSystem::Ext4Flushing] {
+        for (second, expected) in [(4, ""), (5, "f="), (39, "f="), (40, "f=2a")] {
+            let program = [Create('f'), Append('f', 'a', 2), Wait(second)];
+            let mut tree = run(file_system, &[], &program);
             tree.crash(None, Detailed);
-            assert_eq!(state(&tree), *expected, "{start:?} {rest:?}");
+            assert_eq!(state(&tree), expected, "{second}");
         }
     }
 }
@@ -356,13 +235,19 @@ fn posix_disk_reports_whether_ext4_allows_a_loss() {
         (
             new,
             &[Rename('g', 'f'), Sync('/')],
+            Possible,
+            Remainder::Empty,
+        ),
+        (
+            new,
+            &[Rename('g', 'f'), Sync('/'), Wait(6)],
             Impossible,
             Remainder::Empty,
         ),
         (new, &[Sync('/')], Possible, Remainder::Empty),
-        (append, &[Wait(34)], Possible, Earlier),
-        (append, &[Wait(35)], Impossible, Earlier),
-        (append, &[Wait(35), Append('f', 'b', 1)], Partly, Earlier),
+        (append, &[Wait(39)], Possible, Earlier),
+        (append, &[Wait(40)], Impossible, Earlier),
+        (append, &[Wait(40), Append('f', 'b', 1)], Partly, Earlier),
     ];
     for (start, rest, on_ext4, remainder) in cases {
         let mut tree = run(FileSystem::Posix, &[('f', 1)], &[*start, *rest].concat());
