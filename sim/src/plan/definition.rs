@@ -72,7 +72,8 @@ pub enum SimulationModel {
     /// without timers is rarely polled.
     V3,
     /// Each fault point counts its own visits, and the digest omits source locations. On process
-    /// hosts, the calls that containers refuse fail without ending a thread's turn.
+    /// hosts, the calls that containers refuse fail without ending a thread's turn. An ext4 disk
+    /// has `dioread_nolock`, and the metadata of an open file includes its last write.
     #[default]
     V4,
 }

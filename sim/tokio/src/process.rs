@@ -65,6 +65,18 @@ impl Command {
         self.0.as_std_mut()
     }
 
+    /// Converts to the standard library's builder.
+    #[must_use]
+    pub fn into_std(self) -> std::process::Command {
+        self.0.into_std()
+    }
+
+    /// Returns whether dropping the child kills it.
+    #[must_use]
+    pub fn get_kill_on_drop(&self) -> bool {
+        self.0.get_kill_on_drop()
+    }
+
     /// Starts the process.
     ///
     /// # Errors

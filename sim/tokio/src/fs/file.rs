@@ -112,7 +112,8 @@ impl File {
     pub async fn set_permissions(&self, permissions: Permissions) -> io::Result<()> {
         match &self.0 {
             Inner::Real(file) => file.set_permissions(permissions).await,
-            Inner::Simulated(_) => Ok(()),
+            // Both calls complete the last write.
+            Inner::Simulated(_) => self.metadata().await.map(drop),
         }
     }
 
@@ -166,7 +167,8 @@ impl File {
         }
     }
 
-    /// Returns the file's metadata.
+    /// Returns the file's metadata. On a simulated node, it includes the last write, as it does
+    /// since tokio 1.55.
     ///
     /// # Errors
     ///

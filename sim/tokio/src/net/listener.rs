@@ -123,6 +123,19 @@ impl TcpListener {
         }
     }
 
+    /// Returns and clears the value of `SO_ERROR`, which a simulated listener never sets.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the system call fails.
+    pub fn take_error(&self) -> io::Result<Option<io::Error>> {
+        match &self.0 {
+            // tokio has this method only since 1.55.
+            Listener::System(listener) => socket2::SockRef::from(listener).take_error(),
+            Listener::Simulated { .. } => Ok(None),
+        }
+    }
+
     /// Returns the local address of the listener.
     ///
     /// # Errors

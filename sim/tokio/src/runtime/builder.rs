@@ -45,6 +45,10 @@ settings! {
     enable_io();
     /// Sets the maximum number of I/O events processed per tick.
     max_io_events_per_tick(events: usize);
+    /// Sets that maximum for a worker that has tasks to run.
+    max_io_events_per_busy_tick(events: usize);
+    /// Sets the name of the runtime.
+    name(name: impl Into<String>);
     /// Sets the number of worker threads.
     worker_threads(threads: usize);
     /// Sets the maximum number of blocking threads.

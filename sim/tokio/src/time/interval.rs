@@ -113,6 +113,12 @@ impl Interval {
         self.missed = behavior;
     }
 
+    /// Returns the instant at which the next tick is scheduled.
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        self.next.deadline()
+    }
+
     /// Returns the period of the interval.
     #[must_use]
     pub const fn period(&self) -> Duration {

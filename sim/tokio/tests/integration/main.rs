@@ -24,6 +24,7 @@ mod intervals;
 mod join_sets;
 mod leaks;
 mod library_tasks;
+mod newest;
 mod node_limits;
 mod ownership;
 mod release_warning;

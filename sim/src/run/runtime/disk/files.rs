@@ -40,8 +40,8 @@ pub enum FileSystem {
     #[default]
     Posix,
     /// ext4 with its default options. Names and truncations become durable in order, within 5
-    /// seconds or at a sync. Unsynced data follows after 30 to 35 seconds, unless it replaces a
-    /// file by a rename or after a truncation.
+    /// seconds or at a sync. Unsynced data follows after 35 to 40 seconds, or 5 if it replaces a
+    /// file by a rename or after a truncation. Until then, a crash can leave zeros in its place.
     Ext4,
     /// The same as [`Ext4`](Self::Ext4). They differ only before [`SimulationModel::V3`], where
     /// this one alone makes changes durable without a sync.
@@ -421,10 +421,17 @@ impl SimFiles {
 }
 
 impl SimFile {
-    /// Returns the file's metadata.
+    /// Returns the file's metadata, which includes the writes in progress on this handle.
     #[must_use]
     pub fn status(&self) -> FileStatus {
-        self.files.0.with_tree(|_| FileStatus::from(&self.entry))
+        let runtime = &self.files.0;
+        let completes_writes = runtime.0.shared.lock().model >= SimulationModel::V4;
+        runtime.with_tree(|tree| {
+            if completes_writes {
+                tree.complete_writes(self.handle);
+            }
+            FileStatus::from(&self.entry)
+        })
     }
 
     /// Returns the file's inode number.

@@ -1,0 +1,25 @@
+name: Newest dependencies
+
+on:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  # A user's project ignores our Cargo.lock, and gets the newest compatible versions.
+  test:
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --security-opt seccomp=unconfined --init
+    timeout-minutes: 120
+    env:
+      CARGO_INCREMENTAL: 0
+      INSTA_UPDATE: "no"
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo update
+      - run: cargo test --workspace --no-fail-fast
