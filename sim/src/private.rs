@@ -78,6 +78,8 @@ pub use crate::check::consistency::file::{
 };
 pub use crate::diagnose::explain::{Divergence, parting, story_between};
 pub use crate::diagnose::report::description::describe_key;
+pub use crate::fault::names::{describe_left_out, kind_of};
+pub use crate::fault::swarm::{Shapes, Turn};
 #[cfg(not(steadfast_minimal))]
 pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
@@ -96,6 +98,10 @@ pub fn with_generator(test: Test, generate: impl Fn(&mut Plan) + Send + Sync + '
 
 pub const fn aimed_at_rare_calls(swarm: Swarm) -> Swarm {
     swarm.aimed_at_rare_calls()
+}
+
+pub const fn following_traffic(swarm: Swarm) -> Swarm {
+    swarm.following_traffic()
 }
 
 pub fn with_stem(folder: CapsuleFolder, stem: fn(&str) -> &str) -> CapsuleFolder {

@@ -7,6 +7,7 @@ mod bad_input;
 mod census;
 mod check;
 mod coverage;
+mod default_faults;
 mod explain;
 mod external_kills;
 mod generated;

@@ -17,7 +17,7 @@ use super::upgrade::{Probe, set_probe};
 use crate::check::linearizability::Model;
 use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::history::{Invocation, Value, Vocabulary};
-use crate::plan::Plan;
+use crate::plan::{Plan, Topology};
 use crate::run::runtime::supports_clock_faults;
 
 /// The default duration, which fits several failovers at the default session TTL of 10 seconds.
@@ -31,14 +31,16 @@ const DRIFT_PPM_MAX: i64 = 40_000;
 
 const OPERATION: &str = "call";
 
+type Draw = fn(&Swarm, u64, &Topology) -> Vec<Episode>;
+
 /// Adds faults of every kind that the store survives. They start in the first half of the run, so
 /// that later calls observe their effects.
-pub(super) fn add_faults(plan: &mut Plan) {
+pub(super) fn add_faults(plan: &mut Plan, draw: Draw) {
     plan.episodes
-        .extend(default_faults(plan, supports_clock_faults()));
+        .extend(default_faults(plan, draw, supports_clock_faults()));
 }
 
-pub(super) fn default_faults(plan: &Plan, with_clocks: bool) -> Vec<Episode> {
+pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<Episode> {
     use ExtendedFaultKind::{Kill, Stop, StoreErrors};
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
@@ -50,7 +52,7 @@ pub(super) fn default_faults(plan: &Plan, with_clocks: bool) -> Vec<Episode> {
         .extended(2.0, &[Stop, Stop, Kill, StoreErrors])
         .between(Duration::ZERO, plan.limits.safety / 2)
         .lengths(plan.limits.safety / 120, plan.limits.safety / 3);
-    let mut episodes = swarm.draw(plan.seed, &plan.topology);
+    let mut episodes = draw(&swarm, plan.seed, &plan.topology);
     // They are drawn regardless, so that a seed has the same other faults on every platform.
     episodes.retain(|it| with_clocks || !it.fault.is_clock());
     for episode in &mut episodes {

@@ -36,6 +36,8 @@ pub(super) struct Settings {
     pub(super) change: Option<Box<ChangeFn>>,
     /// Adds the random faults of a test file, none of which is a premise.
     pub(super) generator: Option<Box<ChangeFn>>,
+    /// Whether users have stored the traces of its seeds, whose plans must therefore not change.
+    pub(super) is_snapshot: bool,
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
     /// Whether the test gets the faults of `run_actor`, unless it chooses its own random ones.
@@ -164,7 +166,11 @@ impl Specification {
         let settings = &self.settings;
         let mut seed = plan.seed;
         for swarm in &settings.swarms {
-            plan.episodes.extend(swarm.draw(seed, &plan.topology));
+            plan.episodes.extend(if settings.is_snapshot {
+                swarm.clone().for_snapshots().draw(seed, &plan.topology)
+            } else {
+                swarm.draw_for_test(seed, &plan.topology)
+            });
             // With the same seed, two swarms would choose the same times and targets.
             seed = Key::new(seed, "next swarm").bits();
         }
@@ -176,7 +182,13 @@ impl Specification {
             && !settings.chooses_faults()
             && !settings.upgrade.is_calm(plan.seed)
         {
-            actors::add_faults(plan);
+            // The restarts of an upgrade already give its runs a shape.
+            let draw = if settings.upgrade.is_requested {
+                Swarm::draw
+            } else {
+                Swarm::draw_for_test
+            };
+            actors::add_faults(plan, draw);
         }
     }
 }

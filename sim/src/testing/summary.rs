@@ -10,6 +10,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::clients::{CountsByName, OperationCounts};
 use crate::fault::Start;
+use crate::fault::names::describe_left_out;
 use crate::fault::{ExtendedFault, Fault};
 use crate::record::{PlannedRun, RunReport};
 use crate::run::isolation::{Separation, has_case_generator, is_echo};
@@ -26,6 +27,8 @@ pub(super) struct Summary {
     messages: u64,
     /// The number of fault episodes in the plans.
     planned: u64,
+    /// The names of their faults.
+    planned_faults: SortedSet<String>,
     /// The number of effective episodes, by fault name.
     effective: SortedMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
@@ -64,6 +67,8 @@ impl Summary {
         self.runs += 1;
         self.messages += report.messages;
         self.planned += report.episodes.len() as u64;
+        self.planned_faults
+            .extend(report.episodes.iter().map(|episode| episode.fault.clone()));
         for episode in report.episodes.iter().filter(|episode| episode.effective) {
             *self.effective.entry(episode.fault.clone()).or_default() += 1;
         }
@@ -256,6 +261,7 @@ impl fmt::Display for Summary {
         if invoked > 0 {
             write!(f, ", {ok} of {invoked} client operations ok")?;
         }
+        write!(f, "\n{}", describe_left_out(self.planned_faults.iter()))?;
         for line in self.describe_printed().iter().chain(&self.notes) {
             write!(f, "\n{line}")?;
         }

@@ -893,7 +893,7 @@ impl Test {
         test.into_scenario(monitor, policy)
     }
 
-    fn into_scenario(self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
+    fn into_scenario(mut self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
         let name = self.name;
         #[cfg(not(steadfast_minimal))]
         let upgrade = self.settings.upgrade;
@@ -904,6 +904,7 @@ impl Test {
                  or `.faults(|_| Vec::new())` if that is intended"
             ));
         }
+        self.settings.is_snapshot = self.services.is_snapshot;
         let start = self.programs.starter();
         let host_names = self.programs.host_names();
         let specification = Arc::new(

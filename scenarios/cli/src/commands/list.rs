@@ -198,7 +198,7 @@ const DISK_FAULTS: [(&str, &str); 2] = [
 ];
 
 /// One extended fault of each kind, with its one-line description.
-const EXTENDED_FAULTS: [(ExtendedFault, &str); 11] = [
+const EXTENDED_FAULTS: [(ExtendedFault, &str); 14] = [
     (
         ExtendedFault::Corrupt(Corruption::FlipBit),
         "one bit of synced data is inverted",
@@ -248,6 +248,18 @@ const EXTENDED_FAULTS: [(ExtendedFault, &str); 11] = [
     (
         ExtendedFault::FaultPoints,
         "code takes its rare paths, such as those of full batches",
+    ),
+    (
+        ExtendedFault::Reset,
+        "TCP connections are reset while both ends stay up",
+    ),
+    (
+        ExtendedFault::FailedWrite,
+        "writes to files fail, and then the node crashes",
+    ),
+    (
+        ExtendedFault::FailedSync,
+        "syncs fail, and then the node crashes",
     ),
 ];
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::builder::styling::{AnsiColor, Style};
 use serde::Serialize;
-use steadfast_sim::__private::describe_key;
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts};
+use steadfast_sim::__private::{describe_key, describe_left_out};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
@@ -21,7 +21,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::Replay;
-use crate::test_file::is_undecided;
+use crate::test_file::{is_test_file, is_undecided};
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
 pub(crate) const REPORTS_MAX: usize = 8;
@@ -306,7 +306,7 @@ impl Summary {
             }
         }
         output.line("");
-        self.write_moments(output);
+        self.write_coverage(output);
         if let Some(operations) = self.operations {
             output.line(format!("operations: {operations}"));
         }
@@ -399,7 +399,12 @@ impl Summary {
         }
     }
 
-    fn write_moments(&self, output: &mut Output) {
+    fn write_coverage(&self, output: &mut Output) {
+        if self.worst() == ExitCode::Passed
+            && self.scenarios.iter().any(|it| is_test_file(&it.name))
+        {
+            output.line(describe_left_out(self.faults.keys()));
+        }
         let is_planned = |fault: &str| self.faults.contains_key(fault);
         if !self.moments.is_empty() && (is_planned("crash") || is_planned("kill")) {
             output.line(self.moments.describe(self.options.verbose));

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::error::CommandError;
 use crate::output::warn;
 use faults::Faults;
-pub(crate) use faults::{is_advisory, kind_of};
+pub(crate) use faults::{is_advisory, is_optional};
 use format::TestFile;
 pub(crate) use model::describe_undecided;
 use names::Names;

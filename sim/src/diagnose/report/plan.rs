@@ -130,6 +130,7 @@ fn describe_aim(aim: &Aim, target: &Target, names: &ProgramNames) -> String {
     };
     match &aim.moment {
         Choice::Rare => format!("at a rare moment{place} from {start:?} to {end:?}"),
+        Choice::Nth(count) => format!("at moment {count}{place} from {start:?} to {end:?}"),
         Choice::Any => format!("at a random moment{place} from {start:?} to {end:?}"),
         Choice::Named(kind, count) if start.is_zero() => {
             format!("after {kind}{place} (number {count})")

@@ -30,6 +30,8 @@ pub(crate) enum Choice {
     Any,
     /// One of a rare kind, which the seed chooses.
     Rare,
+    /// The one with this number in the window, whatever its kind.
+    Nth(u32),
     /// A kind, and its occurrence in the window.
     Named(String, u32),
 }
@@ -51,6 +53,7 @@ impl Aim {
         let moment = match parts.next()? {
             "any" => Choice::Any,
             "rare" => Choice::Rare,
+            "nth" => Choice::Nth(*count),
             kind => Choice::Named(kind.to_owned(), *count),
         };
         Some(Self {
@@ -66,6 +69,7 @@ impl Aim {
         let (kind, count) = match &self.moment {
             Choice::Any => ("any", 1),
             Choice::Rare => ("rare", 1),
+            Choice::Nth(count) => ("nth", *count),
             Choice::Named(kind, count) => (kind.as_str(), *count),
         };
         let text = format!(
@@ -88,6 +92,7 @@ mod tests {
         for (moment, text, count) in [
             (Choice::Any, "@moment 2 5 70 any", 1),
             (Choice::Rare, "@moment 2 5 70 rare", 1),
+            (Choice::Nth(4), "@moment 2 5 70 nth", 4),
             (named, "@moment 2 5 70 truncate of /a b", 3),
         ] {
             let aim = Aim {

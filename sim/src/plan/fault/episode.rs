@@ -103,6 +103,17 @@ impl Target {
     /// the event refers to, such as the receiver of a message, or otherwise any other node.
     pub const EVENT_PEER: NodeId = NodeId(u32::MAX - 2);
 
+    /// A placeholder for the node that has exchanged the most messages with other nodes just before
+    /// the episode starts. In most protocols, that is the leader.
+    pub(crate) const BUSIEST: NodeId = NodeId(u32::MAX - 3);
+
+    /// Placeholders for the ends of a link that has carried data before the episode starts.
+    pub(crate) const SENDER: NodeId = NodeId(u32::MAX - 4);
+    pub(crate) const RECEIVER: NodeId = NodeId(u32::MAX - 5);
+
+    /// The machine of the clients as an end of such a link. It is not a node of the plan.
+    pub(crate) const CLIENTS: NodeId = NodeId(u32::MAX - 6);
+
     /// Returns the target for a node's disk, represented as the link from the node to the
     /// disk.
     ///
@@ -211,6 +222,12 @@ impl Target {
         self.named().iter().any(needs)
     }
 
+    /// Returns whether the target has a placeholder that is resolved from the traffic.
+    pub(crate) fn needs_traffic(&self) -> bool {
+        let needs = |node: &NodeId| [Self::BUSIEST, Self::SENDER, Self::RECEIVER].contains(node);
+        self.named().iter().any(needs)
+    }
+
     /// Returns the nodes and placeholders that the target names.
     fn named(&self) -> Vec<NodeId> {
         match self {
@@ -274,8 +291,7 @@ pub(crate) struct Placeholders {
 }
 
 fn is_placeholder(node: NodeId) -> bool {
-    [Target::LEADER, Target::EVENT_NODE, Target::EVENT_PEER].contains(&node)
-        || SELECTED.contains(&node.0)
+    (Target::CLIENTS..=Target::LEADER).contains(&node) || SELECTED.contains(&node.0)
 }
 
 /// Returns a human-readable name for a node or placeholder.
@@ -284,6 +300,10 @@ pub(crate) fn describe_node(node: NodeId) -> String {
         Target::LEADER => "the leader".to_owned(),
         Target::EVENT_NODE => "the triggering node".to_owned(),
         Target::EVENT_PEER => "its peer".to_owned(),
+        Target::BUSIEST => "the busiest node".to_owned(),
+        Target::SENDER => "an active node".to_owned(),
+        Target::RECEIVER => "its receiver".to_owned(),
+        Target::CLIENTS => "the clients".to_owned(),
         NodeId(id) if id == SELECTED.start => "the selected host".to_owned(),
         NodeId(id) if SELECTED.contains(&id) => {
             format!("selected host {}", id - SELECTED.start + 1)

@@ -68,6 +68,15 @@ pub enum ExtendedFault {
     /// A random subset of the node's [fault points](steadfast::runtime::Observer::fault_point)
     /// fires. Those of the library shrink its batches, so that rare paths run often.
     FaultPoints,
+    /// The TCP connections on the target's links are reset while both ends stay up, as by a load
+    /// balancer. Until the episode ends, one in five segments with data is then lost and resets its
+    /// connection too.
+    Reset,
+    /// The node's writes to files fail with `EIO`. If one has failed, the node crashes and starts
+    /// again when the episode ends, which exposes an ignored error. Its program may exit in between.
+    FailedWrite,
+    /// Like [`FailedWrite`](Self::FailedWrite), for the syncs of files and directories.
+    FailedSync,
 }
 
 /// The damage that [`ExtendedFault::Corrupt`] does to a file.
@@ -114,6 +123,12 @@ pub enum ExtendedFaultKind {
     StoreErrors,
     /// [`ExtendedFault::FaultPoints`].
     FaultPoints,
+    /// [`ExtendedFault::Reset`].
+    Reset,
+    /// [`ExtendedFault::FailedWrite`].
+    FailedWrite,
+    /// [`ExtendedFault::FailedSync`].
+    FailedSync,
 }
 
 impl ExtendedFaultKind {
@@ -127,6 +142,9 @@ impl ExtendedFaultKind {
         Self::Kill,
         Self::StoreErrors,
         Self::FaultPoints,
+        Self::Reset,
+        Self::FailedWrite,
+        Self::FailedSync,
     ];
 }
 
@@ -147,15 +165,23 @@ impl ExtendedFault {
             Self::Kill => "kill",
             Self::StoreErrors => "store_errors",
             Self::FaultPoints => "fault_points",
+            Self::Reset => "reset",
+            Self::FailedWrite => "failed_write",
+            Self::FailedSync => "failed_sync",
         }
     }
 
     /// Returns the rate in bytes per second, if the fault has one.
     pub(crate) const fn rate(self) -> Option<u64> {
         match self {
-            Self::Corrupt(_) | Self::Stop | Self::Kill | Self::StoreErrors | Self::FaultPoints => {
-                None
-            }
+            Self::Corrupt(_)
+            | Self::Stop
+            | Self::Kill
+            | Self::StoreErrors
+            | Self::FaultPoints
+            | Self::Reset
+            | Self::FailedWrite
+            | Self::FailedSync => None,
             Self::LinkBandwidth { bytes_per_second }
             | Self::UplinkBandwidth { bytes_per_second }
             | Self::DiskThroughput { bytes_per_second } => Some(bytes_per_second),
@@ -165,9 +191,14 @@ impl ExtendedFault {
     /// Replaces the rate, if the fault has one.
     pub(crate) const fn with_rate(self, bytes_per_second: u64) -> Self {
         match self {
-            Self::Corrupt(_) | Self::Stop | Self::Kill | Self::StoreErrors | Self::FaultPoints => {
-                self
-            }
+            Self::Corrupt(_)
+            | Self::Stop
+            | Self::Kill
+            | Self::StoreErrors
+            | Self::FaultPoints
+            | Self::Reset
+            | Self::FailedWrite
+            | Self::FailedSync => self,
             Self::LinkBandwidth { .. } => Self::LinkBandwidth { bytes_per_second },
             Self::UplinkBandwidth { .. } => Self::UplinkBandwidth { bytes_per_second },
             Self::DiskThroughput { .. } => Self::DiskThroughput { bytes_per_second },
@@ -186,6 +217,9 @@ impl ExtendedFault {
             Self::Kill => (5, 0),
             Self::StoreErrors => (6, 0),
             Self::FaultPoints => (7, 0),
+            Self::Reset => (8, 0),
+            Self::FailedWrite => (9, 0),
+            Self::FailedSync => (10, 0),
         };
         Fault::Reorder {
             probability: FIRST_TAG - tag as f64,
@@ -229,6 +263,9 @@ impl Fault {
             (5, 0) => ExtendedFault::Kill,
             (6, 0) => ExtendedFault::StoreErrors,
             (7, 0) => ExtendedFault::FaultPoints,
+            (8, 0) => ExtendedFault::Reset,
+            (9, 0) => ExtendedFault::FailedWrite,
+            (10, 0) => ExtendedFault::FailedSync,
             _ => return None,
         })
     }

@@ -159,7 +159,7 @@ impl Fault {
                 | AnyFault::Reorder { .. }
                 | AnyFault::Hold
                 | AnyFault::Cut { .. }
-                | AnyFault::Extended(ExtendedFault::LinkBandwidth { .. })
+                | AnyFault::Extended(ExtendedFault::LinkBandwidth { .. } | ExtendedFault::Reset)
         )
     }
 

@@ -5,8 +5,9 @@ mod decoded;
 mod episode;
 mod extended;
 mod kind;
+pub(crate) mod names;
 mod renumber;
-mod swarm;
+pub(crate) mod swarm;
 mod trigger;
 
 pub(crate) use aim::{Aim, Choice};

@@ -3,13 +3,15 @@
 //! The injector has no side effects. The simulated runtime and the controller of real processes
 //! each apply its results. `pattern` and `event_subject` match events against triggers,
 //! `moments` chooses the system calls at which aimed episodes start, `selection` delays those whose
-//! target a workload chooses, and `node_faults` combines the active episodes of one node.
+//! target a workload chooses, `traffic` finds the links in use, and `node_faults` combines
+//! the active episodes of one node.
 
 mod event_subject;
 mod moments;
 mod node_faults;
 mod pattern;
 mod selection;
+mod traffic;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +20,7 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
+use self::traffic::Traffic;
 use crate::fault::{AnyFault, Episode, ExtendedFault, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
@@ -132,6 +135,7 @@ pub(crate) struct Injector {
     leader: Option<NodeId>,
     nodes: u32,
     pub(crate) moments: Moments,
+    pub(crate) traffic: Traffic,
     /// Whether a moment has started episodes that have yet to begin.
     pub(crate) is_start_due: bool,
     /// The due episodes that wait for a selector, each with its placeholder.
@@ -169,6 +173,7 @@ impl Injector {
             leader: None,
             nodes: plan.topology.nodes,
             moments: Moments::new(plan),
+            traffic: Traffic::new(plan),
             is_start_due: false,
             unselected: Vec::new(),
         }
@@ -274,7 +279,10 @@ impl Injector {
             leader: self.leader,
             ..state.placeholders
         };
-        state.episode.target = state.episode.target.resolve(placeholders)?;
+        let target = state.episode.target.resolve(placeholders)?;
+        state.episode.target = self
+            .traffic
+            .resolve(target, Key::new(state.key, "traffic"))?;
         state.stage = Stage::Active { fired: now };
         self.generation += 1;
         Some(state.episode.clone())
@@ -397,7 +405,7 @@ impl Injector {
             if let AnyFault::Extended(ExtendedFault::UplinkBandwidth { .. }) = fault.decode() {
                 return target.covers_node(from) && !is_healed(from);
             }
-            fault.is_on_links() && target.covers_link(from, to)
+            fault.is_on_links() && self.traffic.links_of(target)(from, to)
         };
         let active = (0..)
             .zip(&self.episodes)

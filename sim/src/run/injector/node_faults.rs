@@ -22,6 +22,8 @@ pub(crate) struct NodeFaults {
     pub(crate) offset_ms: i64,
     pub(crate) torn_tail: Vec<u32>,
     pub(crate) disk_error: Vec<DiskErrors>,
+    pub(crate) failed_write: Vec<u32>,
+    pub(crate) failed_sync: Vec<u32>,
     pub(crate) disk_full: Vec<u32>,
     pub(crate) disk_stall: Vec<u32>,
     pub(crate) disk_delay: Vec<DiskDelay>,
@@ -113,6 +115,8 @@ impl NodeFaults {
                 probability,
             }),
             AnyFault::DiskFull => self.disk_full.push(episode),
+            AnyFault::Extended(ExtendedFault::FailedWrite) => self.failed_write.push(episode),
+            AnyFault::Extended(ExtendedFault::FailedSync) => self.failed_sync.push(episode),
             AnyFault::Extended(ExtendedFault::DiskThroughput { bytes_per_second }) => {
                 let limit = DiskThroughput {
                     bytes_per_second,
@@ -156,6 +160,8 @@ impl Default for NodeFaults {
             offset_ms: 0,
             torn_tail: Vec::new(),
             disk_error: Vec::new(),
+            failed_write: Vec::new(),
+            failed_sync: Vec::new(),
             disk_full: Vec::new(),
             disk_stall: Vec::new(),
             disk_delay: Vec::new(),

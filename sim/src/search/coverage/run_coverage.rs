@@ -185,8 +185,15 @@ const fn fault_class(episode: &ActiveEpisode) -> u32 {
         AnyFault::TornTail
         | AnyFault::DiskError { .. }
         | AnyFault::DiskFull
-        | AnyFault::Extended(ExtendedFault::Corrupt(_) | ExtendedFault::DiskThroughput { .. }) => 0,
-        AnyFault::Cut { .. } | AnyFault::Drop { .. } => 1,
+        | AnyFault::Extended(
+            ExtendedFault::Corrupt(_)
+            | ExtendedFault::DiskThroughput { .. }
+            | ExtendedFault::FailedWrite
+            | ExtendedFault::FailedSync,
+        ) => 0,
+        AnyFault::Cut { .. } | AnyFault::Drop { .. } | AnyFault::Extended(ExtendedFault::Reset) => {
+            1
+        }
         AnyFault::Delay(_)
         | AnyFault::Hold
         | AnyFault::Duplicate { .. }

@@ -54,7 +54,10 @@ pub fn extended_episodes(
     last: Duration,
 ) -> impl Strategy<Value = Vec<Episode>> + use<> {
     let of_kinds = kinds.iter().map(|kind| {
-        let target = if *kind == ExtendedFaultKind::LinkBandwidth {
+        let target = if matches!(
+            kind,
+            ExtendedFaultKind::LinkBandwidth | ExtendedFaultKind::Reset
+        ) {
             links(nodes)
         } else {
             node(nodes).prop_map(Target::Node).boxed()
@@ -150,6 +153,9 @@ fn of_extended_kind(kind: ExtendedFaultKind) -> BoxedStrategy<ExtendedFault> {
         ExtendedFaultKind::Kill => Just(ExtendedFault::Kill).boxed(),
         ExtendedFaultKind::StoreErrors => Just(ExtendedFault::StoreErrors).boxed(),
         ExtendedFaultKind::FaultPoints => Just(ExtendedFault::FaultPoints).boxed(),
+        ExtendedFaultKind::Reset => Just(ExtendedFault::Reset).boxed(),
+        ExtendedFaultKind::FailedWrite => Just(ExtendedFault::FailedWrite).boxed(),
+        ExtendedFaultKind::FailedSync => Just(ExtendedFault::FailedSync).boxed(),
     }
 }
 

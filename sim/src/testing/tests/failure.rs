@@ -239,8 +239,11 @@ fn test_without_effective_faults_or_successful_operations_warns() {
     assert_eq!(summary.coverage_warnings(), Vec::<String>::new());
     summary.scheduled.insert("disk_full".to_owned());
     assert!(summary.coverage_warnings()[0].contains("its scheduled disk_full had no effect"));
+    let text = summary.to_string();
+    let (totals, left_out) = text.split_once("\nfaults left out: ").unwrap();
+    assert!(left_out.contains("partition, reset, delay,"), "{text}");
     assert_eq!(
-        summary.to_string(),
+        totals,
         "calm: 2 runs passed, 14 messages, 1 of 2 faults effective (1 drop), 1 of 5 client \
          operations ok"
     );

@@ -107,8 +107,13 @@ fn scheduled_fault_adds_to_the_defaults() {
 #[test]
 fn defaults_have_clock_faults_only_if_the_build_supports_them() {
     for with_clocks in [false, true] {
-        let mut episodes =
-            (0..20).flat_map(|seed| default_faults(&Plan::new("any", seed, 3), with_clocks));
+        let mut episodes = (0..20).flat_map(|seed| {
+            default_faults(
+                &Plan::new("any", seed, 3),
+                Swarm::draw_for_test,
+                with_clocks,
+            )
+        });
         assert_eq!(episodes.any(|it| it.fault.is_clock()), with_clocks);
     }
 }

@@ -21,7 +21,7 @@ use steadfast::runtime::{NodeId, Observer as _};
 pub(super) use self::actors::Probe;
 use super::Test;
 use super::actors::{DURATION, add_faults};
-use crate::fault::{Episode, ExtendedFault, Target};
+use crate::fault::{Episode, ExtendedFault, Swarm, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::ownership::Site;
 use crate::run::runtime::{Release, ReleaseLog, SimRuntime};
@@ -111,7 +111,7 @@ impl Upgrade {
             return;
         }
         if !has_faults && plan.episodes.is_empty() && !self.is_calm(plan.seed) {
-            add_faults(plan);
+            add_faults(plan, Swarm::draw);
         }
         let steps = self.steps(plan);
         // The middle of the run, so that the workload also meets the states before and after.

@@ -15,6 +15,7 @@ extern crate tokio as real_tokio;
 
 mod backends;
 mod datagrams;
+mod default_faults;
 mod determinism;
 mod expected;
 mod faults;

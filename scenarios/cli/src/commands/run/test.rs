@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Arg;
 use steadfast_host::__private::{OVERLAPPED, describe_untested};
+use steadfast_sim::__private::kind_of;
 
 use super::arguments::RunArguments;
 use super::seeds::run_seeds;
@@ -13,7 +14,7 @@ use crate::exit_code::ExitCode;
 use crate::output::{Output, warn};
 use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::Totals;
-use crate::test_file::{describe_undecided, is_test_file, is_undecided, kind_of};
+use crate::test_file::{describe_undecided, is_optional, is_test_file, is_undecided};
 
 /// The default for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
@@ -108,7 +109,9 @@ fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
     let unused = effects.iter().filter(|(_, count)| **count == 0);
     // Where crashes find no unsynced data, a torn write has nothing to change.
     let has_crashed = effects.get("crash").is_some_and(|count| *count > 0);
-    let is_expected = |kind: &str| kind == "torn_tail" && has_crashed;
+    let is_expected = |kind: &str| {
+        kind == "torn_tail" && has_crashed || is_optional(kind, |it| effects.contains_key(it))
+    };
     for (kind, _) in unused.clone().filter(|(kind, _)| !is_expected(kind)) {
         warn(&format!("no `{kind}` fault had an effect"));
     }

@@ -46,8 +46,10 @@ impl SlowDisk {
 
 impl Random {
     pub(super) fn is_on_links(self) -> bool {
-        self == Self::Extended(ExtendedFaultKind::LinkBandwidth)
-            || matches!(self, Self::Basic(kind) if FaultKind::MESSAGES.contains(&kind))
+        matches!(
+            self,
+            Self::Extended(ExtendedFaultKind::LinkBandwidth | ExtendedFaultKind::Reset)
+        ) || matches!(self, Self::Basic(kind) if FaultKind::MESSAGES.contains(&kind))
     }
 
     pub(super) const fn is_on_disk(self) -> bool {
@@ -63,9 +65,6 @@ pub(super) struct Kind {
     pub(super) random: Random,
     /// The fault of an entry in the `schedule` that has no `strength`.
     pub(super) scheduled: Fault,
-    /// The names under which results count its faults, if they differ from `name`. Journals store
-    /// only these.
-    aliases: &'static [&'static str],
 }
 
 impl Kind {
@@ -74,7 +73,6 @@ impl Kind {
             name,
             random,
             scheduled,
-            aliases: &[],
         }
     }
 
@@ -88,10 +86,6 @@ impl Kind {
         scheduled: ExtendedFault,
     ) -> Self {
         Self::new(name, Random::Extended(kind), scheduled.to_fault())
-    }
-
-    const fn counted_as(self, aliases: &'static [&'static str]) -> Self {
-        Self { aliases, ..self }
     }
 
     /// Returns the kind that a test file names.
@@ -108,17 +102,15 @@ const BYTES_PER_SECOND: u64 = 100_000;
 
 /// All kinds, in the order in which an error lists them.
 #[rustfmt::skip]
-pub(super) const KINDS: [Kind; 23] = [
+pub(super) const KINDS: [Kind; 26] = [
     Kind::basic("crash", FaultKind::Crash, CRASH),
     Kind::basic("crash_wiped", FaultKind::CrashWiped, Fault::Crash { wipe_disk: true }),
     Kind::extended("kill", ExtendedFaultKind::Kill, ExtendedFault::Kill),
     Kind::extended("stop", ExtendedFaultKind::Stop, ExtendedFault::Stop),
     Kind::basic("pause", FaultKind::Pause, Fault::Pause),
-    Kind::basic("partition", FaultKind::Cut, Fault::Cut { in_flight: true })
-        .counted_as(&["cut"]),
+    Kind::basic("partition", FaultKind::Cut, Fault::Cut { in_flight: true }),
     Kind::basic("drop", FaultKind::Drop, Fault::Drop { probability: PROBABILITY }),
-    Kind::basic("delay", FaultKind::Delay, delay_up_to(WINDOW))
-        .counted_as(&["delay_uniform", "delay_exponential", "delay_bimodal"]),
+    Kind::basic("delay", FaultKind::Delay, delay_up_to(WINDOW)),
     Kind::basic("clock_offset", FaultKind::ClockOffset, Fault::ClockOffset { offset_ms: 60_000 }),
     Kind::basic("torn_tail", FaultKind::TornTail, Fault::TornTail),
     Kind::basic("disk_error", FaultKind::DiskError, Fault::DiskError { probability: 0.1 }),
@@ -129,8 +121,7 @@ pub(super) const KINDS: [Kind; 23] = [
     Kind::basic("reorder", FaultKind::Reorder,
         Fault::Reorder { probability: PROBABILITY, window: WINDOW }),
     Kind::basic("clock_drift", FaultKind::ClockDrift, Fault::ClockDrift { rate_ppm: 100_000 }),
-    Kind::extended("corrupt", ExtendedFaultKind::Corrupt, ExtendedFault::Corrupt(Corruption::FlipBit))
-        .counted_as(&["flip_bit", "zero_page", "truncate_file", "remove_file"]),
+    Kind::extended("corrupt", ExtendedFaultKind::Corrupt, ExtendedFault::Corrupt(Corruption::FlipBit)),
     Kind::new("disk_stall", Random::SlowDisk(SlowDisk::Stall), Fault::Hold),
     Kind::new("disk_delay", Random::SlowDisk(SlowDisk::Delay), delay_up_to(WINDOW)),
     Kind::extended("link_bandwidth", ExtendedFaultKind::LinkBandwidth,
@@ -139,10 +130,7 @@ pub(super) const KINDS: [Kind; 23] = [
         ExtendedFault::UplinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
     Kind::extended("disk_throughput", ExtendedFaultKind::DiskThroughput,
         ExtendedFault::DiskThroughput { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::extended("reset", ExtendedFaultKind::Reset, ExtendedFault::Reset),
+    Kind::extended("failed_write", ExtendedFaultKind::FailedWrite, ExtendedFault::FailedWrite),
+    Kind::extended("failed_sync", ExtendedFaultKind::FailedSync, ExtendedFault::FailedSync),
 ];
-
-/// Returns the name of the kind whose faults the results count under `counted`.
-pub(crate) fn kind_of(counted: &str) -> &str {
-    let found = KINDS.iter().find(|kind| kind.aliases.contains(&counted));
-    found.map_or(counted, |kind| kind.name)
-}

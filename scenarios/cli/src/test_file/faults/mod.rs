@@ -17,8 +17,7 @@ use steadfast_sim::__private::with_generator;
 use steadfast_sim::fault::{Episode, ExtendedFaultKind, FaultKind, Start, Target};
 use steadfast_sim::{NodeId, Test};
 
-pub(crate) use self::kinds::kind_of;
-use self::kinds::{Kind, Random};
+use self::kinds::{KINDS, Kind, Random};
 use self::random::RandomFaults;
 use self::schedule::ScheduledEpisode;
 pub(crate) use self::schedule::is_advisory;
@@ -34,6 +33,17 @@ const DEFAULT_KINDS: [Random; 5] = [
     Random::Basic(FaultKind::Pause),
     Random::Basic(FaultKind::TornTail),
 ];
+
+/// The further default kinds, which occur only in their shapes. In a mix, they would be stronger than
+/// a correct program must tolerate unless its test names them.
+const SHAPED_KINDS: [Random; 4] = [
+    RESET,
+    Random::Extended(ExtendedFaultKind::FailedWrite),
+    Random::Extended(ExtendedFaultKind::FailedSync),
+    Random::Basic(FaultKind::ClockOffset),
+];
+
+const RESET: Random = Random::Extended(ExtendedFaultKind::Reset);
 
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
@@ -52,6 +62,8 @@ impl Faults {
         let scheduled = schedule::episodes(file, &targets)?;
         let random = RandomFaults {
             kinds: random_kinds(table)?,
+            shaped_kinds: shaped_kinds(table),
+            servers: names.hosts().len() as u32,
             targets: random_targets(table, &targets)?,
             duration: file.workload.duration(),
         };
@@ -130,8 +142,28 @@ fn random_targets(table: &FaultsTable, targets: &Targets) -> Result<Vec<NodeId>,
     Ok(nodes)
 }
 
+fn has_default_kinds(table: &FaultsTable) -> bool {
+    table.kinds.is_none() && (table.schedule.is_empty() || table.hosts.is_some())
+}
+
+fn shaped_kinds(table: &FaultsTable) -> Vec<Random> {
+    // A program may rely on its connection to a host that is never killed.
+    let applies =
+        |kind: &Random| has_default_kinds(table) && (*kind != RESET || table.hosts.is_none());
+    SHAPED_KINDS.into_iter().filter(applies).collect()
+}
+
+/// Returns whether a sweep has a kind as a default that many programs give no occasion for, such as a
+/// failed sync. A journal has only the planned kinds, and not the file's settings.
+pub(crate) fn is_optional(name: &str, is_planned: impl Fn(&str) -> bool) -> bool {
+    let among =
+        |kinds: &'static [Random]| KINDS.into_iter().filter(|it| kinds.contains(&it.random));
+    among(&SHAPED_KINDS).any(|it| it.name == name)
+        && among(&DEFAULT_KINDS).all(|it| is_planned(it.name))
+}
+
 fn random_kinds(table: &FaultsTable) -> Result<Vec<Random>, Mistake> {
-    if table.kinds.is_none() && (table.schedule.is_empty() || table.hosts.is_some()) {
+    if has_default_kinds(table) {
         return Ok(DEFAULT_KINDS.into());
     }
     let names = table.kinds.iter().flatten();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast_sim::__private::aimed_at_rare_calls;
+use steadfast_sim::__private::{Shapes, Turn, aimed_at_rare_calls, following_traffic};
 use steadfast_sim::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target};
 use steadfast_sim::{Key, NodeId, Plan, Topology};
 
@@ -46,8 +46,13 @@ const UNDIVIDED: f64 = 0.2;
 const POWER_FAILURES: f64 = 0.2;
 
 /// The generator of a file's random faults.
+#[derive(Default)]
 pub(super) struct RandomFaults {
     pub(super) kinds: Vec<Random>,
+    /// Further kinds for the seeds that have a shape.
+    pub(super) shaped_kinds: Vec<Random>,
+    /// The number of hosts. The other nodes are clients.
+    pub(super) servers: u32,
     /// The nodes and the placeholders of selectors, in ascending order. Empty if every node is a
     /// target.
     pub(super) targets: Vec<NodeId>,
@@ -56,6 +61,21 @@ pub(super) struct RandomFaults {
 
 impl RandomFaults {
     pub(super) fn add_to(&self, plan: &mut Plan) {
+        let kinds = [&self.kinds[..], &self.shaped_kinds].concat();
+        let swarm = swarm_of(&kinds, INTENSITY_MAX)
+            .intensity(INTENSITY_MAX)
+            .aimed(INTENSITY_MAX)
+            .nodes(self.targets.iter().copied())
+            .between(Duration::ZERO, self.duration.mul_f64(0.9))
+            .lengths(self.duration / 100, self.duration);
+        match Shapes::new(&swarm, &plan.topology, self.servers).turn(plan.seed) {
+            Turn::Shaped(episodes) => plan.episodes.extend(episodes),
+            Turn::Mixed(number) => self.add_mix(plan, number),
+        }
+    }
+
+    /// Adds the faults of the seed with this number among those without a shape.
+    fn add_mix(&self, plan: &mut Plan, number: u64) {
         let key = Key::new(plan.seed, "periods");
         let periods = if key.chance(UNDIVIDED) {
             1
@@ -63,8 +83,8 @@ impl RandomFaults {
             (self.duration.div_duration_f64(PERIOD_MIN) as u32).clamp(1, PERIODS_MAX)
         };
         let period = self.duration / periods;
-        let swarm = self.swarm(plan.seed, period);
-        let kinds = self.kinds_of(plan.seed);
+        let swarm = self.swarm(number, period);
+        let kinds = self.kinds_of(number);
         for index in 0..periods {
             let seed = match index {
                 0 => plan.seed,
@@ -95,8 +115,10 @@ impl RandomFaults {
         episodes.retain_mut(|episode| {
             let mut is_selected = false;
             for node in nodes_of(&mut episode.target) {
-                if let Some(index) = node.0.checked_sub(topology.nodes + 1) {
-                    *node = selectors[index as usize];
+                if let Some(index) = node.0.checked_sub(topology.nodes + 1)
+                    && let Some(selector) = selectors.get(index as usize)
+                {
+                    *node = *selector;
                     is_selected = true;
                 }
             }
@@ -131,38 +153,24 @@ impl RandomFaults {
 
     fn swarm(&self, seed: u64, period: Duration) -> Swarm {
         let kinds = self.kinds_of(seed);
-        let mut basic = Vec::new();
-        let mut extended = Vec::new();
-        let mut has_slow_disks = false;
-        for kind in &kinds {
-            match *kind {
-                Random::Basic(kind) => basic.push(kind),
-                Random::Extended(kind) => extended.push(kind),
-                Random::SlowDisk(_) => has_slow_disks = true,
-            }
-        }
         let intensity = (RATE * period.as_secs_f64()).clamp(INTENSITY_MIN, INTENSITY_MAX);
         // The turns of each kind alternate between quiet runs and others.
         let count = self.kinds.len().max(1) as u64;
         let is_quiet = (seed / 2 % count + seed / 2 / count + seed % 2) % 2 == 1;
         let length = if is_quiet { QUIET_LENGTH } else { 1.0 };
-        let restarts =
-            basic.contains(&FaultKind::Crash) || extended.contains(&ExtendedFaultKind::Kill);
-        let swarm = Swarm::of(&basic).uniform().aimed(AIMED * intensity);
-        let (timed, swarm) = if !is_quiet || !restarts {
-            (intensity, swarm)
-        } else if Key::new(seed, "patient").chance(PATIENT) {
-            (QUIET_NUMBER * intensity, aimed_at_rare_calls(swarm))
+        let restarts = kinds.contains(&Random::Basic(FaultKind::Crash))
+            || kinds.contains(&Random::Extended(ExtendedFaultKind::Kill));
+        let is_sparse = is_quiet && restarts;
+        let timed = if is_sparse {
+            QUIET_NUMBER * intensity
         } else {
-            (QUIET_NUMBER * intensity, swarm)
+            intensity
         };
-        let per_kind = timed / kinds.len().max(1) as f64;
-        swarm
-            .correlated(CORRELATED)
-            .slow_disks(if has_slow_disks { 2.0 * per_kind } else { 0.0 })
-            .intensity(per_kind * basic.len() as f64)
-            .extended(per_kind * extended.len() as f64, &extended)
-            .lengths(period / 100, period.mul_f64(0.8 * length))
+        let mut swarm = swarm_of(&kinds, timed).aimed(AIMED * intensity);
+        if is_sparse && Key::new(seed, "patient").chance(PATIENT) {
+            swarm = aimed_at_rare_calls(swarm);
+        }
+        swarm.lengths(period / 100, period.mul_f64(0.8 * length))
     }
 
     /// Extends some crashes to all targets, and keeps the faults away from other hosts.
@@ -196,6 +204,27 @@ impl RandomFaults {
     }
 }
 
+/// Returns a swarm with about `timed` episodes, in equal parts for all kinds.
+fn swarm_of(kinds: &[Random], timed: f64) -> Swarm {
+    let mut basic = Vec::new();
+    let mut extended = Vec::new();
+    let mut has_slow_disks = false;
+    for kind in kinds {
+        match *kind {
+            Random::Basic(kind) => basic.push(kind),
+            Random::Extended(kind) => extended.push(kind),
+            Random::SlowDisk(_) => has_slow_disks = true,
+        }
+    }
+    let per_kind = timed / kinds.len().max(1) as f64;
+    following_traffic(Swarm::of(&basic))
+        .uniform()
+        .correlated(CORRELATED)
+        .slow_disks(if has_slow_disks { 2.0 * per_kind } else { 0.0 })
+        .intensity(per_kind * basic.len() as f64)
+        .extended(per_kind * extended.len() as f64, &extended)
+}
+
 fn nodes_of(target: &mut Target) -> Vec<&mut NodeId> {
     match target {
         Target::All | Target::Leader => Vec::new(),
@@ -211,7 +240,9 @@ fn nodes_of(target: &mut Target) -> Vec<&mut NodeId> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::kinds::{KINDS, Kind, kind_of};
+    use steadfast_sim::__private::{describe_left_out, kind_of};
+
+    use super::super::kinds::{KINDS, Kind};
     use super::*;
 
     /// Returns the random crashes of three hosts, for each of 100 seeds.
@@ -220,6 +251,7 @@ mod tests {
             kinds: vec![Random::Basic(FaultKind::Crash)],
             targets: targets.to_vec(),
             duration: Duration::from_secs(seconds),
+            ..RandomFaults::default()
         };
         let draw = |seed| {
             let mut plan = Plan::new("t.toml", seed, 3);
@@ -271,6 +303,7 @@ mod tests {
             kinds: KINDS.map(|kind| kind.random)[2..12].into(),
             targets: Vec::new(),
             duration: Duration::from_secs(10),
+            ..RandomFaults::default()
         };
         for first in (0..200).step_by(20) {
             let mut faults = Vec::new();
@@ -304,6 +337,7 @@ mod tests {
                 kinds: vec![kind],
                 targets: vec![selected],
                 duration: Duration::from_secs(10),
+                ..RandomFaults::default()
             };
             let mut plan = Plan::new("t.toml", 0, 3);
             for seed in 0..10 {
@@ -327,6 +361,15 @@ mod tests {
     }
 
     #[test]
+    fn summary_can_name_each_kind_as_left_out() {
+        for Kind { name, .. } in KINDS {
+            let planned = KINDS.map(|kind| kind.name.to_owned());
+            let text = describe_left_out(planned.iter().filter(|it| *it != name));
+            assert_eq!(text, format!("faults left out: {name}"));
+        }
+    }
+
+    #[test]
     fn power_failure_tears_the_writes_of_all_its_hosts_or_of_none() {
         let crash = Episode::during(CRASH, Target::Node(NodeId(1)), Duration::ZERO..PERIOD_MIN);
         let torn = Episode {
@@ -338,6 +381,7 @@ mod tests {
                 kinds: TORN_CRASH.into(),
                 targets,
                 duration: PERIOD_MIN,
+                ..RandomFaults::default()
             };
             let mut power_failures = 0;
             for seed in 0..50 {

@@ -159,7 +159,7 @@ pub(super) fn with_companions(generator: &Generator<'_>, episodes: Vec<Episode>)
         let companion = if episode.fault == (Fault::Crash { wipe_disk: false }) {
             Some(FaultKind::TornTail)
         } else {
-            let is_on_node = matches!(episode.target, Target::Node(_));
+            let is_on_node = matches!(episode.target, Target::Node(node) if node != Target::SENDER);
             (suspends && is_on_node).then_some(FaultKind::ClockOffset)
         };
         if let Some(kind) = companion

@@ -8,6 +8,7 @@ use super::aimed::Aiming;
 use super::event_pattern::EventPattern;
 use super::fault_kind::FaultKind;
 use super::generator::Generator;
+use super::shapes::{Shapes, Turn};
 use crate::fault::{Episode, ExtendedFaultKind, Trigger};
 use crate::plan::topology::Topology;
 
@@ -16,6 +17,9 @@ use crate::plan::topology::Topology;
 /// Every seed gets its own mix: a subset of the allowed kinds, few or many episodes,
 /// isolated or simultaneous, and occasionally none at all. Omitting some kinds explores the
 /// effects of the others more deeply than always enabling all of them.
+///
+/// In a [`Test`](crate::Test), up to a third of the seeds have a simple shape instead, such as one
+/// long partition of each node in turn, and half of the message faults choose a link that is in use.
 ///
 /// ```
 /// use std::time::Duration;
@@ -54,6 +58,7 @@ pub struct Swarm {
     /// `None` unless it was set, because the default depends on the test.
     aimed: Option<Aiming>,
     has_processes: bool,
+    pub(super) follows_traffic: bool,
     pub(super) uniform: bool,
 }
 
@@ -88,6 +93,7 @@ impl Swarm {
             extended_kinds: Vec::new(),
             aimed: None,
             has_processes: false,
+            follows_traffic: false,
             uniform: false,
         };
         swarm.and(kinds)
@@ -298,6 +304,28 @@ impl Swarm {
         self
     }
 
+    /// Lets half of the message faults choose their links by the traffic of the run.
+    pub(crate) const fn following_traffic(mut self) -> Self {
+        self.follows_traffic = true;
+        self
+    }
+
+    /// Removes the kinds that [`ExtendedFaultKind::ALL`] has gained since users stored snapshots.
+    pub(crate) fn for_snapshots(mut self) -> Self {
+        use ExtendedFaultKind::{FailedSync, FailedWrite, Reset};
+        if self.extended_kinds == ExtendedFaultKind::ALL {
+            self.extended_kinds
+                .retain(|kind| ![Reset, FailedWrite, FailedSync].contains(kind));
+        }
+        self
+    }
+
+    /// Returns whether any seed aims at moments.
+    pub(super) fn aims(&self) -> bool {
+        self.aimed
+            .map_or(self.has_processes, |aiming| aiming != Aiming::Off)
+    }
+
     /// Returns the moments at which a seed aims. By default, consecutive seeds take turns: an aimed
     /// fault often takes a host down before a timed one can meet its requests.
     pub(super) const fn aiming(&self, seed: u64) -> Aiming {
@@ -328,8 +356,24 @@ impl Swarm {
 
     /// Generates the episodes for a seed, in ascending order of start time. Triggered
     /// episodes come last.
+    ///
+    /// They are always a mix with fixed targets, and so can differ from those of a [`Test`](crate::Test).
     #[must_use]
     pub fn draw(&self, seed: u64, topology: &Topology) -> Vec<Episode> {
         Generator::new(self, seed, topology).episodes()
+    }
+
+    /// Generates the episodes for a seed of a test. Scenarios and snapshots depend on the results of
+    /// [`draw`](Self::draw), so those must not change.
+    pub(crate) fn draw_for_test(&self, seed: u64, topology: &Topology) -> Vec<Episode> {
+        if self.uniform {
+            return self.draw(seed, topology);
+        }
+        match Shapes::new(self, topology, topology.nodes).turn(seed) {
+            Turn::Shaped(episodes) if !Generator::new(self, seed, topology).is_calm() => episodes,
+            Turn::Shaped(_) | Turn::Mixed(_) => {
+                self.clone().following_traffic().draw(seed, topology)
+            }
+        }
     }
 }

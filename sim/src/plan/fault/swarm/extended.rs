@@ -96,5 +96,8 @@ fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
         ExtendedFaultKind::Kill => ExtendedFault::Kill,
         ExtendedFaultKind::StoreErrors => ExtendedFault::StoreErrors,
         ExtendedFaultKind::FaultPoints => ExtendedFault::FaultPoints,
+        ExtendedFaultKind::Reset => ExtendedFault::Reset,
+        ExtendedFaultKind::FailedWrite => ExtendedFault::FailedWrite,
+        ExtendedFaultKind::FailedSync => ExtendedFault::FailedSync,
     }
 }

@@ -206,6 +206,19 @@ impl<'a> Generator<'a> {
         if right.is_empty() {
             return Target::All;
         }
+        // The traffic could choose a node that the swarm excludes.
+        if self.swarm.follows_traffic && self.swarm.nodes.is_empty() {
+            match key.with_text("traffic").below(4) {
+                0 => return Target::Node(Target::SENDER),
+                1 => {
+                    return Target::Link {
+                        from: Target::SENDER,
+                        to: Target::RECEIVER,
+                    };
+                }
+                _ => {}
+            }
+        }
         // Each value has a probability of 5%.
         match key.below(20) {
             0..=1 => Target::All,

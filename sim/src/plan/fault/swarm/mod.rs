@@ -8,8 +8,10 @@ mod extended;
 mod fault_kind;
 mod generator;
 mod sequences;
+mod shapes;
 #[cfg(test)]
 mod tests;
 
 pub use config::Swarm;
 pub use fault_kind::FaultKind;
+pub use shapes::{Shapes, Turn};

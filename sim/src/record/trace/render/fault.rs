@@ -4,7 +4,7 @@ use steadfast::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};
-use crate::fault::{AnyFault, Delay, Fault, Target};
+use crate::fault::{AnyFault, Delay, ExtendedFault, Fault, Target};
 use crate::trace::FaultEvent;
 use crate::trace::annotation::ProgramNames;
 
@@ -83,6 +83,9 @@ pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
         AnyFault::Slow { factor } => Some(format!("{factor} times")),
         AnyFault::ClockOffset { offset_ms } => Some(format!("{offset_ms:+} ms")),
         AnyFault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
+        AnyFault::Extended(ExtendedFault::FailedWrite | ExtendedFault::FailedSync) => {
+            Some("then a crash".to_owned())
+        }
         AnyFault::Extended(extended) => extended.rate().map(|rate| format!("{rate} bytes/s")),
         AnyFault::Hold
         | AnyFault::Cut { in_flight: false }

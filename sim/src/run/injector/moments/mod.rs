@@ -80,6 +80,8 @@ struct Waiting {
     episode: u32,
     aim: Aim,
     ends_program: bool,
+    /// The number of moments in its window so far.
+    seen: u32,
     kinds: SortedMap<Kind, InWindow>,
 }
 
@@ -140,6 +142,7 @@ impl Moments {
                 episode: index,
                 aim: Aim::of(&episode.start)?,
                 ends_program: episode.fault.ends_program(),
+                seen: 0,
                 kinds: SortedMap::new(),
             })
         });
@@ -233,8 +236,11 @@ impl Waiting {
         } = &self.aim;
         let InWindow { occurrences, spent } = self.kinds.entry(kind.clone()).or_default();
         *occurrences = occurrences.saturating_add(1);
+        self.seen = self.seen.saturating_add(1);
         let is_chosen = if let Choice::Named(wanted, count) = moment {
             wanted == kind.name() && *occurrences >= *count
+        } else if let Choice::Nth(count) = moment {
+            self.seen >= *count
         } else {
             let probability = rarity.probability(&self.aim);
             let probability = probability.min((SHARE_MAX - *spent) / 2.0);

@@ -72,6 +72,8 @@ pub(crate) enum LossReport {
 /// whole run. A run uses few names.
 #[derive(Debug)]
 pub(crate) struct Disk {
+    /// Whether `FailedWrite` or `FailedSync` has failed an operation, and its crash is still to come.
+    pub(crate) has_failed: bool,
     files: SortedMap<FileName, File>,
     /// Operation counts for listings, by prefix, and for paths.
     lists: SortedMap<String, u64>,
@@ -86,6 +88,7 @@ pub(crate) struct Disk {
 impl Disk {
     pub(crate) const fn new() -> Self {
         Self {
+            has_failed: false,
             files: SortedMap::new(),
             lists: SortedMap::new(),
             tree: FileTree::new(),

@@ -217,7 +217,21 @@ impl Operation<'_> {
     /// Returns an I/O error if a disk fault fails this operation.
     fn injected_error(&mut self) -> Option<StorageError> {
         let errors = self.state.node(self.node).faults.disk_error.clone();
-        let mut failed = false;
+        let Self {
+            now, node, kind, ..
+        } = *self;
+        // For path-based files, `Replace` stands for changes of metadata.
+        let writes = kind == StorageOperation::Append
+            || kind == StorageOperation::Replace && self.name.is_some();
+        let mut failed = writes
+            && self
+                .state
+                .mark_effective_on(now, node, |it| &it.failed_write)
+            || kind == StorageOperation::Sync
+                && self
+                    .state
+                    .mark_effective_on(now, node, |it| &it.failed_sync);
+        self.disk().has_failed |= failed;
         for fault in errors {
             if self.key.with(fault.key).chance(fault.probability) {
                 failed = true;

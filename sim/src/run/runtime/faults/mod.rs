@@ -87,12 +87,14 @@ pub(crate) fn begin_episode(
     }
     let fault = episode.fault.decode();
     if episode.is_on_links() {
-        if fault == (AnyFault::Cut { in_flight: true }) {
-            let target = episode.target;
-            let has_lost = state.lose_in_flight(now, |from, to| target.covers_link(from, to));
-            if has_lost {
-                state.mark_effective(now, index);
-            }
+        let covers = state.injector.traffic.links_of(&episode.target);
+        if fault == AnyFault::Extended(ExtendedFault::Reset) {
+            let mut wakers = Vec::new();
+            Kernel::new(state, now, &mut wakers).reset_links(index, covers);
+            state.released.append(&mut wakers);
+        } else if fault == (AnyFault::Cut { in_flight: true }) && state.lose_in_flight(now, covers)
+        {
+            state.mark_effective(now, index);
         }
     } else if let AnyFault::Extended(ExtendedFault::Corrupt(how)) = fault {
         for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
@@ -312,6 +314,7 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
         }
         let last = std::mem::replace(&mut state.node_mut(node).faults, next);
         state.node_mut(node).program.undisturbed_since = now;
+        crash_after_disk_failure(state, now, node, commands);
         let next = &state.node(node).faults;
         let starts = !last.crash.is_empty() && next.crash.is_empty();
         let was_paused = !last.pause.is_empty();
@@ -342,6 +345,32 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
         } else {
             restart_if_due(state, now, node, commands);
         }
+    }
+}
+
+/// Crashes a node whose writes or syncs have failed, once those faults have ended.
+///
+/// As an episode of its own, the crash could be delayed by shrinking. The disk would then work again
+/// with a hole in a log, which few correct programs survive.
+fn crash_after_disk_failure(
+    state: &mut State,
+    now: u64,
+    id: NodeId,
+    commands: &mut Vec<NodeCommand>,
+) {
+    let node = state.node_mut(id);
+    let has_ended = node.faults.failed_write.is_empty() && node.faults.failed_sync.is_empty();
+    if has_ended && std::mem::take(&mut node.disk.has_failed) {
+        end_program(
+            state,
+            now,
+            id,
+            AnyFault::Crash { wipe_disk: false },
+            commands,
+        );
+        let program = &mut state.node_mut(id).program;
+        program.restarts = 0;
+        program.restart_at = Some(now);
     }
 }
 

@@ -77,7 +77,6 @@ pub(crate) fn release_throttled(state: &mut State, now: u64) {
 /// Returns the queues that a message passes through, with their rates.
 fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
     let limit = |active: &LinkFault| {
-        // The only extended faults on a link are the two bandwidth limits.
         let AnyFault::Extended(fault) = active.fault else {
             return None;
         };

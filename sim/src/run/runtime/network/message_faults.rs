@@ -1,10 +1,14 @@
 //! The effect of link faults on one message.
 
-use crate::fault::{AnyFault, Delay};
+use crate::fault::{AnyFault, Delay, ExtendedFault};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::nanoseconds;
 use crate::trace::{DropCause, MessageId};
+
+/// The probability that a segment with data resets its connection. Requests must often get through,
+/// so that their replies can be lost.
+const RESET_PROBABILITY: f64 = 0.2;
 
 /// The effect of faults on one message. Times are in nanoseconds, in addition to the
 /// fault-free delay.
@@ -48,11 +52,7 @@ pub(crate) fn decide(
 ) -> MessageEffect {
     let mut effect = MessageEffect::default();
     for link_fault in faults {
-        let key = Key::new(seed, "message")
-            .with(link_fault.key)
-            .with(u64::from(message.from.0))
-            .with(u64::from(message.to.0))
-            .with(message.ordinal);
+        let key = key_of(seed, message, link_fault);
         let differs = match link_fault.fault {
             AnyFault::Cut { .. } => {
                 effect.lost = Some(DropCause::Cut);
@@ -112,6 +112,23 @@ pub(crate) fn decide(
         return effect.into_loss(faults);
     }
     effect
+}
+
+/// Returns the episode that resets the connection of an arriving segment with data, if any.
+pub(super) fn resetting(seed: u64, message: MessageId, faults: &[LinkFault]) -> Option<u32> {
+    let resets = |it: &&LinkFault| {
+        it.fault == AnyFault::Extended(ExtendedFault::Reset)
+            && key_of(seed, message, it).chance(RESET_PROBABILITY)
+    };
+    faults.iter().find(resets).map(|it| it.episode)
+}
+
+fn key_of(seed: u64, message: MessageId, fault: &LinkFault) -> Key {
+    Key::new(seed, "message")
+        .with(fault.key)
+        .with(u64::from(message.from.0))
+        .with(u64::from(message.to.0))
+        .with(message.ordinal)
 }
 
 /// Samples the additional delay of a message or disk operation, in nanoseconds.

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use self::bandwidth::throttle;
 use self::links::{InFlight, Packet};
-use self::message_faults::{MessageEffect, decide};
+use self::message_faults::{MessageEffect, decide, resetting};
 use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
 use super::ownership::current_task;
@@ -130,6 +130,7 @@ impl State {
         };
         self.record_message(now, from, event);
         let due = now.saturating_add(self.slowed(now, from, delay));
+        self.injector.traffic.count(from, to);
         self.depart(now, due, id, Packet::Message { port, payload }, effect);
         Ok(())
     }
@@ -148,6 +149,7 @@ impl State {
         const LOOPBACK_DELAY: u64 = 20_000;
         if packet.content().is_some() {
             self.journal.ownership.tasks.sent(current_task());
+            self.injector.traffic.count(from, to);
         }
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
@@ -319,6 +321,16 @@ impl State {
         let woken = wakers.len();
         match packet {
             SocketPacket::Tcp(segment) => {
+                if is_counted
+                    && let Some(episode) = resetting(
+                        self.seed,
+                        message,
+                        self.links.faults(message, &self.injector),
+                    )
+                {
+                    // The endpoint then discards the segment.
+                    Kernel::new(self, now, wakers).reset_receiver(episode, &segment);
+                }
                 self.links.delivered += u64::from(is_counted);
                 if is_traced {
                     self.record_message(now, to, delivered);

@@ -116,8 +116,12 @@ impl SimRuntime {
 /// Applies the restart policy to a program that has exited with an error. Returns whether
 /// the program stays down although the test does not allow that.
 pub(super) fn restart_or_fail(state: &mut State, now: u64, node: NodeId, error: &str) -> bool {
-    let program = &mut state.node_mut(node).program;
+    let NodeState { program, disk, .. } = state.node_mut(node);
     program.last_error = Some(error.to_owned());
+    // An exit is a correct reaction, and the crash that ends the fault starts the program again.
+    if disk.has_failed {
+        return false;
+    }
     let service = program.service.as_ref();
     let policy = service.and_then(|service| service.restart);
     let Some(policy) = policy.filter(|policy| program.restarts < policy.limit) else {
@@ -142,6 +146,7 @@ fn is_recovering(node: &NodeState, now: u64) -> bool {
         return false;
     };
     let will_start = !node.faults.crash.is_empty()
+        || node.disk.has_failed
         || program.restart_at.is_some()
         || program.has_given_up && node.instance.is_some();
     let was_restarted =

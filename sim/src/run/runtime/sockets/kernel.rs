@@ -113,6 +113,7 @@ pub(super) enum ConnectionEvent {
     Refused,
     TimedOut,
     Reset,
+    ResetByFault,
     Closed { written: u64, received: u64 },
 }
 
@@ -125,6 +126,7 @@ impl ConnectionEvent {
             Self::Refused => "refused".to_owned(),
             Self::TimedOut => "timed out".to_owned(),
             Self::Reset => "reset by the other end".to_owned(),
+            Self::ResetByFault => "reset by a fault".to_owned(),
             Self::Closed { written, received } => {
                 format!("closed after {written} bytes sent and {received} received")
             }
@@ -155,6 +157,8 @@ pub(super) struct Endpoint {
     pub(super) on_close: Close,
     /// Whether the program was killed while it held the socket.
     is_orphan: bool,
+    /// Whether a fault has reset it, and not its peer.
+    pub(super) is_reset_by_fault: bool,
     /// The listener that owns the endpoint until it is accepted.
     listener: Option<ListenerId>,
     pub(super) readers: Waiters,
@@ -457,6 +461,7 @@ impl<'a> Kernel<'a> {
             awaits_reply: false,
             owns_port: true,
             on_close: Close::Graceful,
+            is_reset_by_fault: false,
             is_orphan: false,
             number,
             host,
@@ -611,7 +616,7 @@ impl<'a> Kernel<'a> {
 
     /// Applies `change` to a connection, then wakes waiters and sends the resulting
     /// segments.
-    fn change(&mut self, id: EndpointId, change: impl FnOnce(&mut Connection, u64)) {
+    pub(super) fn change(&mut self, id: EndpointId, change: impl FnOnce(&mut Connection, u64)) {
         let now = self.now;
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -703,6 +708,7 @@ impl<'a> Kernel<'a> {
             awaits_reply: false,
             owns_port: false,
             on_close: Close::Graceful,
+            is_reset_by_fault: false,
             is_orphan: false,
             number,
             host,
@@ -823,7 +829,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
+    pub(super) fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
         let selected = self
             .state
             .sockets
@@ -857,8 +863,11 @@ impl<'a> Kernel<'a> {
 
     /// Records in the trace why a connection was aborted.
     fn note_abort(&mut self, id: EndpointId) {
-        let end = self.state.sockets.end(id);
-        let event = match end.and_then(|end| end.connection.error()) {
+        let Some(end) = self.state.sockets.end(id) else {
+            return;
+        };
+        let event = match end.connection.error() {
+            Some(_) if end.is_reset_by_fault => ConnectionEvent::ResetByFault,
             Some(Errno::ECONNREFUSED) => ConnectionEvent::Refused,
             Some(Errno::ETIMEDOUT) => ConnectionEvent::TimedOut,
             Some(_) => ConnectionEvent::Reset,

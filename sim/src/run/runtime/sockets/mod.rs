@@ -25,6 +25,7 @@ mod inspect;
 mod kernel;
 mod packet;
 pub(crate) mod readiness;
+mod reset;
 mod tcp;
 #[cfg(test)]
 mod tests;

@@ -18,6 +18,9 @@ fn all() -> impl Iterator<Item = ExtendedFault> {
         ExtendedFault::Kill,
         ExtendedFault::StoreErrors,
         ExtendedFault::FaultPoints,
+        ExtendedFault::Reset,
+        ExtendedFault::FailedWrite,
+        ExtendedFault::FailedSync,
     ])
 }
 

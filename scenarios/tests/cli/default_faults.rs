@@ -1,0 +1,79 @@
+//! The bugs that the default faults of a test file must expose, and the programs that must pass them.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+use crate::harness::{CommandOutput, Steadfast};
+use crate::test_files::{OPERATIONS, assert_result, test_in};
+
+/// Runs one seed, and returns its result and its trace.
+fn run(file: &str, seed: u64) -> (CommandOutput, String) {
+    let steadfast = Steadfast::new();
+    steadfast.write("t.toml", file);
+    let output = steadfast.run(&format!("test t.toml --seeds {seed}..={seed} --shrink 0"));
+    (
+        output,
+        steadfast.run(&format!("trace t.toml --seed {seed}")).stdout,
+    )
+}
+
+#[test]
+fn each_replica_is_separated_from_its_peers_but_not_from_the_clients() {
+    // A connection to a closed port is refused, unless its packets are lost.
+    let probe = r#"for _ in 1 2 3; do sleep 2.6; for to in r1 r2 r3; do timeout 0.1 bash -c ": </dev/tcp/$to/1" 2>/dev/null || printf "$? "; done; echo; done"#;
+    let file = format!(
+        "hosts.r = {{ command = '{probe}; exec sleep 1000', replicas = 3 }}\nworkload.clients = '{probe}'"
+    );
+    let (output, trace) = run(&file, 3);
+    assert_result(&output, 0, &["faults left out: crash, ", " slow, reset, "]);
+    for line in ["[r1] 1 124 124", "[r2] 124 1 124", "[r3] 124 124 1"] {
+        assert!(trace.contains(line), "{line}: {trace}");
+    }
+    assert_eq!(trace.matches("[client1] 1 1 1").count(), 3, "{trace}");
+}
+
+#[test]
+fn host_that_exits_after_a_failed_write_or_sync_crashes_and_starts_again() {
+    let file = "hosts.db.command = 'while :; do echo a >>/data/a; sync /data/a; sleep 0.5; done'\nworkload.check = 'true'";
+    let (output, trace) = run(file, 9);
+    assert_result(&output, 0, &[]);
+    for part in [
+        "`write` of",
+        "`fsync` of",
+        "db has ended with an error",
+        "incarnation 7",
+    ] {
+        assert!(trace.contains(part), "{part}: {trace}");
+    }
+}
+
+#[test]
+fn host_that_ignores_a_failed_write_fails() {
+    let file = "hosts.db.command = '''cd /data; [ ! -e state ] || [ -s state ] || exit 7\n\
+                while :; do echo a >new || true; sync new; mv new state; sync .; sleep 0.5; done'''\n\
+                workload.check = 'true'";
+    assert_result(
+        &run(file, 9).0,
+        10,
+        &["exit code 7", "failed_write on db (then a crash)"],
+    );
+}
+
+#[test]
+fn client_may_exit_with_an_error_only_while_a_disk_fails() {
+    for (seconds, code) in [(2, 0), (4, 10)] {
+        let steadfast = Steadfast::new();
+        steadfast.write("set.sh", OPERATIONS);
+        let file = format!(
+            r#"
+hosts.db.command = "while :; do echo a >/data/a; sleep 0.5; done"
+faults.schedule = [{{ kind = "failed_write", host = "db", at = "1s", for = "2s" }}]
+[workload]
+clients = ". ./set.sh; add 1 ok; add 2 ok | sed -n 1p; sleep {seconds}; false"
+check = ". ./set.sh; list 1"
+model = "set"
+allow_unavailability = true
+"#
+        );
+        assert_result(&test_in(&steadfast, &file), code, &[]);
+    }
+}
