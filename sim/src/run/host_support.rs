@@ -29,9 +29,9 @@ pub use super::os::{
     set_operation_counts,
 };
 pub use super::phases::{
-    awaits_selection, disable_stop_timeout, fail, has_effective_fault, heal_faults, host_outage,
-    is_effective, last_fault_end, node, restart, restarts_on_failure, running_incarnation, select,
-    sometimes, start_faults, world,
+    awaits_selection, disable_stop_timeout, fail, has_effective_fault, has_failed_disk,
+    heal_faults, host_outage, is_effective, last_fault_end, node, restart, restarts_on_failure,
+    running_incarnation, select, sometimes, start_faults, world,
 };
 pub use super::runtime::is_normal;
 pub use super::runtime::ownership::process::{ProcessTasks, TASK_REPORT};

@@ -124,6 +124,14 @@ pub fn restarts_on_failure(runtime: &SimRuntime) -> bool {
     policy.is_some_and(|policy| !policy.is_default && policy.limit > 0)
 }
 
+/// Returns whether a fault has failed a write or a sync of any host, whose crash is still to come. That
+/// host may exit or abort, and its clients may receive errors that no other fault causes.
+#[must_use]
+pub fn has_failed_disk(runtime: &SimRuntime) -> bool {
+    let state = runtime.0.shared.lock();
+    state.ids().any(|node| state.node(node).disk.has_failed)
+}
+
 /// Describes the first host that has exited with an error and has no restarts left.
 #[must_use]
 pub fn host_outage(runtime: &SimRuntime) -> Option<String> {

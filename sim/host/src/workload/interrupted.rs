@@ -33,7 +33,7 @@ pub(super) async fn run_client(name: &'static str, process: Arc<Process>) -> Res
         if is_interrupted(&runtime, name) {
             return Ok(());
         }
-        finish_step(&runtime, name, Role::Client, result);
+        finish_step(&runtime, name, Role::Client, &process, result);
     }
     // A repetition needs this machine's files and address.
     while await_repetition(&runtime, name, true).await {

@@ -107,7 +107,9 @@ pub(super) async fn run_host(service: Arc<Service>) -> Result<(), String> {
             Ok(())
         }
         (result, false)
-            if service.expects(&result) && Progress::with(&runtime, |it| it.has_setup_started) =>
+            if service.expects(&result)
+                && !host::has_failed_disk(&runtime)
+                && Progress::with(&runtime, |it| it.has_setup_started) =>
         {
             runtime.note(format!("{name} has exited as expected, and stays down"));
             host::sometimes(&runtime, EXITED, true);
@@ -145,7 +147,8 @@ async fn expire_stop(runtime: &SimRuntime, name: &str, timeout: Duration) {
 /// Fails the run for a host that has aborted in a stop, unless the test expects faults to end it.
 pub(crate) fn report_abort(runtime: &SimRuntime, name: &str, exit: &str) {
     let have_faults_ended = Progress::with(runtime, |progress| progress.have_faults_ended);
-    if have_faults_ended || !host::restarts_on_failure(runtime) {
+    if have_faults_ended || !(host::restarts_on_failure(runtime) || host::has_failed_disk(runtime))
+    {
         let violation = Violation {
             invariant: invariants::GRACEFUL_STOP,
             detail: format!("{name} aborted after the signal to stop: {exit}"),
@@ -169,7 +172,8 @@ pub(super) async fn run_step(
         Role::Client => next_start(&runtime, name, &process),
         Role::Host | Role::Setup | Role::Check => process,
     };
-    finish_step(&runtime, name, role, platform::run(name, process).await);
+    let result = platform::run(name, process.clone()).await;
+    finish_step(&runtime, name, role, &process, result);
     Ok(())
 }
 
@@ -178,9 +182,18 @@ pub(super) fn finish_step(
     runtime: &SimRuntime,
     name: &'static str,
     role: Role,
+    process: &Process,
     result: Result<(), String>,
 ) {
-    if let Err(error) = result {
+    if let Err(error) = &result
+        && host::has_failed_disk(runtime)
+    {
+        // A client that handles lost connections need not know its server's response to a disk error.
+        runtime.note(format!("{name} has ended while a disk fails: {error}"));
+        if let Some(reader) = &process.reader {
+            reader.abandon_operations(runtime, name);
+        }
+    } else if let Err(error) = result {
         let violation = outage(runtime).unwrap_or_else(|| Violation {
             invariant: success_of(role),
             detail: format!("{name} failed: {error}"),
