@@ -19,7 +19,7 @@ fn run(file: &str, seed: u64) -> (CommandOutput, String) {
 #[test]
 fn each_replica_is_separated_from_its_peers_but_not_from_the_clients() {
     // A connection to a closed port is refused, unless its packets are lost.
-    let probe = r#"for _ in 1 2 3; do sleep 2.6; for to in r1 r2 r3; do timeout 0.1 bash -c ": </dev/tcp/$to/1" 2>/dev/null || printf "$? "; done; echo; done"#;
+    let probe = r#"for at in 1.8 4.8 7.8; do (sleep $at; for to in r1 r2 r3; do timeout 1 bash -c ": </dev/tcp/$to/1" 2>/dev/null || printf "$? "; done; echo) & done; wait $!"#;
     let file = format!(
         "hosts.r = {{ command = '{probe}; exec sleep 1000', replicas = 3 }}\nworkload.clients = '{probe}'"
     );

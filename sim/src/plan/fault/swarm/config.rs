@@ -18,7 +18,7 @@ use crate::plan::topology::Topology;
 /// isolated or simultaneous, and occasionally none at all. Omitting some kinds explores the
 /// effects of the others more deeply than always enabling all of them.
 ///
-/// In a [`Test`](crate::Test), up to a third of the seeds have a simple shape instead, such as one
+/// In a [`Test`](crate::Test), some seeds have a simple shape instead, such as one
 /// long partition of each node in turn, and half of the message faults choose a link that is in use.
 ///
 /// ```

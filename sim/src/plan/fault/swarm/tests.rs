@@ -183,7 +183,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
             crashes += 1;
         }
     }
-    assert_eq!(faults.len(), 11, "{faults:?}");
+    assert_eq!(faults.len(), 14, "{faults:?}");
     assert!(crashes > 0);
 }
 
