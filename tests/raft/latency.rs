@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Delay, Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{NODES, Replica, SimReplicas, ensure, leader, make_leader, put, simulation};
@@ -109,6 +109,31 @@ fn remaining_ttl_excludes_the_round_trip_that_confirms_the_leader() {
         store.keep_alive(lease).await?;
         let remaining = store.lease(lease).await?.remaining;
         ensure!(remaining + DELAY <= TTL, "{remaining:?} remain");
+        Ok(())
+    });
+}
+
+#[test]
+fn append_does_not_time_out_if_a_fault_point_makes_it_large() {
+    // One round trip fits into the timeout of a small append, but two do not.
+    const DELAY: Duration = Duration::from_millis(18);
+    // Usually small, but longer than a chunk.
+    const LEN: usize = 9_000;
+    // The point `store.small_message` fires in only some seeds.
+    let test = simulation("raft_small_messages", 0..1).seeds(0..10);
+    let test = test.end_early().plan(|plan| {
+        plan.topology.delay_min = DELAY;
+        plan.topology.delay_max = DELAY;
+        let (points, time) = (
+            ExtendedFault::FaultPoints.into(),
+            Duration::ZERO..plan.limits.safety,
+        );
+        plan.episodes
+            .push(Episode::during(points, Target::All, time));
+    });
+    test.run(async |world| {
+        let store = leader(&world).await?.raft.store();
+        store.within(DELAY * 20).put("key", vec![0; LEN]).await?;
         Ok(())
     });
 }

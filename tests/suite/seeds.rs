@@ -29,7 +29,6 @@ struct Regression {
 #[serde(rename_all = "kebab-case")]
 enum Kind {
     Library,
-    LibraryUnasserted,
     Checker,
     Scenario,
     Simulator,
@@ -84,12 +83,4 @@ fn every_entry_has_its_own_test() {
         assert!(plans.insert(plan), "{name} is listed twice");
     }
     assert!(!plans.is_empty());
-}
-
-#[test]
-fn no_library_bug_is_added_without_an_assertion() {
-    let unasserted = REGRESSIONS
-        .iter()
-        .filter(|it| it.kind == Kind::LibraryUnasserted);
-    assert_eq!(unasserted.count(), 2, "this number may only decrease");
 }

@@ -168,22 +168,26 @@ fn late_removal_is_not_reported_as_a_lost_session() {
 #[test]
 fn handle_of_an_indeterminate_registration_is_not_attached_to_another_holder() {
     held(&[3], &[1, 2], SECOND * 3..SECOND * 7).run(|world| async move {
-        let [first, _, third] = registries(&world).await;
+        let [first, second, third] = registries(&world).await;
         world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
         let request = Registration::new(SCOPE, "k", idle(&third)).handle(Handle::new(1_u32));
         let hasty = third.clone().with_limit(SECOND);
         let error = hasty.register(request).await.unwrap_err();
         assert!(error.may_have_happened(), "{error}");
         let assert_no_handle = |holder| {
-            let entry = third.lookup(SCOPE, "k").unwrap().unwrap();
-            assert_eq!((entry.process, entry.handle.is_some()), (holder, false));
+            for registry in [&second, &third] {
+                let entry = registry.lookup(SCOPE, "k").unwrap().unwrap();
+                assert_eq!((entry.process, entry.handle.is_some()), (holder, false));
+            }
         };
         let rival = register(&first, "k").await?;
         world.sleep_until(SECOND * 9).await;
         assert_no_handle(rival);
         first.node().kill(rival);
         world.sleep(SECOND).await;
-        assert_no_handle(register(&third, "k").await?);
+        let own = register(&third, "k").await?;
+        world.sleep(SECOND).await;
+        assert_no_handle(own);
         Ok(())
     });
 }

@@ -7,6 +7,7 @@ use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use steadfast::cluster::{Child, ChildType};
+use steadfast::coordination::Election;
 use steadfast::process::ExitReason;
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{
@@ -248,6 +249,31 @@ fn second_conflict_of_a_checkpoint_is_retried_after_its_deadline() {
         assert!(!faults.repeats_conflict.load(Relaxed));
         assert_ne!(store.get(STATE).await?.unwrap().value, before);
         assert_eq!(hooks(&world), ["New 0"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn late_request_of_an_abandoned_resume_does_not_move_the_leadership() {
+    nodes("late_resume", 2).run(async |world| {
+        let server = bare_node(&world, 2).await;
+        let store = LocalStore::start(&server, "store", LocalOptions::default())?;
+        let slow = Store::new(Arc::new(SlowClient(store.clone())));
+        let builder = System::builder().id(1).store_from(move |_| slow.clone());
+        let system = builder.start_on(&bare_node(&world, 1).await).await?;
+        let (old, new) = (system.session().await?, system.session().await?);
+        let leadership = Election::new(&old, "x").campaign("old", LIMIT).await?;
+        let record = leadership.record().unwrap();
+
+        let faults = world.shared_state::<Faults>();
+        faults.delays_writes.store(true, Relaxed);
+        let election = Election::new(&new, "x");
+        let resumed = world.within(TENTH, election.resume(&record, "new")).await;
+        assert!(resumed.is_none());
+        faults.delays_writes.store(false, Relaxed);
+        world.sleep(SECOND).await;
+        store.transact(faults.delayed.take().remove(0)).await?;
+        assert_eq!(election.leader().await?.session, Some(old.id()));
         Ok(())
     });
 }
