@@ -24,7 +24,7 @@ jobs:
           apt-get update
           .ci/systems --packages | xargs apt-get install --yes --no-install-recommends python3-venv
           python3 -m venv /opt/venv
-          /opt/venv/bin/pip install ZODB==6.4 duckdb==2.0.1
+          /opt/venv/bin/pip install ZODB==6.4 duckdb==2.0.1 pysyncobj==0.3.17 chromadb==1.5.9
       - run: cargo build --release --locked
       - run: PATH="/opt/venv/bin:$PATH" .ci/systems target/release/steadfast
       - uses: actions/upload-artifact@v4
