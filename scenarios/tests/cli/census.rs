@@ -3,7 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use crate::harness::{CommandOutput, Steadfast};
-use crate::test_files::{assert_result, test_in};
+use crate::test_files::{HOST, assert_result, test_in};
 
 /// A server that executes its argument for each connection. Its `kept` objects stay open.
 const SERVER: &str = "
@@ -67,9 +67,10 @@ fn each_kind_of_leak_and_lost_error_is_a_warning() {
 }
 
 #[test]
-fn pools_timeouts_and_stopped_children_are_no_findings() {
+fn pools_timeouts_data_files_and_stopped_children_are_no_findings() {
     let work = "kept = kept[-3:] + [link.dup()]; thread(lambda: time.sleep(600)); \
                 id = child(lambda: time.sleep(9)); os.kill(id, 9); os.waitpid(id, 0); \
+                os.pread(os.open(f'/data/{id}', os.O_CREAT), 1, 0); \
                 os.system('env --default-signal=PIPE yes | true')";
     let Some(output) = test(&Steadfast::new(), work, CHECKED) else {
         return;
@@ -104,4 +105,12 @@ schedule = [{ kind = "kill", host = "db", at = "100ms", for = "600ms" }]"#;
     if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or os.pipe()", more) {
         output.assert_stderr_contains("descriptors of python3 leak");
     }
+}
+
+#[test]
+fn checked_test_whose_client_cannot_run_again_is_inconclusive() {
+    let file = format!("{HOST}[workload]\nclients = 'mkdir /tmp/once'\n{CHECKED}");
+    let output = test_in(&Steadfast::new(), &file);
+    assert_result(&output, 14, &[]);
+    output.assert_stderr_contains("leaks were not fully checked");
 }

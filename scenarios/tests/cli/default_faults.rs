@@ -74,6 +74,9 @@ model = "set"
 allow_unavailability = true
 "#
         );
-        assert_result(&test_in(&steadfast, &file), code, &[]);
+        let output = test_in(&steadfast, &file);
+        assert_result(&output, code, &[]);
+        let has_warning = output.stderr.contains("failed during a disk error");
+        assert_eq!(has_warning, code == 0, "{}", output.stderr);
     }
 }

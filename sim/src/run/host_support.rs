@@ -29,9 +29,9 @@ pub use super::os::{
     set_operation_counts,
 };
 pub use super::phases::{
-    awaits_selection, disable_stop_timeout, fail, has_effective_fault, has_failed_disk,
-    heal_faults, host_outage, is_effective, last_fault_end, node, restart, restarts_on_failure,
-    running_incarnation, select, sometimes, start_faults, world,
+    awaits_selection, disable_stop_timeout, fail, has_any_failed_disk, has_effective_fault,
+    has_failed_disk, heal_faults, host_outage, is_effective, last_fault_end, node, restart,
+    restarts_on_failure, running_incarnation, select, sometimes, start_faults, world,
 };
 pub use super::runtime::is_normal;
 pub use super::runtime::ownership::process::{ProcessTasks, TASK_REPORT};
@@ -113,6 +113,8 @@ pub enum ProcessProblem {
     FailedThread,
     /// It runs tasks of tokio without reporting them.
     UnexaminedTasks,
+    /// It is a client, and has failed while the disk of a host did.
+    FailedClient,
 }
 
 /// Reports a finding about the process `name`, unless it is being stopped.
@@ -127,6 +129,7 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
             "exceptions",
             !state.ignores_lost_panics,
         ),
+        ProcessProblem::FailedClient => (Problem::FailedClient, "exits", true),
         ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", checks_tasks),
     };
     let is_stopping = state.is_stopping || state.node(node).program.is_stopping;

@@ -127,9 +127,15 @@ pub fn restarts_on_failure(runtime: &SimRuntime) -> bool {
 /// Returns whether a fault has failed a write or a sync of any host, whose crash is still to come. That
 /// host may exit or abort, and its clients may receive errors that no other fault causes.
 #[must_use]
-pub fn has_failed_disk(runtime: &SimRuntime) -> bool {
+pub fn has_any_failed_disk(runtime: &SimRuntime) -> bool {
     let state = runtime.0.shared.lock();
     state.ids().any(|node| state.node(node).disk.has_failed)
+}
+
+/// Returns the same for the runtime's own disk.
+#[must_use]
+pub fn has_failed_disk(runtime: &SimRuntime) -> bool {
+    runtime.0.shared.lock().node(runtime.0.node).disk.has_failed
 }
 
 /// Describes the first host that has exited with an error and has no restarts left.

@@ -33,6 +33,7 @@ pub(super) async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Result<
         return Err(outage);
     }
     Progress::with(runtime, |progress| progress.bytes_printed = 0);
+    host::publish_workload_phase("census");
     let world = host::world(runtime);
     let run_all = |role| {
         let steps = schedule.steps.iter().filter(move |step| step.1 == role);

@@ -186,8 +186,10 @@ pub(super) fn finish_step(
     result: Result<(), String>,
 ) {
     if let Err(error) = &result
-        && host::has_failed_disk(runtime)
+        && host::has_any_failed_disk(runtime)
+        && error.starts_with("exit code")
     {
+        host::report_process(runtime, name, host::ProcessProblem::FailedClient, error);
         // A client that handles lost connections need not know its server's response to a disk error.
         runtime.note(format!("{name} has ended while a disk fails: {error}"));
         if let Some(reader) = &process.reader {

@@ -3,14 +3,14 @@
 use std::future::pending;
 use std::io;
 
-use steadfast_host::{Process, ProcessHosts as _, servers};
+use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
 use steadfast_tokio as tokio;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::{Checked, SECOND, assert_fails, is_missing, test};
+use super::{Checked, SECOND, assert_fails, test};
 
 /// Returns a test whose client makes three requests to `app`.
 fn with_client() -> Test {
@@ -33,10 +33,12 @@ async fn serve(handle: impl AsyncFn() -> Checked) -> Checked {
 }
 
 async fn refuse(is_logged: bool) -> io::Result<()> {
-    tokio::task::yield_now().await;
     if is_logged {
         eprintln!("the hook has refused");
     }
+    // The last of these outlasts the client.
+    sleep(SECOND / 2).await;
+    eprintln!("warning: the cache is cold");
     Err(io::Error::other("refused"))
 }
 
@@ -93,10 +95,13 @@ fn tasks_of_a_node_are_counted_beside_a_process_host() {
 
 #[test]
 fn leaked_task_with_an_unchanged_library_is_named_by_its_spawn() {
-    if !is_missing(&servers::redis(), "install redis-server") {
-        let test = with_app("task").process_host("cache", servers::redis());
-        assert_fails(test, &["census.rs:", "census::subscribe", "leak: 3, 6, 9"]);
+    #[tokio::main]
+    async fn cache() -> Checked {
+        let listener = ::tokio::net::TcpListener::bind("0.0.0.0:6379").await?;
+        mini_redis::server::run(listener, pending::<()>()).await
     }
+    let test = with_app("task").process_host("cache", Process::new(cache));
+    assert_fails(test, &["census.rs:", "census::subscribe", "leak: 3, 6, 9"]);
 }
 
 #[test]

@@ -52,7 +52,7 @@ pub struct Holding {
     pub owner: String,
     /// The kind of the members.
     pub resource: Resource,
-    /// The number at which the simulator would end the run.
+    /// The number at which the run or the process would fail.
     pub limit: Option<usize>,
     /// The resources, in any order.
     pub members: Vec<Member>,
@@ -127,10 +127,11 @@ impl Counts {
         }
     }
 
-    /// Replaces the resources of all processes.
-    pub(crate) fn set_inventory(&mut self, mut inventory: Vec<Holding>) {
-        // Of the processes with one name, the fullest counts. Their own number is a separate group.
-        inventory.compact_sort_by_key(|it| it.members.len());
+    /// Replaces the resources of all processes. Those from before `since` are less likely to leak.
+    pub(crate) fn set_inventory(&mut self, since: u64, mut inventory: Vec<Holding>) {
+        // Of the processes with one name, that with the most new members counts.
+        let new = |it: &Holding| it.members.iter().filter(|it| it.created_at > since).count();
+        inventory.compact_sort_by_key(|it| (new(it), it.members.len()));
         for holding in self.holdings.values_mut() {
             holding.members.clear();
         }

@@ -43,6 +43,8 @@ pub(crate) enum Problem {
     LoggedError,
     /// A process runs tasks of tokio without reporting them.
     UnexaminedTasks,
+    /// A client has failed while a disk did. It may only have rejected a correct error response.
+    FailedClient,
     /// An operation of a client, or a request to an actor, has failed with no fault to explain it.
     FailedOperation,
     /// A worker or an actor has failed with no fault to explain it.
@@ -127,6 +129,9 @@ impl Finding {
             Problem::UnexaminedGrowth => {
                 format!("cannot determine whether {place} leaks; its count was {growth}")
             }
+            Problem::FailedClient => format!(
+                "{function} failed during a disk error: it has found a bug, or must handle the response"
+            ),
             Problem::UnexaminedTasks => format!("the tasks of {function} were not checked"),
             Problem::ExitError => format!("`{place}` returned an error after the final signal"),
             Problem::SwallowedPanic => format!("swallowed error: {tasks} panicked"),

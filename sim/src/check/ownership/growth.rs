@@ -132,12 +132,13 @@ impl Population {
 
     fn over_repetitions(&self, run: &CensusRun) -> Option<Growth> {
         let ends = [&run.early[..], run.late.get(1..)?].concat();
-        let judged = if self.is_crowded(run) {
-            &[&[run.clients_started_at], &ends[..]].concat()
+        let has_grown = if self.is_crowded(run) {
+            // Only a few repetitions may fit below the limit.
+            keeps_pace(&self.counts_at(&[&[run.clients_started_at], &ends[..]].concat()))
         } else {
-            &run.late
+            is_steady(&self.counts_at(&run.late))
         };
-        let leaks = self.has_kept_growth(run) && is_steady(&self.counts_at(judged));
+        let leaks = self.has_kept_growth(run) && has_grown;
         leaks.then(|| Growth::Repetitions(self.counts_at(&ends)))
     }
 
@@ -205,13 +206,15 @@ fn count_until(times: &[u64], until: u64) -> usize {
 
 /// Returns `true` if the counts grow in the second half at least two thirds as much as in the first.
 /// A count that approaches a bound slows down more.
-fn is_steady(counts: &[usize]) -> bool {
+fn keeps_pace(counts: &[usize]) -> bool {
     let half = counts.len().saturating_sub(1) / 2;
     let growth = |from: usize| counts[from + half] - counts[from];
+    half > 0 && growth(0) > 0 && 3 * growth(counts.len() - 1 - half) >= 2 * growth(0)
+}
+
+fn is_steady(counts: &[usize]) -> bool {
     let increases = counts.windows(2).filter(|pair| pair[0] < pair[1]).count();
-    increases >= INCREASES_MIN
-        && growth(0) > 0
-        && 3 * growth(counts.len() - 1 - half) >= 2 * growth(0)
+    increases >= INCREASES_MIN && keeps_pace(counts)
 }
 
 #[cfg(test)]

@@ -110,7 +110,8 @@ impl Ownership {
             }
             Kind::Resource(_) => {
                 let members = sample.holding.iter().flat_map(|it| &it.members);
-                population.spawns = members.clone().map(|it| it.created_at).collect();
+                // A parent that reaps too few children reaps the oldest, so survivors show nothing.
+                population.spawns = population.rises.clone();
                 let unused = members.filter(|it| it.used_at < it.created_at + FIRST_USE);
                 population.unowned = unused.map(|it| it.created_at).collect();
                 let examined = run.clients_started_at..run.last_start();
@@ -210,6 +211,14 @@ impl Survey<'_> {
         self.any(|it| it.is_crowded(self.run))
     }
 
+    /// Returns `true` if a longer wait could exceed such a limit.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.any(|it| {
+            it.limit.is_some_and(|limit| it.rises.len() > limit * 2 / 3)
+                && it.rises.last() > self.run.early.last()
+        })
+    }
+
     /// Returns `true` if a group leaks, unless its members end.
     pub(crate) fn has_leak(&self) -> bool {
         self.any(|it| it.growth(self.run, self.now).is_some())
@@ -234,21 +243,33 @@ impl Survey<'_> {
     /// Returns the groups that leak, and those that could not be examined. `is_complete` is whether
     /// their members have had the time to end.
     pub(crate) fn findings(&self, is_complete: bool) -> Vec<Finding> {
-        let samples = self.samples.iter().filter(|it| !self.awaits_timeout(it));
-        samples
-            .filter_map(|it| self.finding(it, is_complete))
-            .collect()
+        let findings = self.samples.iter().map(|it| self.finding(it, is_complete));
+        findings.flatten().collect()
+    }
+
+    fn waited(&self) -> Duration {
+        Duration::from_nanos(self.run.wait_end(self.now) - self.run.start())
     }
 
     fn finding(&self, sample: &Sample<'_>, is_complete: bool) -> Option<Finding> {
         let Sample {
             group, population, ..
         } = sample;
+        if self.awaits_keepalive(sample) || self.awaits_timer(sample) && self.waited() >= WAIT_MAX {
+            return None;
+        }
+        // After a shorter wait, the timer may be that of a loop. Its task may also hold resources.
+        let is_timed = self.samples.iter().any(|it| {
+            let may_hold = it.group.host == group.host && sample.holding.is_some();
+            (it.group == *group || may_hold && it.population.has_kept_growth(self.run))
+                && self.awaits_timer(it)
+        });
         let growth = population.growth(self.run, self.now);
         let (problem, growth) = match growth.filter(|_| is_complete) {
+            Some(growth) if is_timed => (Problem::UnexaminedGrowth, growth),
             Some(growth) => (Problem::Leak(group.kind), growth),
             // The counts of the clients need no repetition.
-            None if is_complete && sample.is_client => return None,
+            None if is_timed || is_complete && sample.is_client => return None,
             None => (
                 Problem::UnexaminedGrowth,
                 Growth::Unexamined(population.doubt(self.run)?),
@@ -257,9 +278,13 @@ impl Survey<'_> {
         let mut detail = self.describe(sample);
         if let Some(failure) = &self.run.failure {
             detail += &format!("; the clients failed when they were repeated: {failure}");
+        } else if is_timed {
+            detail += "; a pending timer of a task may yet end them";
         } else if problem == Problem::UnexaminedGrowth {
             detail += "; later work did not use them: they leak if a limit was reached, or if the \
                        host ignores repeated requests";
+        } else if self.run.has_faults && population.repeated == Repeated::Unknown {
+            detail += "; each run had the faults of this seed";
         }
         let first = sample.tasks.first().map(|it| it.spawn.source.clone());
         let source = first.unwrap_or_else(|| self.around.source(group.host));
@@ -269,14 +294,18 @@ impl Survey<'_> {
         Some(finding)
     }
 
-    /// Returns `true` if the members are still within a timeout that outlasts the run.
-    fn awaits_timeout(&self, sample: &Sample<'_>) -> bool {
+    /// Returns `true` if the inspected tasks are waiting for a timer that outlasts the run.
+    fn awaits_timer(&self, sample: &Sample<'_>) -> bool {
         let has_timeout = |task: &&Task| {
             let wait = task.wait.as_ref()?;
             let is_idle = wait.since <= task.spawned_at.midpoint(self.now);
             Some(is_idle && wait.observed.contains(&Operation::Timer))
         };
-        // Each repetition of a fault leaves connections that only their keepalive probes will end.
+        sample.tasks.iter().filter_map(has_timeout).min() == Some(true)
+    }
+
+    /// Returns `true` if repeated faults have left connections that their keepalive probes will end.
+    fn awaits_keepalive(&self, sample: &Sample<'_>) -> bool {
         let expiring = self.around.connections(sample.group.host).into_iter();
         let expiring = expiring.filter(|it| it.will_time_out).count();
         let added = sample
@@ -286,12 +315,11 @@ impl Survey<'_> {
             .filter(|it| **it > self.run.start());
         let is_explained = self.run.has_faults && expiring > 0 && 2 * expiring >= added.count();
         is_explained && sample.population.repeated == Repeated::Unknown
-            || sample.tasks.iter().filter_map(has_timeout).min() == Some(true)
     }
 
     /// Describes the members of a group, and the connections that they hold open.
     fn describe(&self, sample: &Sample<'_>) -> String {
-        let waited = Duration::from_nanos(self.run.wait_end(self.now) - self.run.start());
+        let waited = self.waited();
         let waits = sample.tasks.iter().filter_map(|it| it.wait.as_ref());
         let members = sample.holding.iter().flat_map(|it| &it.members);
         let members = members.filter(|it| it.created_at >= self.run.clients_started_at);
@@ -334,12 +362,17 @@ impl Survey<'_> {
     }
 }
 
+/// Returns one of the most frequent texts. Their numbers are ignored.
 fn most_frequent(texts: Vec<&String>) -> Option<&String> {
-    let mut counts = SortedMap::<_, usize>::new();
-    for text in &texts {
-        *counts.entry(*text).or_default() += 1;
+    let mut alike = SortedMap::<_, Vec<_>>::new();
+    for text in texts {
+        alike
+            .entry(text.replace(char::is_numeric, ""))
+            .or_default()
+            .push(text);
     }
-    texts.into_iter().max_by_key(|text| counts[text])
+    let most = alike.into_values().max_by_key(Vec::len)?;
+    Some(most[most.len() / 2])
 }
 
 /// Something that explains a task, if it is the only one of its site that serves it.

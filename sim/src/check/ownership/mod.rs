@@ -35,7 +35,7 @@ pub(crate) use growth::{CensusRun, WAIT_MAX};
 pub(crate) use leaks::Survey;
 pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};
 pub(crate) use site::Site;
-pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers};
+pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers, is_logged};
 
 /// The facts about hosts and connections that no event reports.
 pub(crate) trait Surroundings {

@@ -142,6 +142,9 @@ impl Suspect<'_> {
         let is_half_open = self.upstream.or(request).is_some_and(|it| it.is_half_open);
         let is_forsaken = request.is_none() && purpose.spawner == Spawner::Failed;
         let is_late = !self.serves_request() && self.siblings.succeeded > 0;
+        // The job of a request may still fail.
+        let may_be_job =
+            task.spawn.is_in_process && self.is_detached() && self.siblings.spawned > 1;
         let causes = [
             matches!(task.handle, Handle::Abandoned(_)).then_some(Cause::Abandoned),
             (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
@@ -149,7 +152,7 @@ impl Suspect<'_> {
             request.and_then(|it| (!it.is_connected).then_some(Cause::ConnectionEnded)),
             (is_detached && is_forsaken).then_some(Cause::SpawnerFailed),
             (is_detached && purpose.has_timed_out).then_some(Cause::SpawnerTimedOut),
-            (is_detached && is_late).then_some(Cause::Straggler),
+            (is_detached && is_late || may_be_job).then_some(Cause::Straggler),
         ];
         causes.into_iter().flatten()
     }

@@ -340,6 +340,23 @@ impl Tasks {
     }
 }
 
+/// Returns whether the text of a log covers an error. If the type of the error hides its message,
+/// any warning does that `is_final` in its task.
+pub(crate) fn is_logged(message: &str, text: &str, is_final: bool) -> bool {
+    if message.starts_with("the `Err` of") {
+        return is_final;
+    }
+    // A log may have the `Debug` form, or only one error of a chain.
+    let letters = |it: &str| {
+        it.to_lowercase()
+            .replace(|it: char| !it.is_alphanumeric(), "")
+    };
+    let text = letters(text);
+    let message = message.split(" (os error").next().unwrap_or(message);
+    let mut parts = message.split(": ").map(letters);
+    parts.any(|part| !part.is_empty() && text.contains(&part))
+}
+
 impl Ownership {
     /// Registers a task, and returns its number.
     pub(crate) fn spawned(
@@ -431,7 +448,7 @@ impl Ownership {
         let problem = match task.warning {
             _ if tasks.is_stopping => return None,
             _ if is_panic => Problem::SwallowedPanic,
-            Some((time, text)) if time == now || text.contains(&message) => Problem::LoggedError,
+            Some((time, text)) if is_logged(&message, &text, time == now) => Problem::LoggedError,
             Some(_) | None => Problem::SwallowedError,
         };
         let source = task.spawn.source;

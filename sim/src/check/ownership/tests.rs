@@ -38,7 +38,7 @@ fn checker() -> Ownership {
     }
 }
 
-/// Spawns a task, and applies `events` to it one nanosecond apart.
+/// Spawns a task, and applies `events` to it.
 fn spawn(checker: &mut Ownership, now: u64, events: &[TaskEvent]) -> u64 {
     let spawn = Spawn {
         host: HOST,
@@ -49,8 +49,8 @@ fn spawn(checker: &mut Ownership, now: u64, events: &[TaskEvent]) -> u64 {
         is_in_process: false,
     };
     let number = checker.spawned(now, spawn, &|end| Server.connection(end));
-    for (time, event) in (now..).zip(events) {
-        checker.on_task(time, number, event.clone());
+    for event in events {
+        checker.on_task(now, number, event.clone());
     }
     number
 }
@@ -206,13 +206,16 @@ fn threads_leak_unless_they_level_off_and_are_used_again() {
                 description: String::new(),
             }));
             members.truncate(bound);
-            checker.counts.set_inventory(vec![Holding {
-                host: HOST,
-                owner: "server".to_owned(),
-                resource: Resource::Threads,
-                limit: Some(1_000),
-                members: members.clone(),
-            }]);
+            checker.counts.set_inventory(
+                0,
+                vec![Holding {
+                    host: HOST,
+                    owner: "server".to_owned(),
+                    resource: Resource::Threads,
+                    limit: Some(1_000),
+                    members: members.clone(),
+                }],
+            );
         })
     };
     let leak = [Problem::Leak(Kind::Resource(Resource::Threads))];
@@ -220,6 +223,44 @@ fn threads_leak_unless_they_level_off_and_are_used_again() {
     assert_eq!(with(5, 8, 5, 32, u64::MAX), []);
     assert_eq!(with(5, 8, 5, 32, 0), [Problem::UnexaminedGrowth]);
     // The simulator's limit leaves no room for further repetitions.
-    assert_eq!(with(3, 0, 300, usize::MAX, 0), leak);
+    assert_eq!(with(2, 0, 320, usize::MAX, 0), leak);
     assert_eq!(with(1, 0, 600, usize::MAX, 0), [Problem::UnexaminedGrowth]);
+}
+
+#[test]
+fn zombies_leak_although_the_oldest_are_reaped_and_a_namesake_has_more() {
+    let found = census(5, 8, |checker, index, start| {
+        let holding = |created_at, count| Holding {
+            host: HOST,
+            owner: "server".to_owned(),
+            resource: Resource::Zombies,
+            limit: None,
+            members: vec![
+                Member {
+                    created_at,
+                    used_at: 0,
+                    description: String::new()
+                };
+                count
+            ],
+        };
+        let inventory = vec![holding(0, 100), holding(start, index as usize + 1)];
+        checker.counts.set_inventory(0, inventory);
+    });
+    assert_eq!(found, [Problem::Leak(Kind::Resource(Resource::Zombies))]);
+}
+
+#[test]
+fn timer_that_outlasts_a_short_wait_leaves_growth_undecided() {
+    let found = census(5, 8, |checker, _, now| {
+        let number = spawn(checker, now, &[]);
+        let timers = Timers {
+            has_elapsed: false,
+            is_pending: true,
+        };
+        checker
+            .tasks
+            .set_wait(number, Wait::in_process(now, timers));
+    });
+    assert_eq!(found, [Problem::UnexaminedGrowth]);
 }

@@ -55,7 +55,8 @@ impl Director<'_> {
         self.take_inventory();
         let settled = (self.shared.now()).saturating_sub(nanoseconds(SETTLING_TIME / 2));
         let observation = self.query(|ownership, state| {
-            if self.has_processes() {
+            let has_programs = !ownership.tasks.numbers().is_empty();
+            if self.has_processes() && has_programs {
                 // A repetition of the same faults would reset the counts of the other hosts again.
                 let counts = ownership.counts.until(settled);
                 let counts = counts.filter(|(group, _)| state.node(group.host).incarnation == 1);
@@ -68,7 +69,7 @@ impl Director<'_> {
             }
             let count = ownership.counts.until(u64::MAX).map(|(_, it)| it).sum();
             // A program may spawn its first task later.
-            let may_leak = count > 0 || !ownership.tasks.numbers().is_empty();
+            let may_leak = count > 0 || has_programs;
             (may_leak && ownership.census_run.is_none()).then_some(Observation::LiveTasks(count))
         });
         if let Some(observation) = observation {
@@ -119,7 +120,7 @@ impl Director<'_> {
         };
         let long = (own_events * factor).max(LONG_WAIT_EVENTS);
         self.wait_while(|events| {
-            events < short || events < long && self.survey(|it| it.may_leak())
+            self.survey(|it| !it.is_filling() && (events < short || events < long && it.may_leak()))
         })
         .await?;
         let now = self.shared.now();
@@ -289,7 +290,10 @@ impl Director<'_> {
         if let Some(inventory) = self.shared.census.inventory.get() {
             let (holdings, now) = (inventory(), self.shared.now());
             let mut state = self.shared.lock();
-            state.journal.ownership.counts.set_inventory(holdings);
+            let ownership = &mut state.journal.ownership;
+            let run = ownership.census_run.as_ref();
+            let since = run.map_or(0, |it| *it.early.first().unwrap_or(&it.clients_started_at));
+            ownership.counts.set_inventory(since, holdings);
             annotate_counts(&mut state, now);
         }
     }

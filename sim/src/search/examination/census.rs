@@ -48,7 +48,12 @@ impl Examiner<'_> {
         let plan = |seed| (self.source)(seed).plan(self.scenario);
         let mut result = Examination::default();
         let busiest = self.busiest_seeds()?;
-        let first = (busiest.first().copied()).or(self.policy.has_processes.then_some(first));
+        (result.notes).extend(self.policy.has_processes.then(|| PROCESS_GAPS.to_owned()));
+        // The runs of a test file may all be in its journal.
+        let has_hosts = self.policy.syntax == Syntax::TestFile
+            || (observations(self.policy)?.iter())
+                .any(|it| matches!(it.1, Observation::Held { .. }));
+        let first = (busiest.first().copied()).or(has_hosts.then_some(first));
         let Some(mut calm) = first.map(plan).or(kept.first().cloned()) else {
             return Ok(result);
         };
@@ -64,7 +69,11 @@ impl Examiner<'_> {
             match census? {
                 Census::Level => is_examined = true,
                 Census::Incomplete(reason) => gap = gap.or(Some(reason)),
-                Census::Leaks => return Ok(result),
+                Census::Leaks => {
+                    let note = "not checked: further leaks, until these are fixed or allowed";
+                    result.notes.push(note.to_owned());
+                    return Ok(result);
+                }
                 Census::Failed(planned) => {
                     result.leak = Some(*planned);
                     return Ok(result);
@@ -72,11 +81,11 @@ impl Examiner<'_> {
             }
         }
         if self.policy.checks_tasks && !is_examined {
+            result.is_inconclusive = true;
             result.warnings.extend(gap);
         } else {
             result.notes.extend(gap);
         }
-        (result.notes).extend(self.policy.has_processes.then(|| PROCESS_GAPS.to_owned()));
         Ok(result)
     }
 

@@ -8,7 +8,7 @@ mod findings;
 use crate::plan::Plan;
 use crate::run::Scenario;
 use crate::run::isolation::Separation;
-use crate::run::runtime::ownership::{Observation, Policy};
+use crate::run::runtime::ownership::{Observation, Policy, Problem};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast::__private::collections::CompactSort;
 
@@ -20,6 +20,8 @@ pub(crate) use findings::{first_findings, warnings};
 pub struct Examination {
     /// The census run that has failed because of a leak.
     pub leak: Option<PlannedRun>,
+    /// Whether the test checks its tasks, but its leaks could not all be decided.
+    pub is_inconclusive: bool,
     /// The findings, and the requested checks that could not run.
     pub warnings: Vec<String>,
     /// Everything else that was not checked.
@@ -47,6 +49,9 @@ impl Examiner<'_> {
                 self.confirm_errors()?;
             }
         }
+        let findings = first_findings(self.policy, |_| true)?;
+        let has_doubt = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
+        result.is_inconclusive |= self.policy.checks_tasks && has_doubt;
         result.warnings.extend(warnings(self.policy)?);
         Ok(result)
     }
@@ -57,7 +62,7 @@ impl Examiner<'_> {
 }
 
 /// Examines a test file after its sweep. Without the `first` seed of a sweep that has passed, it
-/// makes no further run.
+/// makes no further run. `resumed` are seeds whose results a journal has supplied.
 ///
 /// # Errors
 ///
@@ -65,6 +70,7 @@ impl Examiner<'_> {
 pub fn examine(
     scenario: &dyn Scenario,
     first: Option<u64>,
+    resumed: &[u64],
     watchdog: Watchdog,
 ) -> Result<Examination, String> {
     let policy = &scenario.policy().unwrap_or_default();
@@ -80,6 +86,10 @@ pub fn examine(
         watchdog,
         source: &Source::Seed,
     };
+    // Their counts select the faults of the census runs.
+    for seed in resumed.iter().filter(|_| policy.checks_tasks) {
+        examiner.run(Source::Seed(*seed), watchdog.silent())?;
+    }
     examiner.examine(first, Vec::new())
 }
 

@@ -64,6 +64,9 @@ pub(crate) struct RunArguments {
     /// Stop at the first failing run.
     #[arg(long, conflicts_with = "specimens")]
     pub(crate) fail_fast: bool,
+    /// For a test file: skip the runs that repeat the clients to find leaks.
+    #[arg(long, conflicts_with = "specimens")]
+    pub(crate) no_census: bool,
     /// Exit with 14 if a reachability assertion held in no run. Name one to require it
     /// even if it is never evaluated (repeatable).
     #[arg(value_name = "NAME", num_args = 0..=1, require_equals = true)]

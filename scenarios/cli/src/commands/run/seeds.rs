@@ -105,9 +105,10 @@ pub(super) fn run_seeds(
         junit.truncate()?;
     }
     let interruption = Interruption::install()?;
+    let resumed = sweep.results.done;
     let mut error = sweep.run(&scenarios, &interruption, output);
     if let Some(file) = test_file.filter(|_| error.is_none()) {
-        error = sweep.examine(&**file, &interruption).err();
+        error = sweep.examine(&**file, resumed, &interruption).err();
     }
     let SeedSweep {
         results,
@@ -193,7 +194,7 @@ impl<'a> SeedSweep<'a> {
                     note(&format!("resuming after the {done} in {}", path.display()));
                     if file.is_some() {
                         note(
-                            "not checked: the warnings of those runs, and leaks that need their faults",
+                            "the warnings of those runs, and leaks that need their faults, may be missing",
                         );
                     }
                 }
@@ -285,14 +286,21 @@ impl<'a> SeedSweep<'a> {
     fn examine(
         &mut self,
         file: &dyn Scenario,
+        resumed: u64,
         interruption: &Interruption,
     ) -> Result<(), CommandError> {
         let has_passed = self.results.groups.len() == 0 && !interruption.is_requested();
         let first = self.results.planned().after(None).next();
-        let seed = first.filter(|_| has_passed).map(|run| run.seed);
-        let examined = examine(file, seed, self.arguments.watchdog.build()).map_err(|error| {
-            CommandError::internal("cannot count the leaks", &io::Error::other(error))
-        })?;
+        let mut seed = first.filter(|_| has_passed).map(|run| run.seed);
+        if seed.take_if(|_| self.arguments.no_census).is_some() {
+            note("not checked: leaks and orphans, because of --no-census");
+        }
+        let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
+        let resumed = Vec::from_iter(resumed.map(|run| run.seed));
+        let examined =
+            examine(file, seed, &resumed, self.arguments.watchdog.build()).map_err(|error| {
+                CommandError::internal("cannot count the leaks", &io::Error::other(error))
+            })?;
         for warning in &examined.warnings {
             warn(warning);
         }
@@ -300,7 +308,10 @@ impl<'a> SeedSweep<'a> {
             note(text);
         }
         let Some(planned) = examined.leak else {
-            return Ok(());
+            return examined
+                .is_inconclusive
+                .then(test::undecided_leaks)
+                .map_or(Ok(()), Err);
         };
         let is_from_seed = false;
         let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);

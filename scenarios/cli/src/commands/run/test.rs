@@ -97,6 +97,16 @@ pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
     Some(error)
 }
 
+/// Returns the error of a test that checks its tasks, if its census has no verdict.
+pub(super) fn undecided_leaks() -> CommandError {
+    let mut error = CommandError::usage(
+        "`check_tasks` could not determine whether the hosts leak",
+        "see the warnings; let the clients run again with new values from $STEADFAST_INCARNATION, or allow the site",
+    );
+    error.code = ExitCode::Unknown;
+    error
+}
+
 /// Returns a message and a hint if the runs, which have all passed, have tested nothing.
 fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
     if totals.sum().runs == 0 {

@@ -1,7 +1,7 @@
 //! The evidence of leaks and swallowed errors in processes. Collecting it does not affect the run.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nix::errno::Errno;
 use nix::libc;
@@ -12,17 +12,18 @@ use steadfast_sim::__private::host::{
 use steadfast_sim::SimRuntime;
 
 use super::call::Call;
-use super::descriptor::{Description, Object};
+use super::descriptor::{DESCRIPTORS_MAX, Description, Object};
 use super::family::PROCESSES_MAX;
+use super::file::File;
 use super::machine::Machine;
 use super::signal::Info;
 use super::socket::Protocol;
 use super::thread::{THREADS_MAX, Thread};
 use super::{Exit, Kernel};
+use crate::platform::tracer::SystemCall;
 
-/// The maximum size of a task's report, and of the output that is searched for its error.
+/// The maximum size of a task's report.
 const REPORT_MAX: usize = 1 << 20;
-const OUTPUT_MAX: usize = 16 << 10;
 
 /// The number of bytes of a child's command line that describe it.
 const COMMAND_MAX: usize = 100;
@@ -76,8 +77,9 @@ pub(super) struct Record {
     pub(super) has_broken_pipe: Cell<bool>,
     /// Whether its disk has failed, to which an abort is a correct response.
     has_disk_error: Cell<bool>,
-    /// An uncaught error on its main thread, which is lost only if the process keeps running.
-    main_error: RefCell<Option<String>>,
+    /// An uncaught error on its main thread or after a disk error, which is lost only if the
+    /// process keeps running.
+    fatal_error: RefCell<Option<String>>,
 }
 
 impl Record {
@@ -119,28 +121,41 @@ pub(super) fn receive_report(
     let mut tasks = kernel.record.tasks.borrow_mut();
     let tasks = tasks.get_or_insert_with(|| ProcessTasks::new(&kernel.runtime));
     let bytes = memory.read(address, (len as usize).min(REPORT_MAX)).ok();
-    let result = bytes.and_then(|it| tasks.receive(&it, &mut thread.output.borrow_mut()));
+    let result = bytes.and_then(|it| tasks.receive(&it));
     (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
+}
+
+/// Notes the files that a call accesses at an offset.
+pub(super) fn on_call(call: Call<'_>, request: SystemCall) {
+    let descriptor = match request.number {
+        libc::SYS_pread64 | libc::SYS_preadv => request.arguments[0],
+        libc::SYS_mmap => request.arguments[4],
+        _ => return,
+    };
+    if let Ok(description) = call.handle(descriptor as i32) {
+        description.is_indexed.set(true);
+    }
 }
 
 /// Remembers output with which a task may log its error.
 pub(super) fn on_output(call: Call<'_>, bytes: &[u8]) {
-    if call.kernel.record.tasks.borrow().is_some() {
-        let mut output = call.thread.output.borrow_mut();
-        output.extend(bytes);
-        let excess = output.len().saturating_sub(OUTPUT_MAX);
-        output.drain(..excess);
+    if let Some(tasks) = &mut *call.kernel.record.tasks.borrow_mut() {
+        tasks.on_output(bytes);
     }
 }
 
-/// Reports a line of standard error that shows an uncaught exception or panic.
-pub(super) fn on_error_line(kernel: &Kernel, line: &str) {
+/// Reports a line of output that shows an uncaught exception or panic.
+pub(super) fn on_line(kernel: &Kernel, line: &str) {
     if !(UNCAUGHT.iter()).any(|(start, part)| line.starts_with(start) && line.contains(part)) {
         return;
     }
     let detail = format!("it printed: {line}");
-    if line.contains("thread 'main'") || line.contains("thread \"main\"") {
-        kernel.record.main_error.replace(Some(detail));
+    let is_main = line.contains("thread 'main'") || line.contains("thread \"main\"");
+    if let Some(tasks) = &mut *kernel.record.tasks.borrow_mut() {
+        // The program may yet join the task. The limit on its output bounds this list.
+        tasks.panics.push(detail);
+    } else if is_main || kernel.record.has_disk_error.get() {
+        kernel.record.fatal_error.replace(Some(detail));
     } else {
         report_process(
             &kernel.runtime,
@@ -181,15 +196,15 @@ pub(super) fn on_fatal_signal(kernel: &Kernel, info: Info) {
 pub(super) fn inventory() -> Vec<Holding> {
     let mut holdings = Vec::new();
     for machine in Machine::all().iter().filter(|it| is_alive(&it.runtime)) {
-        let mut add = |owner, resource, members| {
+        let mut add = |owner, resource, members, descriptors_max| {
             let limit = match resource {
                 Resource::Threads => Some(THREADS_MAX),
                 Resource::Children | Resource::Zombies => Some(PROCESSES_MAX),
-                Resource::LibraryTasks
-                | Resource::Sockets
+                Resource::LibraryTasks => None,
+                Resource::Sockets
                 | Resource::Files
                 | Resource::Descriptors
-                | Resource::Connections => None,
+                | Resource::Connections => descriptors_max,
             };
             let host = node(&machine.runtime);
             holdings.push(Holding {
@@ -203,7 +218,9 @@ pub(super) fn inventory() -> Vec<Holding> {
         let mut descendants = BTreeMap::<_, Vec<_>>::new();
         for kernel in machine.select(|it| !it.has_ended()) {
             for (resource, members) in resources(&kernel) {
-                add(name(&kernel), resource, members);
+                let limit = kernel.descriptor_limit.get().soft as usize;
+                let lowered = Some(limit).filter(|it| *it < DESCRIPTORS_MAX as usize);
+                add(name(&kernel), resource, members, lowered);
             }
             let Record { creator, usage, .. } = &kernel.record;
             if let Some((creator, child)) = creator.clone().zip(describe_child(&kernel)) {
@@ -227,7 +244,7 @@ pub(super) fn inventory() -> Vec<Holding> {
             zombies.or_default().push(member);
         }
         for ((owner, resource), members) in descendants {
-            add(owner, resource, members);
+            add(owner, resource, members, None);
         }
     }
     holdings
@@ -236,7 +253,13 @@ pub(super) fn inventory() -> Vec<Holding> {
 fn report_survivor(kernel: &Kernel) {
     let report =
         |problem, detail: &str| report_process(&kernel.runtime, &name(kernel), problem, detail);
-    if let Some(detail) = kernel.record.main_error.take() {
+    let panics =
+        (kernel.record.tasks.borrow_mut().as_mut()).map(|it| std::mem::take(&mut it.panics));
+    for detail in panics
+        .into_iter()
+        .flatten()
+        .chain(kernel.record.fatal_error.take())
+    {
         report(ProcessProblem::FailedThread, &detail);
     }
     let has_workers =
@@ -257,8 +280,18 @@ fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
     let threads = threads.values().filter(|it| it.id != kernel.id);
     let threads = threads.map(|it| it.usage.member(describe_thread(it)));
     let mut resources = BTreeMap::from([(Resource::Threads, Vec::from_iter(threads))]);
+    // A storage engine keeps each of its tables open once, so their number grows with its data.
+    let mut tables = BTreeSet::new();
+    let mut is_table = |file: &File| {
+        let entry = kernel.runtime.files().peek(&file.path());
+        entry.is_some_and(|(inode, _)| inode == file.inode() && tables.insert(inode))
+    };
     for (description, usage) in kernel.descriptors.borrow().usage() {
-        if usage.created_at > kernel.record.usage.created_at {
+        let indexed = description
+            .on_disk()
+            .filter(|_| description.is_indexed.get());
+        if usage.created_at > kernel.record.usage.created_at && !indexed.is_some_and(&mut is_table)
+        {
             let (resource, text) = describe_descriptor(description);
             resources
                 .entry(resource)

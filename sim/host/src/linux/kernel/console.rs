@@ -140,8 +140,8 @@ impl Console {
         }
         for part in parts(&text) {
             self.record_ordinary(kernel, part);
+            census::on_line(kernel, part);
             if stream == Stream::Errors {
-                census::on_error_line(kernel, part);
                 let mut lines = self.last_errors.borrow_mut();
                 lines.push_back(clean(kernel, part));
                 if lines.len() > ERROR_LINES {

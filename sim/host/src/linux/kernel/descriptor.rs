@@ -120,6 +120,8 @@ pub(super) struct Description {
     inode: OnceCell<u64>,
     /// The position in the bytes of a file, or in the entries of a directory.
     pub(super) offset: Cell<u64>,
+    /// Whether it has been read at an offset, or mapped.
+    pub(super) is_indexed: Cell<bool>,
     /// The entries of a directory as of the first read.
     pub(super) entries: RefCell<Vec<Entry>>,
     /// The number of threads that have [entered](Self::enter) it, and whether more are waiting.
@@ -136,6 +138,7 @@ impl Description {
             owner: Cell::new(0),
             inode: OnceCell::new(),
             offset: Cell::new(0),
+            is_indexed: Cell::new(false),
             entries: RefCell::default(),
             users: Cell::new(0),
             is_contended: Cell::new(false),

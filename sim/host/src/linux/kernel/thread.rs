@@ -30,8 +30,6 @@ pub(super) struct Thread {
     /// The simulated CPU time, in nanoseconds.
     pub(super) cpu_time: Cell<u64>,
     pub(super) usage: Usage,
-    /// The bytes that it has printed since it last waited, if its process reports tasks.
-    pub(super) output: RefCell<Vec<u8>>,
     /// The waker of its task.
     pub(super) waker: RefCell<Waker>,
 }
@@ -49,7 +47,6 @@ impl Thread {
             signals,
             cpu_time: Cell::new(0),
             usage: Usage::new(&kernel.runtime),
-            output: RefCell::default(),
             waker: RefCell::new(Waker::noop().clone()),
         });
         kernel

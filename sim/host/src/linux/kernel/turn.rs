@@ -208,13 +208,13 @@ async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcom
     // Both depend on state that the call may change, such as the descriptor that it closes.
     let cost = pace.charge(call, request);
     let moment = moment::of(call, request);
+    census::on_call(call, request);
     let mut progress = Progress::Immediate;
     let mut serving = pin!(dispatch(call, request));
     let outcome = poll_fn(|context| {
         let polled = serving.as_mut().poll(context);
         if polled.is_pending() {
             progress = Progress::Blocked;
-            call.thread.output.borrow_mut().clear();
         }
         polled
     });

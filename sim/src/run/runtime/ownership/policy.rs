@@ -89,6 +89,7 @@ pub(crate) const fn checked_invariant(problem: Problem) -> Option<&'static str> 
         | Problem::SwallowedPanic
         | Problem::DroppedReply
         | Problem::KilledChild
+        | Problem::FailedClient
         | Problem::FailedThread => Some(program::NO_SWALLOWED_ERROR),
         Problem::Undecodable
         | Problem::PossibleOrphan

@@ -3,6 +3,7 @@
 //! The process sends each event as a system call that Linux does not have. The kernel of a process
 //! host passes it to [`ProcessTasks`] without ending the thread's turn, so the run stays the same.
 
+use std::collections::VecDeque;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 
@@ -11,7 +12,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::tracked::with_state;
 use super::{Site, current_task, new_task, on_spawn, on_task};
-use crate::check::ownership::{Member, TaskEvent};
+use crate::check::ownership::{Member, TaskEvent, is_logged};
 use crate::plan::SimulationModel;
 use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::TaskChange;
@@ -21,6 +22,13 @@ pub const TASK_REPORT: i64 = 10_004;
 
 /// The maximum number of tasks that the runtimes of a process can report.
 const TASKS_MAX: usize = 1 << 24;
+
+/// The number and the size of the latest writes in which the error of a task is looked for.
+const WRITES_MAX: usize = 256;
+const WRITE_MAX: usize = 4_096;
+
+/// The time before the end of a task, in nanoseconds, in which it may have logged its error.
+const LOGGING_TIME: u64 = 1_000_000;
 
 /// The simulator's response to the first message, unless this is an ordinary process.
 static WANTS_POLLS: LazyLock<Option<bool>> = LazyLock::new(|| send(&Message::Alive(0)));
@@ -99,9 +107,13 @@ impl Drop for RuntimeTasks {
 #[derive(Debug)]
 pub struct ProcessTasks {
     runtime: SimRuntime,
-    /// The checker's numbers of the running tasks, and of those whose handles exist.
-    running: SortedMap<u64, u64>,
+    /// The checker's numbers of the running tasks, with their spawn times, and of those whose handles exist.
+    running: SortedMap<u64, (u64, u64)>,
     handles: SortedMap<u64, u64>,
+    /// The latest writes to standard output and error, with their times.
+    output: VecDeque<(u64, String)>,
+    /// The printed panics that no reported task accounts for.
+    pub panics: Vec<String>,
     alive: usize,
     /// The times at which the number of the other tasks has reached each level.
     libraries: Vec<u64>,
@@ -115,14 +127,30 @@ impl ProcessTasks {
             runtime: runtime.clone(),
             running: SortedMap::new(),
             handles: SortedMap::new(),
+            output: VecDeque::new(),
+            panics: Vec::new(),
             alive: 0,
             libraries: Vec::new(),
         }
     }
 
-    /// Processes a message, and returns the result of its call. `output` is what the thread has printed
-    /// since it last waited or finished a task.
-    pub fn receive(&mut self, bytes: &[u8], output: &mut Vec<u8>) -> Option<i64> {
+    /// Remembers output with which a task may log its error.
+    pub fn on_output(&mut self, bytes: &[u8]) {
+        if self.output.len() == WRITES_MAX {
+            self.output.pop_front();
+        }
+        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(WRITE_MAX)]);
+        self.output
+            .push_back((self.runtime.0.shared.now(), text.to_lowercase()));
+    }
+
+    fn output_since(&self, time: u64) -> String {
+        let writes = self.output.iter().filter(|(at, _)| *at >= time);
+        writes.map(|(_, text)| &**text).collect()
+    }
+
+    /// Processes a message, and returns the result of its call.
+    pub fn receive(&mut self, bytes: &[u8]) -> Option<i64> {
         let message = postcard::from_bytes(bytes).ok()?;
         let instance = self.runtime.0.clone();
         // Stored capsules keep their results. The failure makes the process send nothing more.
@@ -133,13 +161,13 @@ impl ProcessTasks {
             match message {
                 Message::Spawned { task, site, parent } => {
                     let mut spawn = new_task(state, instance.node, Some(site));
-                    spawn.parent = parent.and_then(|it| self.running.get(&it).copied());
+                    spawn.parent = parent.and_then(|it| Some(self.running.get(&it)?.0));
                     spawn.is_in_process = true;
                     let number = on_spawn(state, now, spawn);
-                    self.running.insert(task, number);
+                    self.running.insert(task, (number, now));
                     self.handles.insert(task, number);
                 }
-                Message::Event(task, event) => self.on_event(state, now, task, event, output),
+                Message::Event(task, event) => self.on_event(state, now, task, event),
                 Message::Alive(change) => self.alive = self.alive.saturating_add_signed(change),
             }
             let others = self.alive.saturating_sub(self.running.len());
@@ -149,28 +177,30 @@ impl ProcessTasks {
         })
     }
 
-    fn on_event(
-        &mut self,
-        state: &mut State,
-        now: u64,
-        task: u64,
-        mut event: TaskEvent,
-        output: &mut Vec<u8>,
-    ) {
-        let Some(&number) = self.running.get(&task).or(self.handles.get(&task)) else {
+    fn on_event(&mut self, state: &mut State, now: u64, task: u64, mut event: TaskEvent) {
+        let Some(&number) = self
+            .running
+            .get(&task)
+            .map(|it| &it.0)
+            .or(self.handles.get(&task))
+        else {
             return;
         };
-        if let TaskEvent::Ended(end) = &mut event {
-            self.running.remove(&task);
-            let printed = String::from_utf8_lossy(&std::mem::take(output)).to_lowercase();
-            if let TaskChange::Failed(message) = end
-                && ["error", "warn", &message.to_lowercase()]
-                    .iter()
-                    .any(|it| printed.contains(it))
-            {
-                on_task(state, now, number, TaskEvent::Warned(printed));
-            } else if matches!(end, TaskChange::Panicked(_)) && state.ignores_lost_panics {
-                *end = TaskChange::Dropped;
+        if let TaskEvent::Ended(end) = &mut event
+            && let Some((_, spawned_at)) = self.running.remove(&task)
+        {
+            if let TaskChange::Failed(message) = end {
+                let last = self.output_since(spawned_at.max(now.saturating_sub(LOGGING_TIME)));
+                let has_warned = last.contains("error") || last.contains("warn");
+                let printed = self.output_since(spawned_at);
+                if is_logged(message, &printed, has_warned) {
+                    on_task(state, now, number, TaskEvent::Warned(printed));
+                }
+            } else if matches!(end, TaskChange::Panicked(_)) {
+                self.panics.pop();
+                if state.ignores_lost_panics {
+                    *end = TaskChange::Dropped;
+                }
             }
         } else if matches!(
             event,
@@ -196,7 +226,7 @@ impl ProcessTasks {
 impl Drop for ProcessTasks {
     fn drop(&mut self) {
         with_state(&self.runtime.0, |state, now| {
-            for number in self.running.values() {
+            for (number, _) in self.running.values() {
                 on_task(state, now, *number, TaskEvent::Ended(TaskChange::Dropped));
             }
             // As on a node, only the final stop keeps the errors that the program has yet to read.
