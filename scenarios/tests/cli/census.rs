@@ -17,7 +17,8 @@ while True:
     with listener.accept()[0] as link: exec(sys.argv[1])
 ";
 
-/// Runs that server with `work`, before the lines `more`. Returns `None` without Python.
+/// Runs that server with `work`, before the lines `more`. Returns `None` without Python. The limit on
+/// its descriptors ends the repetitions early.
 fn test(steadfast: &Steadfast, work: &str, more: &str) -> Option<CommandOutput> {
     if !std::path::Path::new("/usr/bin/python3").exists() {
         assert!(std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none());
@@ -27,7 +28,7 @@ fn test(steadfast: &Steadfast, work: &str, more: &str) -> Option<CommandOutput> 
     let file = format!(
         r#"
 [hosts.app]
-command = '''/usr/bin/python3 -SB server.py "{work}"'''
+command = '''ulimit -n 128; exec /usr/bin/python3 -SB server.py "{work}"'''
 ready = {{ port = 80 }}
 [workload]
 clients = "bash -c 'for i in 1 2 3; do sleep 0.3; : >/dev/tcp/app/80; done'"
@@ -113,4 +114,11 @@ fn checked_test_whose_client_cannot_run_again_is_inconclusive() {
     let output = test_in(&Steadfast::new(), &file);
     assert_result(&output, 14, &[]);
     output.assert_stderr_contains("leaks were not fully checked");
+}
+
+#[test]
+fn wait_ends_when_an_idle_host_becomes_busy() {
+    let host = "hosts.db.command = 'sleep 100000; while :; do sleep 0.01; done'";
+    let file = format!("{host}\n[workload]\nclients = 'true'\n{CHECKED}");
+    assert_result(&test_in(&Steadfast::new(), &file), 0, &["passed"]);
 }

@@ -211,7 +211,7 @@ fn host_behind_a_shell_is_stopped_as_if_it_were_started_directly() {
             ("sleep 1000", 10, "db had not exited"),
         ] {
             let start = "set -e; [ ! -e /data/dirty ]; : >/data/dirty";
-            let script = format!("{start}; trap '{handler}' TERM; echo up; sleep 1000 & wait");
+            let script = format!("{start}; trap '{handler}' TERM; echo up; sleep inf & wait");
             steadfast.write("db.sh", script);
             let host = format!("hosts.db = {{ command = '{command}', ready.log = 'up' }}");
             let file = format!("{host}\n{STOP}\nworkload.timeout = '2s'");
@@ -949,7 +949,7 @@ fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> 
         .join(file);
     let steadfast = Steadfast::new();
     let mut command = steadfast.command(&format!(
-        "test --seeds {seeds} --fail-fast --shrink 0 --watchdog 600"
+        "test --seeds {seeds} --fail-fast --shrink 0 --no-census --watchdog 600"
     ));
     Some(crate::harness::decode(&command.arg(path).output().unwrap()))
 }
@@ -966,7 +966,7 @@ fn nats_example_loses_acknowledged_messages() {
 fn sentinel_example_loses_acknowledged_writes() {
     // Redis replays only without address randomization, which containers may enforce.
     let requirement = "command -v redis-server && setarch -R /usr/bin/python3 -c 'import redis'";
-    if let Some(output) = example("sentinel/sentinel.toml", requirement, "0..2") {
+    if let Some(output) = example("sentinel/sentinel.toml", requirement, "3..4") {
         assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
     }
 }

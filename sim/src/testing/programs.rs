@@ -257,14 +257,15 @@ impl Test {
     /// Fails the test if it leaks or orphans a task, or swallows an error. By default, it passes with
     /// one warning for each `spawn` site.
     ///
-    /// - A site *leaks* if the number of its live tasks or actors keeps growing while the same work is
-    ///   repeated or time passes, and does not fall afterwards. To see that, some seeds run again with
-    ///   their clients repeated.
+    /// - A site *leaks* if the number of its tasks or actors, or of a process's threads, descriptors or
+    ///   children, keeps growing while the same work is repeated or time passes, and does not fall
+    ///   afterwards. To see that, some seeds run again with their clients repeated.
     /// - A single task is an *orphan* if its owner has stopped waiting for it, or its connection has
     ///   ended, and it still waits 150 simulated seconds after the faults and the clients. So is an
     ///   actor whose spawner and address are gone.
-    /// - An error is *swallowed* if a task of `steadfast-tokio` returns `Err` and no code reads its
-    ///   result, or if an actor replies with `Err` to a message without a caller.
+    /// - An error is *swallowed* if a task of `steadfast-tokio` returns an `Err` that it has not logged
+    ///   and no code reads, or if an actor replies with `Err` to a message without a caller. So are the
+    ///   uncaught exception of a thread and the abort of a child process.
     ///
     /// It also fails a run in which actors of one type panic three times.
     ///
@@ -287,7 +288,8 @@ impl Test {
     /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an
     /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
     /// contains it. Leading directories and modules may be omitted. `"libraries"` stands for the tasks
-    /// on the real tokio, and the `file:line` of a panic allows it in those tasks.
+    /// on the real tokio, and the `file:line` of a panic allows it in those tasks. The sites of a
+    /// process have the form `python3/threads`, of which either half may stand alone.
     pub fn allow_site(mut self, site: &'static str) -> Self {
         self.policy.allowed.push(site);
         self

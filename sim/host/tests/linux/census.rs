@@ -44,7 +44,7 @@ async fn refuse(is_logged: bool) -> io::Result<()> {
 
 async fn subscribe() -> Checked {
     let client = redis::Client::open("redis://cache")?;
-    let _connection = client.get_multiplexed_async_connection().await?;
+    client.get_multiplexed_async_connection().await?;
     pending().await
 }
 

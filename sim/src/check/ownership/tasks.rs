@@ -205,8 +205,9 @@ pub(crate) struct Tasks {
     children: SortedSet<(u64, u64, u64)>,
     pub(super) sites: SortedMap<Group, SiteHistory>,
     pub(super) ran_at: SortedMap<(NodeId, Code), u64>,
-    /// The number of reported polls.
+    /// The number of reported polls, and that at which a step of a wait ends.
     pub(crate) polls: u64,
+    pub(crate) polls_max: Option<u64>,
     last_number: u64,
     /// The last task that was spawned before the end of the workload, once that has come.
     pub(super) last_of_workload: Option<u64>,

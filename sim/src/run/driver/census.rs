@@ -14,7 +14,7 @@ use crate::run::runtime::ownership::{
     Observation, annotate_counts, inspect, observe, report_growth,
 };
 use crate::run::runtime::sockets::Kernel;
-use crate::run::runtime::{arm_episodes, heal_all, nanoseconds};
+use crate::run::runtime::{State, arm_episodes, heal_all, nanoseconds};
 use crate::run::scenario::BoxFuture;
 
 /// The time after each run of the workload in which its tasks can end.
@@ -251,11 +251,25 @@ impl Director<'_> {
             // Back off, so that a long wait takes few steps.
             let step = (waited / 4).max(STEP_MIN).min(WAIT_MAX - waited);
             self.shared.tokio.set_timer_resolution(step / 4);
-            self.let_pass(step).await?;
-            waited += step;
+            waited += self.take_step(step).await?;
         }
         self.shared.tokio.set_timer_resolution(Duration::ZERO);
         Ok(())
+    }
+
+    /// Waits for `step`, unless a process becomes busy in it. Returns the time that has passed.
+    async fn take_step(&self, step: Duration) -> Result<Duration, Aborted> {
+        let start = self.shared.now();
+        let mut polls_max = u64::MAX;
+        if self.has_processes() {
+            let tasks = &mut self.shared.lock().journal.ownership.tasks;
+            polls_max = tasks.polls + SHORT_WAIT_EVENTS * TURNS_PER_EVENT;
+            tasks.polls_max = Some(polls_max);
+        }
+        let is_busy = |state: &mut State| state.journal.ownership.tasks.polls >= polls_max;
+        self.wait_until(self.after(step), is_busy).await?;
+        self.take_inventory();
+        Ok(step.min(Duration::from_nanos(self.shared.now() - start)))
     }
 
     /// Returns a measure of the work so far that does not depend on the machine.

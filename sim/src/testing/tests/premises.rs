@@ -188,7 +188,7 @@ fn shrinking_ends_when_its_work_exceeds_the_budget() {
                 world.sleep(SECOND * 5).await;
                 assert!(world.plan().episodes.len() < 40);
                 Ok(())
-            })
+            });
         })
     };
     assert!(!report(0).contains("not shrunk"));

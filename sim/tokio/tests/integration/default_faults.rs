@@ -85,7 +85,7 @@ fn message_fault_finds_the_link_of_a_client_among_idle_nodes() {
     let test = quick("traffic").nodes(30).host("echo", echo).swarm(swarm);
     let test = test.plan(|plan| {
         plan.episodes
-            .retain(|it| matches!(it.target, steadfast_sim::fault::Target::Link { .. }))
+            .retain(|it| matches!(it.target, steadfast_sim::fault::Target::Link { .. }));
     });
     assert_fails(
         test.client("client", || ping(SECOND / 2)),

@@ -111,6 +111,10 @@ fn on_task(state: &mut State, now: u64, number: u64, event: TaskEvent) {
         annotate_task(state, now, number, &TaskChange::Abandoned);
     }
     state.journal.ownership.on_task(now, number, event);
+    let tasks = &state.journal.ownership.tasks;
+    if Some(tasks.polls) == tasks.polls_max {
+        state.wake_director();
+    }
     annotate_counts(state, now);
 }
 
