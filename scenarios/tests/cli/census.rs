@@ -5,20 +5,21 @@
 use crate::harness::{CommandOutput, Steadfast};
 use crate::test_files::{HOST, assert_result, test_in};
 
-/// A server that executes its argument for each connection. Its `kept` objects stay open.
+/// A server that executes its argument for each connection. Its `kept` objects stay open. The
+/// limit in `leak` ends the repetitions early.
 const SERVER: &str = "
-import os, socket, sys, threading, time
+import os, resource, socket, sys, threading, time
 kept, listener = [], socket.create_server(('', 80))
 def thread(work): threading.Thread(target=work, daemon=True).start()
 def child(work): return os.fork() or os._exit(work() or 0)
+def leak(): resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128)); os.pipe()
 def reaches(host):
     with socket.socket() as link: return link.connect_ex((host, 80)) == 0
 while True:
     with listener.accept()[0] as link: exec(sys.argv[1])
 ";
 
-/// Runs that server with `work`, before the lines `more`. Returns `None` without Python. The limit on
-/// its descriptors ends the repetitions early.
+/// Runs that server with `work`, before the lines `more`. Returns `None` without Python.
 fn test(steadfast: &Steadfast, work: &str, more: &str) -> Option<CommandOutput> {
     if !std::path::Path::new("/usr/bin/python3").exists() {
         assert!(std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none());
@@ -28,7 +29,7 @@ fn test(steadfast: &Steadfast, work: &str, more: &str) -> Option<CommandOutput> 
     let file = format!(
         r#"
 [hosts.app]
-command = '''ulimit -n 128; exec /usr/bin/python3 -SB server.py "{work}"'''
+command = '''/usr/bin/python3 -SB server.py "{work}"'''
 ready = {{ port = 80 }}
 [workload]
 clients = "bash -c 'for i in 1 2 3; do sleep 0.3; : >/dev/tcp/app/80; done'"
@@ -83,7 +84,7 @@ fn pools_timeouts_data_files_and_stopped_children_are_no_findings() {
 
 #[test]
 fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
-    let (steadfast, work) = (Steadfast::new(), "os.pipe()");
+    let (steadfast, work) = (Steadfast::new(), "leak()");
     let allow = r#"allow_sites = ["python3/descriptors"]"#;
     let Some(allowed) = test(&steadfast, work, &format!("{allow}\n{CHECKED}")) else {
         return;
@@ -103,7 +104,7 @@ command = "/usr/bin/python3 -SB server.py pass"
 ready = { port = 80 }
 [faults]
 schedule = [{ kind = "kill", host = "db", at = "100ms", for = "600ms" }]"#;
-    if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or os.pipe()", more) {
+    if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or leak()", more) {
         output.assert_stderr_contains("descriptors of python3 leak");
     }
 }
