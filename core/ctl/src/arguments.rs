@@ -12,16 +12,26 @@ use steadfast_ctl::__private::certificates::{self, CertificatesArguments};
 const EXIT_CODES: &str = "\
 Exit codes:
   0  Success
-  1  Any other error
+  1  Any other error, such as a damaged backup, a full store or lost work
   2  Invalid arguments
   3  The key, lock, child, state, node or file does not exist
   4  Refused or not confirmed; nothing was changed
   5  The node or the store is unavailable; nothing was changed
   6  The outcome is unknown; the change may still take effect
   7  `status` only: the node is not ready
-  Above 128: ended by a signal, or the output was closed";
+  128 + N: ended by signal N, or the output was closed";
 
 /// Operates a Steadfast cluster through the control socket of one of its nodes.
+///
+/// Results go to standard output. Errors, notes, questions and progress bars go to standard error.
+/// The command runs on Unix, as the node's user or as root.
+///
+/// A change is not applied if the command has disconnected before the node reads it, as when the
+/// node was paused. Once the change has started, it continues without the command.
+///
+/// Unlike `etcdctl`, this command does not connect over the network or to several nodes, and has no
+/// users or roles. It cannot acquire locks, campaign in elections, mirror a cluster or check
+/// performance. The store compacts itself and compares hashes on its own.
 #[derive(Debug, Parser)]
 #[command(name = "steadfastctl", version, after_help = EXIT_CODES)]
 pub(crate) struct Arguments {
@@ -44,13 +54,27 @@ pub(crate) struct Options {
     )]
     pub(crate) socket: Option<PathBuf>,
     /// Output format.
+    ///
+    /// With `json`, a command prints one object on one line, whose fields its help lists. Later
+    /// releases may add fields. A change prints `message`, with `revision` for a write, and `count`
+    /// for deleted keys, ended sessions and removed actors.
+    ///
+    /// A key or value is a string if it is valid UTF-8, and otherwise an object such as
+    /// `{"hex":"00ff"}`. An error is reported by the exit code and as text.
     #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
     /// Do not ask for confirmation.
+    ///
+    /// A command needs confirmation if it removes, overwrites or converts data, removes a member,
+    /// ends a session, or stops a running child. Without this option and without a terminal, it
+    /// prints its effects, changes nothing, and exits with 4.
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
     /// Timeout of the operation, such as 30s. [default: 10s; 10m for `drain`, `actor check` and
     /// `actor convert`; 1m for the rest of `actor`, and to restart, move or stop a child]
+    ///
+    /// The command waits 5 s longer for a node that does not respond at all. A watch and the
+    /// transfer of a backup have no timeout.
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout)]
     pub(crate) timeout: Option<Duration>,
 }
@@ -64,14 +88,43 @@ pub(crate) enum Format {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show the node's health, the store and the members.
+    ///
+    /// This is the node's own view, which stops advancing while it has no quorum. The help of
+    /// `member list` explains the table.
+    ///
+    /// Tolerance is the number of further voters that the store can lose, including the leader. A
+    /// voter counts if it has data and has responded to the leader within an election timeout. The
+    /// number is unknown on a node without contact to the leader, and on a follower if some of five
+    /// or more voters are missing.
+    ///
+    /// JSON: `node`, `cluster`, `cluster_id`, `version`, `uptime_ms`, `members`, and `ready`,
+    /// `alive` and `store` as in the node's `/status`. `store.fault_tolerance` is `null` if it is
+    /// unknown.
     Status,
     /// List and remove members, and transfer leadership.
+    ///
+    /// There is no command to add or promote a member, because nodes join and are promoted on their
+    /// own.
     #[command(subcommand)]
     Member(MemberCommand),
     /// Read, watch, write and delete keys.
+    ///
+    /// Keys and values are bytes: up to 1 KiB for a key, and 256 KiB for a value. Tables escape
+    /// backslashes, control characters and invalid UTF-8. To paste a listed key back, pass
+    /// `--escaped`.
+    ///
+    /// Steadfast's own keys start with `steadfast/`, `steadfast-actors/`, `steadfast-cluster/` and
+    /// `steadfast-reserve`. You can read them, but a write to one, or the deletion of a prefix that
+    /// includes them, is refused even with `--yes`. The keys of a `Coordinator` with another root
+    /// are not protected.
+    ///
+    /// Transactions, leases, sorting, arbitrary ranges and reads at an earlier revision are not
+    /// supported.
     #[command(subcommand)]
     Key(KeyCommand),
     /// List and break locks.
+    ///
+    /// The locks of a `Coordinator` with a custom root are not listed.
     #[command(subcommand)]
     Lock(QueueCommand),
     /// List elections, and depose a leader.
@@ -84,21 +137,52 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Actor(ActorCommand),
     /// Move all children and actors off a node, and keep it empty.
+    ///
+    /// Waits until each has started on another node. Exits with 1 if one cannot start elsewhere. It
+    /// also exits with 1, although the drain has taken effect, if a child lost work, as one does
+    /// that hangs and is killed. `child restart` ends such a child sooner.
+    ///
+    /// The drain is recorded in the store under the node's ID, and so is part of backups. It lasts
+    /// until `undrain`.
     Drain(NodeArgument),
     /// Let a drained node run children again.
     Undrain(NodeArgument),
     /// Show the node's supervision trees.
+    ///
+    /// JSON: `trees` as in the node's `/status`.
     Tree,
     /// Show the node's recent incidents.
+    ///
+    /// JSON: `incidents` as in the node's `/status`.
     Incidents,
     /// Write a backup of the running store to a file.
+    ///
+    /// Only the owner can read the file, and it gets its name only once it is complete and synced.
+    /// A process that is killed earlier leaves a `.steadfast-*.partial` file in the same directory.
+    /// The next backup to that directory removes it, unless a running backup holds its file lock.
+    /// Machines that share the directory must therefore share file locks, which NFS does not with
+    /// `nolock`.
+    ///
+    /// JSON: `revision`, `bytes`.
     Backup {
         /// The file to write.
         file: PathBuf,
     },
     /// Create a cluster in the empty data directory of its first node. Needs no running node.
+    ///
+    /// If the directory already contains data, the command fails and names the cluster that the
+    /// data belongs to. Other files only cause a warning.
+    ///
+    /// JSON: `cluster`, `cluster_id`, `node`.
     Bootstrap(NewCluster),
     /// Create a cluster from a backup, in the empty data directory of one node. Needs no running node.
+    ///
+    /// To avoid issuing a fencing token twice, revisions resume at the wall-clock time in
+    /// microseconds plus 10^12. This also holds if you restore the same backup again, provided that
+    /// the clock has not been set back. A watch that resumes from an earlier revision fails with
+    /// `Compacted`.
+    ///
+    /// JSON: `cluster`, `cluster_id`, `node`.
     Restore {
         /// A backup, or the data directory of a stopped node.
         backup: PathBuf,
@@ -106,13 +190,21 @@ pub(crate) enum Command {
         cluster: NewCluster,
     },
     /// Check that a backup or a stopped node's data directory is intact. Needs no running node.
+    ///
+    /// Fails if `restore` could not use it, and lists any damage that does not prevent a restore.
+    ///
+    /// JSON: `cluster_id`, `revision`, `keys`, `damage`.
     Verify {
         /// A backup, or the data directory of a stopped node.
         path: PathBuf,
     },
     /// Generate a CA and TLS certificates for the nodes. Needs no running node.
+    ///
+    /// JSON: `nodes`, each with `node`, `authority`, `certificate` and `key`.
     Certificates(CertificatesArguments),
     /// Print a completion script for a shell.
+    ///
+    /// For example: `source <(steadfastctl completions bash)`.
     Completions {
         #[arg(value_enum)]
         shell: clap_complete::Shell,
@@ -134,8 +226,30 @@ pub(crate) struct NodeArgument {
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
     /// List the nodes, with their roles in the store.
+    ///
+    /// This is the node's own view, which stops advancing while it has no quorum.
+    ///
+    /// STATE is `this node` (`itself` in JSON), `up`, `suspect` (it has missed a probe),
+    /// `unreachable`, `down`, `left` (it has stopped gracefully), or `unknown` (the two nodes have
+    /// not communicated). A node without a ROLE is known from `peers`, but is not a member of the
+    /// store. LAG is the number of log entries that a member lacks, which only the leader reports.
+    ///
+    /// JSON: `members`, each with `node`, `address`, `state`, `role`, `lag`, `children` and
+    /// `drained`.
     List,
     /// Remove a node from the Raft store.
+    ///
+    /// If the node is the leader, it transfers leadership first. If it is a voter, a learner is
+    /// promoted in its place. The removal is refused if the responding voters would have no quorum
+    /// afterwards, or if the node is the last voter and no learner can replace it.
+    ///
+    /// A removed node that is still running, or is started again, can read and write. Within a few
+    /// seconds it reports that it was removed, is no longer ready, and fails its watches, so it
+    /// cannot start with the `consistent` registry. To rejoin it, start it with an empty data
+    /// directory.
+    ///
+    /// The stop of a removed node suspends no other node, and its children can still call all
+    /// others while they hand over.
     Remove(NodeArgument),
     /// Make another voter the leader of the Raft store. Run it on the leader.
     Transfer(NodeArgument),
@@ -144,6 +258,9 @@ pub(crate) enum MemberCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ActorCommand {
     /// List the actors of a type, active or not.
+    ///
+    /// JSON: `actors`, each with `active` and the fields of `child find`; and `next`, the value for
+    /// `--from` if more may follow.
     List {
         #[arg(value_name = "TYPE")]
         actor_type: String,
@@ -155,10 +272,16 @@ pub(crate) enum ActorCommand {
         from: Option<String>,
     },
     /// List the stuck and the busiest actors of this node.
+    ///
+    /// JSON: `types`, `busiest` and `stuck`, as in the node's `/status`.
     Top,
     /// Print an actor's last stored state as JSON.
+    ///
+    /// JSON: `version` and `state`, or `stored`.
     Show(ChildName),
     /// Replace an actor's state, and print the previous one. This kills a running instance.
+    ///
+    /// JSON: `message`, and `previous`, which is the output of `show` or `null`.
     Replace {
         #[command(flatten)]
         actor: ChildName,
@@ -167,6 +290,8 @@ pub(crate) enum ActorCommand {
         file: PathBuf,
     },
     /// Delete an actor's state, and print it. This kills a running instance.
+    ///
+    /// JSON: `message`, and `previous`, which is the output of `show` or `null`.
     Delete(ChildName),
     /// Remove the actors of a type that no node has any more.
     Retire {
@@ -177,6 +302,9 @@ pub(crate) enum ActorCommand {
         states: bool,
     },
     /// Count the states that are outdated, or that this node cannot read.
+    ///
+    /// JSON: an object for each type, with `current`, `outdated`, `unnamed` (the outdated states
+    /// without field names), `positional`, `unreadable` and `problems`.
     Check(ActorTypeArgument),
     /// Store all outdated states as this node would, also those of inactive actors.
     Convert(ActorTypeArgument),
@@ -199,6 +327,8 @@ pub(crate) struct Escaping {
 #[derive(Debug, Args)]
 pub(crate) struct Locality {
     /// Read this node's replica. It needs no quorum, and may be stale.
+    ///
+    /// With etcd, it needs one reachable member.
     #[arg(long)]
     pub(crate) local: bool,
 }
@@ -206,6 +336,8 @@ pub(crate) struct Locality {
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Print a value: escaped on a terminal, and otherwise as raw bytes.
+    ///
+    /// JSON: `key`, `value`, `create_revision`, `mod_revision`, `version`, `lease`.
     Get {
         key: OsString,
         #[command(flatten)]
@@ -214,6 +346,8 @@ pub(crate) enum KeyCommand {
         locality: Locality,
     },
     /// List the keys that start with a prefix, at one revision.
+    ///
+    /// JSON: `revision`, `total`, and `entries` with the fields of `get`.
     List {
         #[arg(default_value = "", hide_default_value = true)]
         prefix: OsString,
@@ -226,6 +360,9 @@ pub(crate) enum KeyCommand {
         locality: Locality,
     },
     /// Print the changes to the keys that start with a prefix, until interrupted.
+    ///
+    /// JSON: one object for each change, with `revision`, `change` (`put` or `delete`), `key` and
+    /// `value`.
     Watch {
         #[arg(default_value = "", hide_default_value = true)]
         prefix: OsString,
@@ -260,6 +397,8 @@ pub(crate) enum KeyCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
     /// List the holders and the waiters.
+    ///
+    /// JSON: `locks` or `elections` as in the node's `/status`, and `truncated`.
     List {
         /// List only those with this name.
         name: Option<String>,
@@ -267,6 +406,13 @@ pub(crate) enum QueueCommand {
         locality: Locality,
     },
     /// End the holder's session, so that the next waiter proceeds with a higher fencing token.
+    ///
+    /// The store then rejects the fenced transactions of the former holder. Its guard reports the
+    /// loss at the session's next renewal, within a third of `session_ttl_ms`.
+    ///
+    /// If the holder changes while you read the question, the new holder is left alone. A script
+    /// gets the same protection with `--token`. Without that option, all holders of a semaphore or
+    /// a read lock lose their sessions.
     Break {
         name: String,
         /// End only the session of the holder with this fencing token.
@@ -278,6 +424,8 @@ pub(crate) enum QueueCommand {
 #[derive(Debug, Args)]
 pub(crate) struct ChildName {
     /// The name of the child type or actor type, or TYPE/NAME or TYPE:NAME.
+    ///
+    /// If the type contains a single `:`, pass the type and the name as two arguments.
     #[arg(value_name = "TYPE")]
     pub(crate) child_type: String,
     /// The child's name or the actor's key, unless TYPE includes it.
@@ -289,6 +437,11 @@ pub(crate) struct ChildName {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChildCommand {
     /// List children, starting with those that are not running.
+    ///
+    /// An actor is listed only while it is active. This is the node's own view, which stops
+    /// advancing while it has no quorum.
+    ///
+    /// JSON: `total`, and `children` with the fields of `find`.
     List {
         /// List only those whose name contains this text.
         #[arg(default_value = "", hide_default_value = true)]
@@ -304,10 +457,18 @@ pub(crate) enum ChildCommand {
         limit: usize,
     },
     /// Show where a child runs.
+    ///
+    /// JSON: `type`, `name`, `node`, `restarts`, `given_up`, and `problem` if it cannot start.
     Find(ChildName),
     /// Restart a child with its state, also if it is given up. This undoes `move`.
+    ///
+    /// Exits with 1 if the restart took effect, but the previous instance lost work.
     Restart(ChildName),
     /// Move a child to a node, where it stays while that node is available.
+    ///
+    /// Waits until the child has started on the node. If it cannot start there, the move is undone,
+    /// and the command exits with 1. It also exits with 1 if the move took effect, but the previous
+    /// instance lost work.
     Move {
         #[command(flatten)]
         child: ChildName,
