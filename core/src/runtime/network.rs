@@ -8,6 +8,19 @@ use super::identity::NodeId;
 use super::inbox::Inbox;
 
 /// The number of an inbox on a node. Displayed as `:7`.
+///
+/// This is not a TCP port, and needs no firewall rule. Binding a port that another inbox holds
+/// fails with `BindError::InUse`, so avoid those of Steadfast, in production and in a simulation:
+///
+/// | Port | Used for | Setting |
+/// |---|---|---|
+/// | 700 and 701 | Raft requests and responses | `RaftOptions::port`, and the next port |
+/// | 7946 | Membership | `MembershipConfig::port` |
+/// | 7947 | The `replicated` registry backend | `ReplicatedConfig::port` |
+/// | 7948 | Messages, monitors and tasks between nodes | Fixed |
+/// | 65535 | Keepalives of the TCP transport | Fixed |
+///
+/// The configurable ports must be the same on all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Port(pub u16);
 

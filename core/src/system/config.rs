@@ -100,7 +100,8 @@ pub struct SystemConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control: Option<PathBuf>,
     /// The session TTL, after which the locks and leaderships of a failed node are
-    /// released. Defaults to 10 seconds.
+    /// released. Defaults to 10 seconds. A session is renewed after each third of this time, so a
+    /// pause of two thirds of it can end the session.
     #[serde(rename = "session_ttl_ms", with = "crate::milliseconds")]
     pub session_ttl: Duration,
     /// Timeout for the store to read its files at startup, and then to become available. It

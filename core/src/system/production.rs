@@ -52,6 +52,11 @@ impl SystemBuilder {
     /// [`GaveUp`](SystemError::GaveUp) if a supervision tree exceeds its restart intensity, or
     /// [`StateLost`](SystemError::StateLost) or [`UncleanStop`](SystemError::UncleanStop) if
     /// [`System::stop`] would return `false`.
+    ///
+    /// If several errors apply, it returns the first in that order. `StateLost` includes a loss on
+    /// a node that this one has suspended. `UncleanStop` means that an actor failed during the
+    /// stop, that a process that traps exits failed or was killed after its request to stop, or
+    /// that a step exceeded its limit.
     pub async fn run(self) -> Result<(), SystemError> {
         self.run_until(termination_requested()).await
     }

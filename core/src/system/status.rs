@@ -27,6 +27,9 @@ impl System {
 
     /// Runs the readiness probe, which checks that all configured components, including the
     /// store, are usable.
+    ///
+    /// With etcd, each probe sends a transaction with a put that never runs, to detect that etcd is
+    /// full. It adds an entry to etcd's Raft log, but changes neither a key nor the revision.
     pub async fn ready(&self) -> ProbeResult {
         self.0.components.sources.ready().await
     }

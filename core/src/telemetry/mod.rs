@@ -22,6 +22,38 @@
 //! subscriber enables the target `openraft` at `debug`.
 //!
 //! Without a subscriber, an event costs one comparison.
+//!
+//! # Process failures
+//!
+//! A failed process produces one `process.exited` event with its path and exit reason, and one
+//! `child.restart_scheduled` event if it will be restarted. For a panic, the `place` field holds
+//! the source location. Rust also prints its usual panic message to standard error.
+//!
+//! A child that exceeds its shutdown timeout produces a `child.killed` event and an incident. There
+//! is one exception, when a supervisor stops more than 256 children at once. Children that its exit
+//! signal has terminated, and that only wait for the executor, are then not killed. They produce
+//! one `failure.incident` warning together.
+//!
+//! # Spans
+//!
+//! Spans have the level `debug` and the target `steadfast::span`.
+//!
+//! - `process` lasts from the start of a process to its exit. Its fields are `otel.name` (the
+//!   process path) and `steadfast.process`.
+//! - `call` lasts from a call to its reply. Its fields are `rpc.system.name`, `rpc.method` and
+//!   `limit_ms`. A call to an actor has the actor's type as the method, and also
+//!   `steadfast.actor.key` and `steadfast.call`.
+//! - `handle` lasts from the start of an actor's handler to the end of its checkpoint. It has the
+//!   fields of its call, without `limit_ms`. On the same node, it is a child of that span.
+//! - `store` lasts from a store request to its response. Its fields are `db.system.name`,
+//!   `db.operation.name` and `steadfast.engine`.
+//! - `acquire` lasts from a request for a lock or leadership to the grant. Its fields are
+//!   `steadfast.lock` and `steadfast.session`.
+//! - `hold` lasts from the grant to the release or loss. It has the fields of `acquire`, and
+//!   `steadfast.token`.
+//!
+//! Each supervised process starts a new trace. Tasks that run on behalf of a caller belong to the
+//! caller's trace.
 
 // `reporter` is the entry point of a node. It logs through `events` and `emit`, deduplicates
 // outages with `peers`, and feeds `incidents`, `metrics` and `actors`. `system` logs the node's

@@ -18,6 +18,15 @@ pub struct EtcdOptions {
     pub limits: Limits,
     /// The timeout per endpoint for requests that can be retried at another endpoint. Watches
     /// also leave an endpoint that does not serve a read within this time.
+    ///
+    /// Defaults to 1 s. Raise it if the cluster takes longer to serve a read. When a member hangs:
+    ///
+    /// - A read or a lease renewal is retried on the next member after this time.
+    /// - A write waits for its own timeout. Its outcome is unknown, so it is not retried. Later
+    ///   writes use the next member as soon as any request or watch has failed over.
+    /// - A watch resumes on the next member, without gaps or duplicates, after this time plus at
+    ///   most 0.5 s. To detect the hang, a node with waiting watches sends one linearizable read to
+    ///   their member every 0.5 s, regardless of their number.
     pub attempt: Duration,
     /// The delay after an endpoint fails. At least one millisecond.
     pub pause: Duration,
@@ -47,7 +56,7 @@ impl Default for EtcdOptions {
 }
 
 impl EtcdOptions {
-    /// The maximum lease TTL that etcd grants.
+    /// The maximum lease TTL that etcd grants: 9,000,000,000 s.
     pub const TTL_MAX: Duration = Duration::from_secs(9_000_000_000);
 
     pub(super) const PAUSE_MIN: Duration = Duration::from_millis(1);

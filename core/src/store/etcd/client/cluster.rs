@@ -29,7 +29,14 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// ```
 ///
 /// A [`SystemConfig`](crate::SystemConfig) can instead refer to credentials in files or
-/// environment variables.
+/// environment variables. Those settings do not apply to a store from `store_from`.
+///
+/// # Detecting a restore
+///
+/// A write that returns a lower revision than the node has seen shows that etcd was restored. If a
+/// linearizable read does, the node discards the response, sends a request through etcd's log to
+/// bring the member up to date, and reads again. Only a second low revision shows a restore. An
+/// idle node detects a restore through the reads of its watches.
 #[derive(Clone)]
 pub struct EtcdCluster {
     pub(super) endpoints: Vec<String>,
@@ -66,6 +73,18 @@ impl EtcdCluster {
 
     /// Sets the user name and password. The auth token is refreshed automatically. The
     /// credentials are ignored if the cluster has authentication disabled.
+    ///
+    /// A node logs in when it first uses a member, and again when the member rejects its token. It
+    /// has two connections to each member, one of them for lease renewals. All requests on a
+    /// connection share one login.
+    ///
+    /// - A slow login continues for up to 30 s, even after its requests have timed out or moved to
+    ///   another member. A request that times out while it waits fails with
+    ///   `Unavailable::Unreachable`, which names the login. Such a write was not applied.
+    /// - If a login is rejected, its requests fail with `Unavailable::Failed`.
+    /// - After a failed login, requests receive its error until the next login, after a backoff
+    ///   that doubles from 0.1 s to 5 s. There is no backoff if the member was unreachable or had
+    ///   no leader.
     #[must_use]
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = Some((name.into(), password.into()));

@@ -249,7 +249,9 @@ impl<R: Runtime> RaftStore<R> {
     /// means that its removal is committed; a concurrent request may have changed the others.
     ///
     /// An unfinished change is reverted by requesting the old voters. That is refused on a leader
-    /// that is not one of them.
+    /// that is not one of them, with an error that names the nodes to transfer leadership to.
+    /// `RaftStatus::changing_to` shows an unfinished change. A learner counts towards a quorum only
+    /// once it has received the entry that promotes it.
     ///
     /// # Errors
     ///
