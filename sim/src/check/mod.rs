@@ -3,6 +3,47 @@
 //! To check a guarantee of your own, implement [`Checker`] or build a [`NoteChecker`]. The
 //! checkers of the library's guarantees are in [`builtin`], and [`standard()`] returns those that
 //! every run uses.
+//!
+//! # Choosing a check
+//!
+//! Prefer the first of these that can express the condition:
+//!
+//! | To check | Use |
+//! |---|---|
+//! | A condition that the test body can see | An assertion, or an error returned from the body |
+//! | A condition that one node can see | The note `failed: INVARIANT: DETAIL`, which fails a run |
+//! | The results of client operations | [`Clients`](crate::Clients) |
+//! | A condition on the text of notes | [`NoteChecker`], which is built from two closures |
+//! | A condition across nodes, restarts or the library's events | [`Checker`] |
+//!
+//! # Writing a checker
+//!
+//! A checker receives each record in order, with its index, simulated time, node and event.
+//! `TraceEvent::Core` holds the library's events. The checker runs outside the nodes, so its state
+//! survives their crashes. Add it with [`Test::checker`](crate::Test::checker).
+//!
+//! - Confirm that a new checker can fail, for example by removing a sync from the tested code.
+//! - Keep the name of an invariant constant, and put the values in the detail. Failures are
+//!   grouped and shrunk by checker and invariant.
+//! - Prefer [`Findings::violated_by`], which names the subjects whose events the report shows.
+//!   After [`Findings::violated`], the report selects events by the IDs and words in the detail.
+//! - In [`Checker::finish`], report anything that should have happened and did not.
+//! - Share no logic with the code under test, or one bug can affect both.
+//!
+//! # Facts
+//!
+//! Code under test passes typed values to checkers as *facts*, with
+//! [`SimRuntime::fact`](crate::SimRuntime::fact) on a node and [`World::fact`](crate::World::fact)
+//! in a test body. For example, a node calls `runtime.fact(Epoch(7))` at each start. The checker
+//! receives that value from [`Findings::fact`], and reports a violation if the node has used the
+//! epoch before.
+//!
+//! The trace has a fact's `Display` text as a *note*, which can trigger faults. For text alone,
+//! use `note`. A stored trace has only this text, which `Record::note` returns. The built-in
+//! checkers also parse the text, so they can check a stored trace.
+//!
+//! A fact needs serde because real processes send it to the checkers as JSON. A checker that wraps
+//! another must pass on its own [`Findings`], or [attach](Findings::attach) the fact again.
 
 // Each domain has a directory with its checkers and their tests. All of them build on
 // `framework`, and `standard` lists the checkers that every scenario uses.

@@ -64,12 +64,20 @@ pub struct Plan {
 pub enum SimulationModel {
     /// Directory entries are durable at once, unsynced writes persist in order, every crash
     /// resets connections, and clock faults do not affect the clocks of `std::time`.
+    ///
+    /// Syncing a file also makes its name durable. Writes are visible at once, every change needs
+    /// free space, a failed sync concerns only its own handle, and `read_dir` is sorted.
     V1,
     /// The seed chooses among the outcomes that Linux allows for crashes, unsynced data and
     /// reads from sockets, and clock faults affect every clock of a node.
+    ///
+    /// An ext4 disk only orders the changes to directories, and makes the name of a synced file
+    /// durable. Only `Ext4Flushing` has writeback, and no amount of writes causes it.
     V2,
     /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`. An idle tokio runtime
     /// without timers is rarely polled.
+    ///
+    /// The journal commits new blocks and replacements together with their data.
     V3,
     /// Each fault point counts its own visits, and the digest omits source locations. On process
     /// hosts, the calls that containers refuse fail without ending a thread's turn. An ext4 disk

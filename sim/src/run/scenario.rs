@@ -175,6 +175,33 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 /// let run = run_plan(&*scenario, &scenario.plan(7), Capture::Nothing);
 /// println!("{:?}", run.report.outcome);
 /// ```
+///
+/// # Writing a scenario
+///
+/// Prefer [`this_test`](crate::this_test) for `cargo test`. Build a scenario to run, shrink and
+/// replay it from a command line, by passing it to `steadfast_cli::command_line`. Each closure is
+/// optional:
+///
+/// - [`plan`](Self::plan) fills in the nodes, operations, faults and limits, once per seed.
+/// - [`boot`](Self::boot) starts a node's processes, at every start of every node.
+/// - [`drive`](Self::drive) performs the plan's operations from outside the nodes, while faults
+///   are injected. It is dropped after `limits.safety`, by default 10 s.
+/// - [`settle`](Self::settle) waits for recovery after a quorum of nodes has been healed. The run
+///   stalls if this exceeds `limits.liveness`, by default 30 s.
+///
+/// Follow these rules, so that runs can be replayed and shrunk:
+///
+/// - Derive every random choice from `plan.seed`, for example with `Key`.
+/// - Put the workload in `plan.operations`, in order of time. Shrinking edits only the plan, so it
+///   cannot remove steps that are written into `drive`.
+/// - A scenario must be valid with any subset of its operations and faults, and with fewer nodes,
+///   down to `nodes_min`.
+/// - Bound each call to a node with `world.within`, because it never completes if the node
+///   crashes.
+///
+/// To keep a known bug as a test of your checkers, wrap its scenario in a `Specimen` and pass it
+/// in the second argument of `command_line`. `run --specimens` then verifies that the expected
+/// checker catches it.
 #[must_use = "call `build` to create the scenario"]
 pub struct ScenarioBuilder(pub(crate) ClosureScenario);
 

@@ -160,6 +160,10 @@ impl Test {
     /// `n2`, and so on. The program is plain tokio code, built with
     /// `tokio = { package = "steadfast-tokio" }`, and other programs reach it by `name`.
     ///
+    /// This is the preferred way to start a tokio program. For a service built on Steadfast,
+    /// prefer [`system`](Self::system). A program with threads or `std::fs` needs
+    /// `steadfast-host`.
+    ///
     /// ```
     /// async fn server() -> std::io::Result<()> {
     ///     // let listener = tokio::net::TcpListener::bind("0.0.0.0:80").await?;
@@ -231,6 +235,43 @@ impl Test {
     /// Allows a [host](Self::host) or a [system](Self::system) to stay down with an error.
     /// `name` is the name of a host, or of a node such as `n2`. Running the test panics if
     /// it is neither.
+    ///
+    /// # Failures of a system
+    ///
+    /// By default, a program that is down with an error after the faults have healed fails the
+    /// run. These rules apply to a system:
+    ///
+    /// - If it does not start, the run fails if it has no faults, or if production would reject a
+    ///   setting other than the addresses and the data directory. Otherwise the start is retried
+    ///   every second.
+    /// - If its supervision tree gives up before any fault has started, the run fails. It only
+    ///   warns if the tree is still stopping when the run ends.
+    /// - If the tree gives up after a fault has started, the node stops, as in production. It is
+    ///   restarted as often as needed while a fault lasts, and otherwise three times, with a
+    ///   warning.
+    /// - In a run without faults, a stop that exceeds `stop_limit` fails the run, and a stop that
+    ///   loses work causes a warning.
+    /// - If an actor's message or reply cannot be decoded, the run fails, even if the actor was
+    ///   local. With one node, this is a warning. The first 64 MiB of messages are checked.
+    /// - If a message or reply is too large to cross nodes, or must cross them and cannot be
+    ///   encoded, a warning names the actor.
+    /// - If a worker or an actor fails three times on one node, with no fault on any node to
+    ///   explain it, a warning names it and its error.
+    ///
+    /// `allow_site("system")` hides a system's warnings.
+    ///
+    /// An error of an [`app`](Self::app) or [`boot`](Self::boot) function fails the run. If the
+    /// node was paused or its disk stalled during that boot, it is restarted instead.
+    ///
+    /// # Limits of the recovery check
+    ///
+    /// After [`settle`](Self::settle), the simulator restarts the crashed nodes and waits for
+    /// their programs to run.
+    ///
+    /// - It does not wait for a system to start if the plan wipes a disk, because a store that has
+    ///   lost its quorum correctly refuses to start.
+    /// - It does not wait for an `app` or `boot` function if the plan has a permanent crash.
+    /// - It does not wait in trace snapshots, and does not apply to a `ScenarioBuilder`.
     pub fn allow_failure(mut self, name: &'static str) -> Self {
         self.services.may_fail.push(name);
         self
@@ -242,6 +283,9 @@ impl Test {
     ///
     /// The test ends when all clients and the closure of [`run`](Self::run) have completed.
     /// They must complete within [`duration`](Self::duration).
+    ///
+    /// Use it for fixed steps with their own assertions. For random operations whose history is
+    /// checked, prefer [`Clients`](crate::Clients).
     pub fn client<F>(
         mut self,
         name: &'static str,

@@ -27,6 +27,38 @@ type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send +
 
 /// A test together with the options of its snapshot, for [`assert_behavior!`](crate::assert_behavior).
 /// Created by [`Test::snapshot`].
+///
+/// # Sections
+///
+/// - `lock` and `election` show each request with its worker or actor, in queue order, and the
+///   largest number of simultaneous holders if it exceeds one.
+/// - `barrier` shows participants by generation, `counter` shows updates in order, and `consensus`
+///   shows proposals with their decisions.
+/// - `name` and `group` show registrations with their metadata. A name's holders are in order, and
+///   a group's members are sorted.
+/// - `actor` shows a cluster actor's messages, replies and last saved state, under `NAME/key`. A
+///   local actor's messages have no values.
+/// - `process` shows the failures, stops, exits and restarts of your processes, and the starts of
+///   cluster children. An idle worker adds nothing.
+///
+/// Times, nodes, sessions, tokens, the library's processes and the shutdown at the end of the run
+/// are omitted. Your names, values and error messages are unchanged, except that maps are sorted
+/// and control characters are escaped.
+///
+/// # Limits
+///
+/// - The order of events in different sections is not recorded.
+/// - Store operations, campaign values, proclaimed values, consensus values beyond 48 bytes, plain
+///   messages, health checks, incidents and notes are not shown. Log those that matter.
+/// - If a race decides the outcome, such as the order of two different workers or the rounds of a
+///   loop before the run ends, the snapshot records one schedule. `seeds` detects this. Leave a
+///   margin between the competing times.
+/// - The node of a cluster actor or singleton can depend on the seed, and so can whether a fault
+///   on one node restarts it.
+/// - Ports and durations in logs or errors, process IDs in logs, and the order of a `HashSet`, can
+///   depend on the seed.
+/// - Snapshots come from a replay that evaluates every `tracing` call. A call that draws a random
+///   number therefore shifts later ones, even if it is not selected.
 #[must_use = "a snapshot runs in `assert_behavior!` or `render`"]
 #[non_exhaustive]
 pub struct Snapshot {
@@ -63,8 +95,8 @@ impl Snapshot {
         self
     }
 
-    /// Adds the program's `tracing` events whose target is `target` or a module within it.
-    /// Repeat it to add more.
+    /// Adds the program's `tracing` events whose target is `target` or a module within it, in
+    /// each host's order. Repeat it to add more.
     pub fn logs(mut self, target: impl Into<String>) -> Self {
         self.selection.log_targets.push(target.into());
         self
@@ -328,7 +360,8 @@ macro_rules! assert_behavior {
 /// Asserts that the event log of a run matches the snapshot stored next to the test.
 ///
 /// Unless the test is [`stable`](crate::Test::stable), any change to an event, its time or its
-/// order is a mismatch. [`assert_behavior!`](crate::assert_behavior) survives unrelated changes.
+/// order is a mismatch, so use this exact form only to assert that nothing changed. Prefer
+/// [`assert_behavior!`](crate::assert_behavior), which survives unrelated changes.
 ///
 /// Takes a [`Test`](crate::Test) and the seed to run, or the text returned by
 /// [`Test::trace`](crate::Test::trace). An optional first argument names the snapshot, for
@@ -357,6 +390,11 @@ macro_rules! assert_behavior {
 /// test's source file. A missing or mismatched snapshot is written as `.snap.new`; review
 /// it and accept it with `cargo insta review` or by renaming it. With `INSTA_UPDATE=no`,
 /// nothing is written.
+///
+/// So that upgrading Steadfast does not shift its timestamps, the exact form runs under
+/// `SimulationModel::V1`, or `V3` if the plan has a crash or a clock fault. `V1` does not split
+/// socket reads or delay file writes, so the run can differ from the one that `run` performs for
+/// the same seed.
 ///
 /// # Panics
 ///

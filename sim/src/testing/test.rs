@@ -52,8 +52,17 @@ const SEEDS: Range<u64> = 0..100;
 
 type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 
-/// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
-/// [`Test::trace`].
+/// A simulated test. Created by [`this_test`] and executed by [`Test::run`].
+///
+/// | To test | Start it with | Run it with |
+/// |---|---|---|
+/// | A service built on Steadfast | [`system`](Self::system) | [`run`](Self::run) |
+/// | A cluster actor | | [`run_actor`](Self::run_actor) |
+/// | A tokio program | [`host`](Self::host) | [`run_programs`](Self::run_programs) |
+/// | Any other program | `process_host` of `steadfast-host` | a `Workload` of that crate |
+///
+/// Calls of `swarm`, `checker`, `replay` and the scheduled faults accumulate. A second `faults`,
+/// `plan`, `clients`, `checkers`, `settle` or service replaces the first, with a warning.
 ///
 /// # Examples
 ///
@@ -105,7 +114,7 @@ pub struct Test {
 }
 
 /// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
-/// checkers.
+/// checkers. Prefer [`this_test`], unless the test needs another name than its function.
 ///
 /// ```no_run
 /// # fn in_a_test() {
@@ -139,7 +148,11 @@ pub struct Test {
 /// Random cases are detected by the names of the libraries that generate them, and by plans
 /// that differ between the two executions. Random values that only the test's closures use
 /// cannot be detected, and must come from a fixed seed. A loop over a `HashMap` runs each of its
-/// cases, but a call may then return the result of another case.
+/// cases, but a call may then return the result of another case with the same plan. Use an array
+/// or a `BTreeMap` if you compare each case's result or snapshot, or check determinism.
+///
+/// The runs also use threads, with a warning, if the second execution does not make the same call:
+/// for example, if it comes from a spawned thread, or a case with another plan fails first.
 #[track_caller]
 pub fn test(name: &'static str) -> Test {
     Test {
@@ -233,7 +246,8 @@ impl Test {
     /// function, with a warning.
     ///
     /// Shrinking keeps the episodes that all seeds have, and as many others as every seed has. To
-    /// find them, it calls the function for other seeds, in a separate process.
+    /// find them, it calls the function for other seeds, in a separate process. Prefer
+    /// [`swarm`](Self::swarm) for random faults, and [`inject`](Self::inject) for fixed ones.
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
         self.set_once("`faults`");
         self.settings.faults = Some(Box::new(draw));
@@ -243,7 +257,7 @@ impl Test {
     /// Adds a fault on one node during `time`, measured from the start of the run. `name` is
     /// that of a [host](Self::host), of a node such as `"n2"`, or `"leader"` for the node that
     /// leads the replicated store when the fault starts. A message fault affects all links of
-    /// the node.
+    /// the node. Prefer `crash`, `partition`, `pause` and `restart` for those four faults.
     ///
     /// ```
     /// use std::time::Duration;
@@ -307,14 +321,16 @@ impl Test {
     }
 
     /// Adds clients that perform random operations during the test, and checks their
-    /// history. See [`Clients`]. A second call replaces them, with a warning.
+    /// history. See [`Clients`]. A second call replaces them, with a warning. Prefer
+    /// [`run_clients`](Self::run_clients), unless the test also has a body.
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
         self.set_once("`Clients`");
         self.clients = Some(Box::new(|nodes| clients.build(nodes)));
         self
     }
 
-    /// Runs every seed with these [clients](Self::clients) as the only workload.
+    /// Runs every seed with these [clients](Self::clients) as the only workload. For a cluster
+    /// actor, prefer [`run_actor`](Self::run_actor), which needs no model.
     ///
     /// # Panics
     ///
@@ -381,8 +397,8 @@ impl Test {
         self
     }
 
-    /// Sets the function that builds a node's process tree on each start. For a function
-    /// that is independent of the runtime, use [`app`](Self::app).
+    /// Sets the function that builds a node's process tree on each start. Prefer
+    /// [`system`](Self::system), or else [`app`](Self::app), unless it needs the [`SimRuntime`].
     pub fn boot<F>(mut self, boot: impl Fn(Node<SimRuntime>) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -396,7 +412,8 @@ impl Test {
     }
 
     /// Sets the application under test: a function that every node runs on each start. It
-    /// is the production code and does not refer to the simulator.
+    /// is the production code and does not refer to the simulator. Prefer
+    /// [`system`](Self::system), unless the code spawns its processes directly on a [`Node`].
     ///
     /// ```
     /// use std::time::Duration;
@@ -433,7 +450,8 @@ impl Test {
 
     /// Sets the service under test: a function that configures a complete node, as in
     /// production. It is called on each start of each of the test's [nodes](Self::nodes).
-    /// Use [`World::system`] to access a node's system.
+    /// Use [`World::system`] to access a node's system, and the builder's `configure` to change
+    /// any setting. This is the preferred way to start code that is built on Steadfast.
     ///
     /// ```
     /// use std::time::Duration;
@@ -484,7 +502,7 @@ impl Test {
     }
 
     /// Like [`system`](Self::system), but also passes the ID of the node that starts, so that
-    /// nodes can have different roles.
+    /// nodes can have different roles. Prefer `system` if they all run the same service.
     #[cfg(not(steadfast_minimal))]
     pub fn system_per_node(
         mut self,
@@ -499,7 +517,7 @@ impl Test {
         self
     }
 
-    /// Adds a checker. `new` is called once per run.
+    /// Adds a [checker](crate::check) to the standard ones. `new` is called once per run.
     pub fn checker<C: Checker + 'static>(
         mut self,
         new: impl Fn() -> C + Send + Sync + 'static,
@@ -508,7 +526,8 @@ impl Test {
         self
     }
 
-    /// Replaces the [standard checkers](crate::check::standard).
+    /// Replaces the [standard checkers](crate::check::standard), so that the library's guarantees
+    /// are no longer checked. Prefer [`checker`](Self::checker), which adds to them.
     pub fn checkers(
         mut self,
         new: impl Fn() -> Vec<Box<dyn Checker>> + Send + Sync + 'static,
@@ -558,14 +577,17 @@ impl Test {
     /// `std::fs`, `std::net` or a library that opens its own sockets. The call fails with
     /// `EPERM` before it has any effect. By default, the test passes with a warning.
     ///
-    /// Such calls are detected on Linux with glibc, if they go through the C library.
+    /// Such calls are detected on Linux with glibc, if they go through the C library. Raw system
+    /// calls, C's `fopen` and descriptors that were opened before the run are not detected. The
+    /// check ignores `/dev`, `/proc` and `/sys`, reads of system libraries and time zones, and the
+    /// files of the test body and the clients.
     pub const fn deny_real_io(mut self) -> Self {
         self.real_io = RealIo::Deny;
         self
     }
 
-    /// Turns off the warning about nodes that use the real network or disk. See
-    /// [`deny_real_io`](Self::deny_real_io).
+    /// Turns off the warning about nodes that use the real network or disk, for example to read
+    /// their certificates. See [`deny_real_io`](Self::deny_real_io).
     pub const fn allow_real_io(mut self) -> Self {
         self.real_io = RealIo::Allow;
         self
@@ -592,7 +614,8 @@ impl Test {
     /// Checks determinism: first runs each seed in two processes and fails if the traces
     /// differ. A difference means that the code depends on something that the seed does not
     /// control, so its failures may not be reproducible. The report shows the first event
-    /// that differs.
+    /// that differs. Except in a property test, the check also compares the socket payloads that
+    /// traces omit: those of clients, and those within a host.
     ///
     /// ```
     /// # use steadfast_sim::SimRuntime;

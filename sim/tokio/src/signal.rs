@@ -1,8 +1,8 @@
 //! Signals from the simulated service manager or from the operating system.
 //!
-//! A simulated program receives one signal, at the end of the run: `SIGTERM` if it has ever
-//! listened for it, and otherwise `SIGINT`, which `ctrl_c` waits for. A program that listens
-//! for neither is terminated. No other signal is ever delivered.
+//! A simulated program receives one signal, at a graceful stop or at the end of the run: `SIGTERM`
+//! if it has ever listened for it, and otherwise `SIGINT`, which `ctrl_c` waits for. A program that
+//! listens for neither is terminated. No other signal is ever delivered.
 
 use std::collections::BTreeMap;
 use std::future::{Future, pending};

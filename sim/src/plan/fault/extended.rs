@@ -38,6 +38,8 @@ pub enum ExtendedFault {
     Corrupt(Corruption),
     /// Each of the target's links transmits one message at a time, in order, at this rate.
     /// Queued messages are delivered when the episode ends.
+    ///
+    /// Shrinking a scenario raises the rate for as long as the run still fails.
     LinkBandwidth {
         /// The rate of each directed link, at least 1.
         bytes_per_second: u64,
@@ -57,6 +59,10 @@ pub enum ExtendedFault {
     /// The node's program is stopped gracefully, as by a service manager: it receives the
     /// termination signal, and its processes are stopped within the plan's stop limit. It
     /// starts again when it has exited and the episode has ended.
+    ///
+    /// Processes that exceed the system's `stop_limit` or the plan's `limits.stop` are killed,
+    /// which the trace notes. To schedule this fault, prefer
+    /// [`Test::restart`](crate::Test::restart).
     Stop,
     /// The node's program is killed, but its machine stays up: unsynced data remains in the
     /// page cache, and its connections are closed. It starts again when the episode ends.
@@ -64,13 +70,23 @@ pub enum ExtendedFault {
     /// The node's requests to a memory or Raft [`Store`](steadfast::store::Store) fail at
     /// random. They are rejected as unavailable, or fail with an unknown outcome, whether
     /// applied or not. Watches fail as unavailable or compacted.
+    ///
+    /// A request with an unknown outcome may also be applied after later requests, and watches may
+    /// lag. The fault also affects the store of a simulated etcd member.
     StoreErrors,
     /// A random subset of the node's [fault points](steadfast::runtime::Observer::fault_point)
     /// fires. Those of the library shrink its batches, so that rare paths run often.
+    ///
+    /// The library's points also shrink its queues, shorten its backoffs, and force
+    /// retransmissions and fallbacks. They change no documented timeout. Each point has its own
+    /// probability, and the trace notes the first time that it fires.
     FaultPoints,
     /// The TCP connections on the target's links are reset while both ends stay up, as by a load
     /// balancer. Until the episode ends, one in five segments with data is then lost and resets its
     /// connection too.
+    ///
+    /// It is not in `FaultKind::MESSAGES`, under which a program need not reconnect. Add it to a
+    /// swarm with `.extended(2.0, &[ExtendedFaultKind::Reset])`.
     Reset,
     /// The node's writes to files fail with `EIO`. If one has failed, the node crashes and starts
     /// again when the episode ends, which exposes an ignored error. Its program may exit in between.

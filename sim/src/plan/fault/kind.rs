@@ -65,7 +65,8 @@ pub enum Fault {
     },
     /// Messages are held until the episode ends, and then released in order.
     Hold,
-    /// The target's links drop all messages.
+    /// The target's links drop all messages: a partition. To isolate one node, prefer
+    /// [`Test::partition`](crate::Test::partition).
     Cut {
         /// Whether messages already in flight are dropped too.
         in_flight: bool,
@@ -96,6 +97,9 @@ pub enum Fault {
     /// If the node crashes, part of each file's unsynced data survives (a torn tail): a
     /// prefix, or any subset of its pages. In [path-based files](crate::files), so does any
     /// subset of the directory entries. Without this fault, all unsynced data is lost.
+    ///
+    /// Appends through `Storage` have the same outcomes for data and length. While a file also has
+    /// an unsynced `replace` or `remove`, a prefix of its changes survives.
     TornTail,
     /// The node's disk operations fail at random.
     DiskError {

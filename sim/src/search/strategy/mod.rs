@@ -42,7 +42,9 @@
 //!     0 crash on n2 at 0ns for 1ms (effective, healed)
 //! ```
 //!
-//! Each case runs on its own thread in the test process, without a watchdog.
+//! Each case runs on its own thread in the test process, without a watchdog. Statics therefore
+//! keep their values. The runs write no files, are not examined for leaks, and are examined for
+//! orphans only with [`check_tasks`](crate::Test::check_tasks).
 
 mod episodes;
 mod operations;

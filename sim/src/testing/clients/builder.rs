@@ -70,6 +70,19 @@ pub(super) type ValidateCall =
 /// After an unknown outcome, the client drops its connection and reconnects, so that it
 /// cannot mistake a late response for the response to its next operation. See
 /// [`reuse_connections`](Self::reuse_connections).
+///
+/// # Warnings
+///
+/// The test warns if an operation fails although no fault had an effect in the last 20 s. The
+/// first 3 s of a run are exempt, until the client's first success. The test also warns if an
+/// operation is called at least ten times and never succeeds. If that is expected, pass the
+/// operation's name to [`Test::allow_site`](crate::Test::allow_site).
+///
+/// # Other workloads
+///
+/// This type is the preferred way to check a history. To record operations from a workload of your
+/// own, use [`HistoryRecorder`](crate::history::HistoryRecorder) and add
+/// `.checker(|| Linearizable::new("name", Kv))` to the test.
 #[must_use = "pass the clients to `Test::run_clients` or `Test::clients`"]
 pub struct Clients<S> {
     validate: Arc<ValidateCall>,

@@ -188,26 +188,77 @@ impl Test {
     /// stopped gracefully one after another, and start again with `new`. In odd seeds, some or all
     /// of them are upgraded and then rolled back; see [`without_rollback`](Self::without_rollback).
     ///
-    /// The test fails, even if the workload ignores its errors, if:
-    ///
-    /// - A request fails because of the change of release: a node lacks the type or the `VERSION`
-    ///   of a message from the other release, or cannot decode that or a reply; or all nodes run a
-    ///   release that cannot load the actor's state.
-    /// - Without a fault, the handlers of a release only fail for the actors that the other one has
-    ///   served, or those of the new release often fail while those of the old one never do. A
-    ///   handler that hangs also fails the test.
-    /// - At the end, a stored actor cannot be read or started, or with
-    ///   [`run_actor`](Self::run_actor) serves no call. This check has half of
-    ///   `plan.limits.liveness`.
-    /// - At the end, a child or actor is given up, and fails again after a restart.
-    /// - The new release lacks an actor type that has states or is still called.
-    ///
-    /// [`allow_site`](Self::allow_site) with the `NAME` of a type, or the Rust type of an actor,
-    /// allows all of these for that type, except the third.
+    /// A node that is down at its turn changes its release when it next starts. The deployments
+    /// are operations of the plan, so shrinking keeps only those that a failure needs. The test
+    /// does not end early with its clients.
     ///
     /// Unless the test sets them, it gets the duration and the faults of
     /// [`run_actor`](Self::run_actor), except that a quarter of the seeds have no fault. Pass
-    /// `|_| Vec::new()` to [`faults`](Self::faults) for none.
+    /// `|_| Vec::new()` to [`faults`](Self::faults) for none. In a test without `run_actor`, a
+    /// scheduled fault also turns them off, with a warning. If the two releases have different
+    /// types for its actor, `run_actor` needs at least two nodes.
+    ///
+    /// # Failed requests
+    ///
+    /// The test fails if a call, send, cast or task fails because of the change of release, even
+    /// if the workload ignores the error or a fault is active:
+    ///
+    /// - A node cannot decode a message or reply from a node of the other release, as with a
+    ///   changed field or an unknown variant.
+    /// - It rejects the `VERSION` of that node's message, or lacks the type of its message or
+    ///   task.
+    /// - An actor's state cannot be loaded, and no node has the other release.
+    /// - An upgraded node calls an actor type that only the old release has.
+    ///
+    /// To *allow* these failures for a type, pass its `NAME`, or the Rust type of an actor, to
+    /// [`allow_site`](Self::allow_site).
+    ///
+    /// A change that the library handles needs no allowance. Examples are a new actor type that
+    /// only upgraded nodes run, and a state that an old node leaves to an upgraded one, even while
+    /// a fault makes that one unavailable.
+    ///
+    /// # Failed handlers
+    ///
+    /// The test counts the calls whose handlers return an error or panic, without a fault other
+    /// than a stop. If there are at least three, it compares the releases:
+    ///
+    /// - It fails if one release serves none of the actors that the other one has served.
+    /// - It fails if calls fail only under the new release, and so often that the probability of a
+    ///   coincidence is below one in a million. That takes 20 calls if both releases handle
+    ///   equally many messages.
+    /// - It warns if they fail less often, or if the old release fails calls for other reasons.
+    ///
+    /// A handler that fails only late in the test, as at an exhausted quota, looks like a broken
+    /// release. Return such an error in the reply, or allow the type.
+    ///
+    /// # The final check
+    ///
+    /// After the upgrade or the rollback, the release that all nodes run must pass these checks:
+    ///
+    /// - Every stored state can be read, and its actor's `start` hook succeeds, even if the type
+    ///   is allowed. Inactive actors are activated for this.
+    /// - With `run_actor`, every stored actor of that type replies to a call, and after an upgrade
+    ///   so does a new one. These calls follow the checked history. After a rollback, an actor is
+    ///   exempt if no node can deliver the new release's message to it.
+    /// - Every running handler returns within another half of `plan.limits.liveness`. A type is
+    ///   exempt if it is allowed, or if its handlers took half of that time under the other
+    ///   release. All types are exempt after a fault that outlasts the test, or that wipes or
+    ///   corrupts a disk.
+    /// - A child or actor that its supervisor has given up is restarted, and must then not fail
+    ///   for 5 s, unless it is allowed.
+    /// - No other child waits for a node that can start it.
+    /// - The new release has each actor type that has states in the system's store, unless the
+    ///   type is allowed.
+    /// - The new release has a store if the old one had actors.
+    ///
+    /// If a `CheckpointStore` lacks `list`, the check covers the actors that have started during
+    /// the run.
+    ///
+    /// The check has half of `plan.limits.liveness`, which is 15 s by default, and starts up to
+    /// 1,024 actors at a time. At that limit, the test fails with the number of remaining actors
+    /// and the error of one. Raise it if your actors need longer. The check is skipped only if the
+    /// states cannot be read or the store has no quorum, after a fault that outlasts the test or
+    /// wipes or corrupts a disk.
     ///
     /// # Examples
     ///

@@ -4,6 +4,18 @@
 //! crash loses changes that were not synced with [`File::sync_all`] or [`File::sync_data`]:
 //! data, and also new directory entries, renames and removals. Syncing a file does not make
 //! its name durable: open its directory with [`File::open`] and sync that too.
+//!
+//! If a [`File`] is dropped without `flush`, other handles see a short file for up to 1 ms.
+//!
+//! # Limits on a simulated node
+//!
+//! - `std::fs`, `Path::exists` and `tempfile` use the real disk, which survives crashes and is
+//!   shared by all nodes. The simulated disk contains neither their files nor your project's
+//!   configuration files. Write those with this module when the host starts, and recreate a
+//!   temporary directory with `create_dir_all`.
+//! - There are no links, timestamps or file descriptors. `hard_link`, `symlink`,
+//!   `Metadata::modified`, `File::try_clone` and `OpenOptions::custom_flags` fail with
+//!   `ErrorKind::Unsupported`. `File::from_std` and `into_std` panic.
 
 mod dir_builder;
 mod file;

@@ -5,6 +5,26 @@
 //! Methods that need a socket of the operating system, such as `from_std`, fail with
 //! `Unsupported` on a simulated node. Unix sockets are not simulated: they panic on a
 //! simulated node, which has no runtime with an I/O driver.
+//!
+//! `TcpSocket::bind` reserves its port until the socket or its stream is dropped. Without
+//! `set_reuseaddr(true)`, it fails while a closed connection on that port is in `TIME_WAIT`.
+//! `TcpListener::bind` sets that option, as in tokio.
+//!
+//! # Limits on a simulated node
+//!
+//! - `from_std` and `into_std` fail, and a standard socket that you create is a real one. Set
+//!   options with `TcpSocket` instead.
+//! - `as_fd` and `as_raw_fd` panic, because there is no file descriptor and they cannot return an
+//!   error. `socket2::SockRef` and `AsyncFd` therefore cannot be used. Detect dead peers with a
+//!   timeout instead of tuning keepalive.
+//! - Multicast, `bind_device`, `set_reuseport`, `set_quickack`, and the TTL of listeners and UDP
+//!   sockets fail with `Unsupported`.
+//! - `set_broadcast` has no effect, and sending to a broadcast address fails.
+//! - In place of Unix sockets, use loopback TCP or `tokio::io::duplex`.
+//! - A `TcpSocket` accepts addresses of either family.
+//! - `try_io`, `async_io`, `from_std_stream`, the type-of-service options, and UDP's
+//!   `peek_sender`, `try_recv_buf` and non-async peek methods are not implemented. They do not
+//!   compile with `--cfg madsim`.
 
 mod address;
 mod listener;

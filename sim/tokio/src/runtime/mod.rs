@@ -1,5 +1,5 @@
 //! Building and accessing runtimes. A simulated node has a built-in runtime and cannot
-//! build another.
+//! build another. `Handle::metrics` panics there.
 
 mod builder;
 mod handle;

@@ -2,6 +2,17 @@
 //!
 //! Every task on a simulated node is also a tokio task, so task IDs, the cooperative budget
 //! and task-local values are tokio's own.
+//!
+//! # Limits on a simulated node
+//!
+//! - `spawn_blocking`, `block_in_place` and `Handle::block_on` run on the only thread, so they
+//!   cannot wait for another task. A worker that loops on `blocking_recv` fails the run. Make it
+//!   an async task.
+//! - On tokio, `Handle::block_on` and `blocking_recv` panic in an async task. On a node, they
+//!   succeed if they need not wait, so also run such code in an ordinary test.
+//! - A node counts as a multi-thread runtime, so `block_in_place` succeeds even if your `main`
+//!   uses `current_thread`. As on such a runtime, `spawn_local` panics outside a `LocalSet`, and
+//!   `block_in_place` panics inside one.
 
 mod join_handle;
 mod join_set;

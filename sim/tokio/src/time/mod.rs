@@ -1,6 +1,9 @@
 //! Clocks and timers, on a simulated node or on tokio.
 //!
 //! As in tokio, timers have a resolution of one millisecond and never fire early.
+//!
+//! All nodes share simulated time, which advances slightly whenever a task runs. `advance`
+//! therefore waits on a node, and the timers that expire meanwhile fire in order.
 
 mod instant;
 mod interval;

@@ -21,6 +21,9 @@ use crate::plan::topology::Topology;
 /// In a [`Test`](crate::Test), some seeds have a simple shape instead, such as one
 /// long partition of each node in turn, and half of the message faults choose a link that is in use.
 ///
+/// Snapshots, the default faults of an upgrade, `uniform` swarms and `Swarm::draw` have neither
+/// shapes nor targets that follow the traffic.
+///
 /// ```
 /// use std::time::Duration;
 /// use steadfast_sim::Topology;

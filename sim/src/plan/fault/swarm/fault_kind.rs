@@ -50,6 +50,20 @@ impl FaultKind {
     pub const NODES: &'static [Self] = &[Self::Crash, Self::Pause, Self::Slow];
 
     /// The clock faults.
+    ///
+    /// # Platform support
+    ///
+    /// The build script of `steadfast-sim` redirects libc's clock functions with a two-line linker
+    /// script. It needs no flags, and works on Linux with LLD, GNU ld, gold and mold. Outside a
+    /// simulation, the functions return the machine's time.
+    ///
+    /// On macOS, or with a linker that ignores the script, `SystemTime` and `std::time::Instant`
+    /// follow simulated time but no clock fault reaches them. A `steadfast_sim::test` whose seeds
+    /// plan a clock fault then fails before its first run and states the reason. Scenarios that
+    /// run through `Sweep` or the `steadfast` command are not checked.
+    ///
+    /// If the code under test reads neither clock, or your linker rejects the script, set
+    /// `STEADFAST_STD_CLOCKS=off` when you build. This omits the script and the check.
     pub const CLOCKS: &'static [Self] = &[Self::ClockOffset, Self::ClockDrift];
 
     /// The disk faults.

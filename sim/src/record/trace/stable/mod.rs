@@ -49,6 +49,10 @@ const RACING_DOMAINS: [Domain; 4] = [
 /// the order within such a group is kept. Timestamps, measured durations and queue lengths
 /// are omitted, and nodes, sessions, tokens and revisions are renumbered.
 ///
+/// This form does not name lock holders, and can depend on the seed. The renumbering also changes
+/// words such as `n1` or `r5` in your own text. A test with this form runs under
+/// `SimulationModel::V3`.
+///
 /// ```no_run
 /// # use steadfast::SystemBuilder;
 /// # fn service(system: SystemBuilder) -> SystemBuilder { system }
