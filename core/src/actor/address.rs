@@ -229,6 +229,35 @@ enum Route<A: Actor> {
 /// It stays valid while the actor restarts, moves or is passivated. A message is handled at most
 /// once, and those of one sender are handled in order. Dropping an address does not stop the actor.
 ///
+/// This is the preferred way to address a process. [`Address`](crate::process::Address),
+/// [`Via`](crate::registry::Via) and [`ClusterAddress`](crate::cluster::ClusterAddress) are for
+/// processes with their own receive loop.
+///
+/// # Overload
+///
+/// A call carries its timeout, also to another node, and the actor skips a call that has expired.
+/// From then on, it measures its *pace*, the mean time for one message, and rejects the calls to
+/// which it could not reply in time. It therefore keeps replying at its capacity, and returns to
+/// normal within one timeout after the load ends.
+///
+/// - A call is rejected as late as possible. The actor allows for two more handlers and an eighth
+///   of the timeout. With an 8 s timeout and 100 ms handlers, a queued call is rejected once 1.2 s
+///   remain.
+/// - While the mailbox is full, the actor also rejects the calls that would be late by the time
+///   their turn came. It does so only after it has measured 32 messages.
+/// - The actor limits how many calls it rejects before each message. The limit starts at zero, and
+///   grows with the calls that were really late, so a single expired call causes no rejection.
+/// - A node returns at most 250 rejections per second at once. Further ones wait, for up to seven
+///   eighths of their timeout, so that retries cannot starve the actor.
+/// - The pace is a mean, so some work is wasted if single handlers take a large part of the
+///   timeout.
+/// - The overload ends once the mailbox has been empty for 1 s. It also ends if the mailbox is
+///   empty and no call has been rejected for 10 s.
+/// - A message from [`send`](Self::send) is never skipped. A call whose future was dropped is
+///   handled or skipped like any other.
+/// - A handler that has begun is not interrupted. Its own calls have their own timeouts.
+/// - Calls that precede the first start of a `child_spec` have no deadline.
+///
 /// # Examples
 ///
 /// ```

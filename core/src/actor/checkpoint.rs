@@ -54,6 +54,18 @@ impl Checkpoint {
 /// Each method has 10 seconds. Calls may be concurrent. After a failed save, each of its
 /// checkpoints is retried on its own. A failed load fails the actor.
 ///
+/// # Writing an implementation
+///
+/// - Each method must commit before it returns.
+/// - Run each statement on its own. If a node vanishes inside a transaction, its row locks block
+///   the actors' next instances, unless the database has a limit such as PostgreSQL's
+///   `idle_in_transaction_session_timeout`.
+/// - Size the pool for your database. For each type, a node runs up to 128 loads and about as many
+///   saves at a time.
+/// - A key can contain a NUL character, which PostgreSQL's `TEXT` columns reject.
+/// - A conversion calls `load` for each outdated row of an inactive actor, so that no delayed write
+///   restores its layout.
+///
 /// # Examples
 ///
 /// This one keeps its rows in memory. The manual page `docs/actor-states.md` has one for PostgreSQL.
@@ -123,8 +135,10 @@ pub trait CheckpointStore: Send + Sync + 'static {
     fn save(&self, checkpoints: &[Checkpoint]) -> impl Future<Output = ActorResult> + Send;
 
     /// Returns up to `limit` rows whose keys follow `after`, ordered by key, without changing them.
-    /// `after` is empty at first. Only [`check_states`](crate::cluster::Cluster::check_states) and
-    /// [`convert_states`](crate::cluster::Cluster::convert_states) need it.
+    /// `after` is empty at first. Running actors do not need it. It is used by
+    /// [`check_states`](crate::cluster::Cluster::check_states),
+    /// [`convert_states`](crate::cluster::Cluster::convert_states), and the commands `actor list`
+    /// and `actor show` of `steadfastctl`.
     fn list(
         &self,
         _after: &str,

@@ -71,6 +71,8 @@ impl<A: ClusterActor> ActorType<A> {
     }
 
     /// See [`ChildType::backoff`]. Defaults to 50 milliseconds and 5 seconds.
+    ///
+    /// A local actor from [`System::spawn`](crate::System::spawn) uses the same defaults.
     pub fn backoff(mut self, first: Duration, longest: Duration) -> Self {
         self.children = self.children.backoff(first, longest);
         self

@@ -20,6 +20,14 @@ use crate::types::FencingToken;
 const TIMERS_MAX: usize = 65_536;
 
 /// The origin of the state with which an instance starts.
+///
+/// If no state has been stored yet, or it was deleted, the origin is always `New`. After a failed
+/// `start` hook, the next instance gets the same value as the one that failed. After a failed
+/// `stop` hook, it gets `Checkpoint`.
+///
+/// `stop_child` or `steadfastctl actor retire` can remove an actor whose last instance has not
+/// handed over. A key in the store then records that until a later instance hands over, and each
+/// node keeps the key in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Resumed {
@@ -199,6 +207,13 @@ impl<A: Actor> ActorContext<A> {
     /// handler, use [`checkpoint_now`](Self::checkpoint_now).
     ///
     /// A local actor has no stored state, so this has no effect on it.
+    ///
+    /// The read for an unchanged state confirms that no later instance has started. Once one has,
+    /// no write of an earlier instance takes effect. Each node batches the checkpoints of one type
+    /// into shared transactions.
+    ///
+    /// Outside a call, a new actor may skip saving its default state. To remember that `start` ran,
+    /// set a field.
     pub const fn checkpoint(&mut self) {
         if !matches!(self.save, Save::Delete) {
             self.save = Save::Checkpoint;
@@ -207,6 +222,15 @@ impl<A: Actor> ActorContext<A> {
 
     /// Like [`checkpoint`](Self::checkpoint), but deletes the stored state, and resets the actor to
     /// its default. It takes precedence over a checkpoint in the same handler or hook.
+    ///
+    /// The actor's timers continue. This has no effect on a local actor. Note that
+    /// [`stop_child`](crate::cluster::Cluster::stop_child) only passivates an actor, and does not
+    /// delete its state.
+    ///
+    /// Later checkpoints of this instance store nothing until the state changes, unless each
+    /// default state differs, as one with a random ID does. A later instance cannot distinguish a
+    /// deleted state from a new one. It stores the default state if it makes a checkpoint during a
+    /// call, or if it makes any checkpoint after the actor was passivated.
     pub const fn delete(&mut self) {
         self.save = Save::Delete;
     }
@@ -218,6 +242,12 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Sends a message to this instance without waiting, even if its mailbox is full.
+    ///
+    /// When an actor stops, it still handles up to 2,048 such messages after the last one in its
+    /// mailbox. If its node is stopping, it has `stop_limit` for them, which excludes the time of
+    /// the successful saves that the node makes after each message. Any others count as lost. Drive
+    /// an endless loop with [`send_after`](Self::send_after) instead, because a stop cancels
+    /// timers.
     ///
     /// # Errors
     ///

@@ -22,6 +22,40 @@ pub type ActorResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 /// with a backoff. To return an expected error to the caller instead, make [`Reply`](Self::Reply) a
 /// `Result`.
 ///
+/// # Failures
+///
+/// An actor also fails if a linked process or one of its child processes fails. It notices that
+/// before its next message. Further failures, and those during its `stop` hook, are reported as
+/// incidents.
+///
+/// One client's bad messages do not make a spawned or cluster actor unavailable to other clients:
+///
+/// - Handling a message from the mailbox resets the backoff and the restart count.
+/// - If a message from the mailbox fails while a call is waiting, a spawned actor restarts after
+///   the shortest delay of its backoff. A cluster actor restarts at once, and the failure does not
+///   count towards its restart limit.
+/// - Once a failure counts towards the limit, failures on messages that were queued by then do not
+///   count.
+/// - An actor that was given up has its whole restart limit again once it starts. If it has never
+///   started, its next message triggers the next attempt.
+///
+/// A local actor that fails after a request to stop is restarted only if it has messages left. If
+/// it cannot start, it drops and reports them after five attempts.
+///
+/// # While the node stops
+///
+/// The handler of a spawned or cluster actor must not await [`System::stop`](crate::System::stop),
+/// which would wait for that handler.
+///
+/// Cluster actors hand over before the workers and local actors stop, and can still be called as
+/// long as the store has a quorum. If no other node can run an actor, the stopping node starts it
+/// again, and it hands over a second time. The workers have stopped by then, so its last handlers
+/// and its second `stop` hook fail if they need one. Such an actor stores its state after each
+/// message, which a plain cluster child does not.
+///
+/// A handler that fails loses nothing if the state was saved before it began. It then does not fail
+/// a drain, but like any failure of an actor, it makes a stop unclean.
+///
 /// # Examples
 ///
 /// This actor refuses an order in its reply, and keeps running:
@@ -75,6 +109,40 @@ pub trait Actor: Sized + Send + 'static {
     ) -> impl Future<Output = ActorResult<Self::Reply>> + Send;
 
     /// Runs before the first message of each instance. Messages wait for it.
+    ///
+    /// # Failed starts of a cluster actor
+    ///
+    /// An actor that cannot load its state, or whose hook fails, tries each node before it is given
+    /// up, whatever its restart limit. A hook that is killed for being slow never causes the actor
+    /// to be given up.
+    ///
+    /// The actor avoids a node on which it has failed to start, until that node restarts or the
+    /// actor is passivated, moved or drained. If only such nodes remain, it prefers the one with
+    /// the oldest failure.
+    ///
+    /// The mailbox accepts messages once the hook has run for 100 ms, because the hook may be
+    /// waiting for their senders. After a failed start, those messages determine when the actor
+    /// leaves the node:
+    ///
+    /// - If there are none, it leaves at once. The senders deliver their messages to the next
+    ///   instance, on any node.
+    /// - If there are only calls, and the start took 1 s or more, it leaves at once. The calls fail
+    ///   with `NotDelivered`.
+    /// - Otherwise, it first restarts on the same node, up to three times. Unless the hook was
+    ///   killed, these restarts also stay below its restart limit. Then it leaves: the calls fail
+    ///   with `NotDelivered`, and the other messages are dropped and reported.
+    ///
+    /// # Changes to a stored state
+    ///
+    /// So that a canary can be rolled back, the changes of this hook and of
+    /// [`prepare`](super::ActorType::prepare) are not stored before the first message in two cases:
+    ///
+    /// - The stored state has an outdated layout.
+    /// - They replace an enum variant that has data with another such variant, as a conversion from
+    ///   `V1(…)` to `V2(…)` does. A node cannot distinguish that from `Paid(…)` becoming
+    ///   `Refunded(…)`, so it warns once for each type.
+    ///
+    /// Call [`checkpoint`](ActorContext::checkpoint) for a change that must be stored.
     fn start(
         &mut self,
         _context: &mut ActorContext<Self>,
@@ -84,6 +152,10 @@ pub trait Actor: Sized + Send + 'static {
 
     /// Runs after the last message of an instance that stops, moves or is passivated. It does not
     /// run after a failure.
+    ///
+    /// A cluster actor's state is stored before this hook, and again if the hook changes it. Unless
+    /// the node or the cluster stops, the actor is not killed during a save, and its last save is
+    /// retried for an hour.
     fn stop(
         &mut self,
         _context: &mut ActorContext<Self>,
@@ -108,6 +180,44 @@ pub trait Actor: Sized + Send + 'static {
 /// position. A state has at most 128 KiB, and is stored with the names of its fields and variants,
 /// so these can be reordered, and a field with a default can be added. A node refuses a state with
 /// a field that it does not know.
+///
+/// Its node is chosen by consistent hashing. An inactive actor has no process and no entry in the
+/// nodes' view of the cluster, only its stored state. With Raft, every node replicates all states,
+/// even a learner that runs no actors.
+///
+/// # The format of a state
+///
+/// A state is stored as MessagePack, with the names of its fields and variants. Ordinary serde
+/// types and attributes work, including `serde_json::Value`, `flatten`, `tag`, `untagged`,
+/// `skip_serializing_if`, and maps with any type of key.
+///
+/// Each state is decoded again before it is stored, and compared with the original through serde.
+/// If it would load as another value, the save fails with the name of the field, and the last
+/// stored state remains. That happens if `Deserialize` changes a value that the state can hold, or
+/// if an `untagged` variant would load as an earlier one. If such a difference has no meaning,
+/// accept it in `ClusterActor::is_equivalent`. A write is skipped only if the store already has the
+/// same values.
+///
+/// The comparison leaves out fields with `skip` or `skip_deserializing`, and values that serialize
+/// differently each time, as encrypted ones do. It ignores the order of a set, also inside a
+/// string, and the sign of a decimal zero.
+///
+/// - The size limit applies to the shorter of this encoding and the positional one, which has no
+///   names. The stored value has at most 256 KiB, and is compressed above 200 bytes.
+/// - Types use their human-readable serde form. If that is inexact, as the `"1.2 MiB"` of a size
+///   is, the whole state uses the *compact* forms instead, still with names. Serde reads only the
+///   readable form inside `flatten`, `tag` and `untagged`. A compact state therefore cannot be
+///   stored if one of those contains a type with two forms, such as `IpAddr`.
+/// - MessagePack cannot distinguish `Some(None)` or `Some(())` from `None`. A state with such a
+///   value, or one that is too large even when compressed, is stored *by position*, with a digest
+///   of its type. Any change of that type then needs a migration.
+/// - A state that needs both names and such a value, as `Some(serde_json::Value::Null)` does,
+///   cannot be stored. Use a plain `Value` or an enum instead.
+/// - A state can be nested 8,192 deep, or 128 if it is stored by position. Each container, `Some`
+///   and variant counts.
+/// - Serde's own limits apply. A 128-bit integer cannot be inside `flatten`, `tag` or `untagged`.
+///   No check can distinguish two `untagged` variants that serialize alike, or detect what
+///   `Serialize` itself omits.
 ///
 /// # Examples
 ///
@@ -169,6 +279,14 @@ pub trait ClusterActor:
     const ENCODING: Encoding = Encoding::Positional;
 
     /// The version of its state. Raise it to remove a field, or to change one's type or meaning.
+    ///
+    /// A node cannot detect these changes, so they always need a migration or a new variant:
+    ///
+    /// - Reordering a tuple, or making it a struct.
+    /// - Changing the unit or the meaning of a value.
+    /// - Replacing a 128-bit integer or, in a compact state, a type with two serde forms.
+    /// - Any conversion that serde accepts although it loses data, such as a list to a set, or a
+    ///   number to an `f32` or an enum.
     const STATE_VERSION: u32 = 1;
 
     /// Converts a state that was stored with another [`STATE_VERSION`](Self::STATE_VERSION), which

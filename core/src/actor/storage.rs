@@ -143,6 +143,8 @@ impl<A: ClusterActor> ActorContext<A> {
     /// Later changes need a checkpoint of their own. Like [`checkpoint`](Self::checkpoint), this has
     /// no effect on a local actor.
     ///
+    /// During a handover, only the first 16 calls in one handler count as progress.
+    ///
     /// # Errors
     ///
     /// Fails if the state is not stored within 10 seconds. It may still be stored afterwards, so

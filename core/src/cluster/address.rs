@@ -35,6 +35,21 @@ use crate::types::Key;
 ///
 /// To call an actor, use its `ActorRef` instead. For an example of this type, see
 /// the [module](crate::cluster).
+///
+/// A message that was addressed to a process never reaches a later holder of the name or a later
+/// incarnation of its node. A message that a cluster child has accepted is never repeated for its
+/// next instance.
+///
+/// # Flow control
+///
+/// - The receiver's mailbox policy applies. Under `Wait`, a node queues up to 2,048 messages or
+///   256 KiB for each remote receiver, and then its senders wait. Other receivers are unaffected.
+/// - At most 64 KiB are in flight to each node, so messages do not delay Raft and membership by
+///   more than that. This also limits throughput to 64 KiB per round trip.
+///
+/// A remote call takes one packet in each direction. Messages pass through the dedicated thread of
+/// both nodes, which keeps links alive while a worker blocks its thread and adds four thread
+/// handoffs to each call. For throughput, use `cast` or concurrent calls.
 pub struct ClusterAddress<M> {
     name: Arc<Name>,
     messages: PhantomData<fn(M)>,
@@ -138,6 +153,9 @@ impl<M: Message> ClusterAddress<M> {
     /// If a cluster child sends to a child that is moving, the message is queued like a
     /// [`cast`](Self::cast) instead, so that the two cannot wait for each other.
     ///
+    /// Such a message can still be lost. The same applies to the descendants of a cluster child.
+    /// While a child itself hands over, all its sends that have no receiver are queued.
+    ///
     /// # Errors
     ///
     /// See [`RemoteError`].
@@ -157,6 +175,10 @@ impl<M: Message> ClusterAddress<M> {
     /// node for the next instance, for `limit` or 15 seconds, whichever is longer.
     ///
     /// If the message is rejected or lost afterwards, this node reports an incident.
+    ///
+    /// While the child's node keeps rejecting a queued message, as during a long handover, the
+    /// message waits up to 10 minutes more. If it expires, that is a loss of the sending node: it
+    /// fails a stop of that node, but not a drain.
     ///
     /// # Errors
     ///

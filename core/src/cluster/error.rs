@@ -11,6 +11,12 @@ use crate::store::{ReadError, TransactError};
 use crate::types::Key;
 
 /// An error sending a message, making a call or running a task.
+///
+/// A message or a result can have at most 1 MiB.
+///
+/// A rejected message does not affect the receiving process. A node without messaging, including
+/// one of an earlier release, does not respond, so the sender gets `NotDelivered(Unreachable)` at
+/// its timeout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemoteError {

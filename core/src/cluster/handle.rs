@@ -258,6 +258,8 @@ impl Cluster {
     /// Runs a task in a new process on `node`, which may be this node, and returns its
     /// result.
     ///
+    /// The failure of a task is also reported as an incident on the task's node.
+    ///
     /// # Errors
     ///
     /// See [`RemoteError`]. If the task fails, the error contains its exit reason.
@@ -339,6 +341,16 @@ impl Cluster {
     /// is no such child. The child first handles the messages in its mailbox. One that makes no
     /// progress is killed before `limit` ends, if that exceeds 5 seconds and half of `stop_limit`.
     ///
+    /// The kill happens at nine tenths of `limit`. It is never earlier than 5 seconds or half of
+    /// `stop_limit`, and never later than the limit of an ordinary handover. A child that still
+    /// makes progress after one second plus a twentieth of `limit` keeps that ordinary limit,
+    /// because its kill would come too late for the caller.
+    ///
+    /// A later call replaces the timeout of an earlier one only if its own is shorter, or once the
+    /// earlier one has elapsed.
+    ///
+    /// A cluster actor is passivated instead, and keeps its state.
+    ///
     /// # Errors
     ///
     /// See [`ChildError`].
@@ -410,6 +422,9 @@ impl Cluster {
     /// Like [`restart_child`](Self::restart_child), but places the child on `node` from now on,
     /// whenever that is available. Returns once the child has started there.
     ///
+    /// It also returns if the child is stopped or passivated meanwhile. The placement lasts until
+    /// `restart_child`, or until an actor is passivated.
+    ///
     /// # Errors
     ///
     /// Also returns [`ChildError::UnavailableNode`] if the node cannot run the child, and
@@ -431,6 +446,32 @@ impl Cluster {
 
     /// Makes a node hand over its children and actors, and returns once each has started elsewhere.
     /// Until [`undrain`](Self::undrain), also after a restart, it runs only those that no other node can.
+    ///
+    /// # Waiting for starts
+    ///
+    /// An actor has started when its `start` hook has returned, and a plain child when its node has
+    /// decoded its state. A child that cannot start on any other node returns to the drained one.
+    /// Each further drain tries those nodes again.
+    ///
+    /// The call keeps waiting while all nodes with a child's type are starting, suspended or down.
+    /// It does not wait for the start of a child in these cases:
+    ///
+    /// - The child is given up.
+    /// - It could not start on the drained node either.
+    /// - It left before the node was drained, and no node accepts its type.
+    ///
+    /// If you remove a type from a drained node whose children of that type have not started
+    /// elsewhere, undrain the node before the next drain.
+    ///
+    /// # Lost work
+    ///
+    /// It counts as lost work if the node crashes with children while the call waits, or if one of
+    /// its actors drops messages on a node on which it cannot start. In contrast, the stop of a
+    /// node does not wait for the next start, so only an incident on the other node shows such a
+    /// loss.
+    ///
+    /// A failure before the drain is only an incident. So is a loss in a child that remains on a
+    /// drained node because no other node can run it: it does not fail a later drain.
     ///
     /// # Errors
     ///

@@ -24,6 +24,58 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 /// A node accepts both, so a type can switch in a rolling upgrade. That release must not also change
 /// the type.
 ///
+/// That release can be the one that upgrades Steadfast, because a node sends by position to a node
+/// with 0.1.4 or earlier.
+///
+/// A message that a node cannot decode fails as `NotDelivered`, and such a reply as `Failed`. The
+/// caller's error names the type and the remedy. So does an incident on that node, at most once a
+/// minute for each type.
+///
+/// # Checks of named messages
+///
+/// The sender checks that a named message decodes to the same value, or to the one that it would
+/// have by position. Otherwise it returns `NotDelivered(Unencodable)`. Actors and tasks check their
+/// replies in the same way, and the call then returns `Failed(InvalidResult)`.
+///
+/// A message that contains `Some(None)` is refused by a node on which its type has changed.
+///
+/// The value of a plain `Reply<T>` cannot be decoded on its own node, so it uses the compact serde
+/// forms, and has two limits:
+///
+/// - A type such as `IpAddr` fails inside `flatten`, `tag` or `untagged`, or becomes another
+///   `untagged` variant that accepts its compact form.
+/// - A reply with a struct or an enum other than `Result` fails if it contains `Some(None)`, or has
+///   over 1 MiB with its names after compression.
+///
+/// # Skipped variants and fields
+///
+/// In the default encoding, a variant with `#[serde(skip)]` or `skip_deserializing` shifts the
+/// variants after it, so put it at the end of its enum. A field with `skip_serializing`,
+/// `skip_deserializing` or `skip_serializing_if` shifts the later fields, so use `skip` or
+/// `Encoding::Named`.
+///
+/// The sender refuses a value that would arrive as another one, with `NotDelivered(Unencodable)`
+/// for a message or task, and `Failed(InvalidResult)` for the reply of an actor or task. To detect
+/// that, each thread decodes a copy of the first value that contains a given struct or variant. The
+/// receiver rejects a value that does not decode at all. A type's own conversions, such as
+/// `deserialize_with` and `other`, still apply.
+///
+/// The sender of a plain `Reply<T>` need not be able to decode it, so it also sends the names of
+/// the value's variants, except the first of each enum. The call returns `Failed(InvalidResult)` if
+/// the caller's enum has such a name at an earlier position. When you rename a variant, do not give
+/// it the name of another one in the same release.
+///
+/// These cases are not detected:
+///
+/// - In a plain `Reply<T>`, a shifted field, or a variant whose name the caller does not accept,
+///   such as the one with `skip_deserializing` itself. That is indistinguishable from a renamed
+///   variant.
+/// - A plain `Reply<T>` from or to a node whose release of Steadfast lacks this check.
+/// - The initial state of a child, if the node that starts it has not registered its type.
+/// - A `skip_serializing` field together with a `skip_deserializing` one, if they are unnamed. Such
+///   a pair is also missed if the shift changes only the first of the two fields, or only the order
+///   of a list.
+///
 /// # Examples
 ///
 /// ```

@@ -249,6 +249,12 @@ impl<R: Runtime> Context<R> {
     ///
     /// Linking is idempotent. Linking to a process that has exited immediately delivers an
     /// exit signal with [`ExitReason::NoProcess`].
+    ///
+    /// The signal has the same reason as the exit. It terminates the other process, unless the
+    /// reason is `Normal` or that process traps exits.
+    ///
+    /// There are no links between nodes. To detect the exit of a process on another node, use
+    /// `Cluster::monitor`.
     pub fn link(&self, other: ProcessId) {
         self.node.with_table(|table, wakers| {
             if !table.link(self.process, other) {

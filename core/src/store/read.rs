@@ -27,6 +27,22 @@ pub enum Order {
 }
 
 /// A read of the entries of a range; etcd's `RangeRequest`.
+///
+/// # Paging through large ranges
+///
+/// By default, a read returns at most 10,000 entries, and sets [`Reading::more`] if it was
+/// truncated. To fetch the next page:
+///
+/// 1. Append a zero byte to the last key returned. That gives the smallest key that sorts after
+///    it, and the byte does not count against the key size limit.
+/// 2. Build the rest of the range from that key, with `KeyRange::between` if the original range
+///    has an `end`, and otherwise with `KeyRange::since`.
+/// 3. Read it [`at`](Self::at) the revision of the first page, to get a consistent snapshot.
+///
+/// If that revision is compacted during the scan, the read fails with `ReadError::Compacted`, and
+/// you must start again.
+///
+/// To keep a copy of the range, read all pages, and then watch from the next revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Read {
     pub(crate) range: KeyRange,

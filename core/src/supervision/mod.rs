@@ -50,8 +50,66 @@
 //! start, the error is returned to the caller that requested the start. If an initial child
 //! fails to start, so does the supervisor. A requested exit is not a failure.
 //!
+//! # Restarts that do not count
+//!
+//! ## While the store is full or unavailable
+//!
+//! With its default limit, the top-level supervisor of a [`System`](crate::System) does not give up
+//! while a memory or Raft store is full. Nor does it within 10 s after one of the node's requests
+//! has found the store full or unavailable. It delays a restart above its limit by 5 s, whatever
+//! the cause of the failure, and does not count it. A cancelled request detects no outage, so use
+//! [`Store::within`](crate::store::Store::within) to set a shorter timeout.
+//!
+//! ## When a child loses its name
+//!
+//! A process that loses a registered name receives the exit signal `Shutdown` with a detail, and a
+//! warning names the process and the name. The exit of a child is then an error, so a transient
+//! child or an actor restarts too. The last cause of the error is one of these:
+//!
+//! - `the process has lost its name`: the signal has terminated the child, or the child has trapped
+//!   it and returned. A child that has registered the name again, or is also requested to stop,
+//!   keeps its own exit reason.
+//! - `the name is unavailable for now`: the child has returned the error of a registration, which
+//!   failed because the registry is unavailable or the holder is not a live process of this node.
+//!
+//! A static or dynamic supervisor with the default limit does not count these restarts. It delays
+//! them by 100 ms, doubling up to 5 s, or by the child's backoff if that is longer. The child
+//! therefore stands by until the name is free, and each failed attempt is reported. Siblings that
+//! the strategy restarts with it stay stopped during the delay.
+//!
+//! Panics, other errors and conflicts between two processes of one node count as usual. If you set
+//! a limit, the restarts for a lost name count too. However, a dynamic supervisor or a boot treats
+//! a limit that equals the default as not set. Cluster children follow the backoff of their type,
+//! and temporary children are not restarted.
+//!
+//! # Stopping the system from a worker
+//!
+//! A worker may await [`System::stop`](crate::System::stop), and ends when the application's tree
+//! stops. If it traps exits, the call returns as the tree begins to stop, so that the worker can
+//! exit. `run` then completes the stop, and returns `Ok` unless that has lost work or exceeded
+//! `stop_limit`. A program that used `start` must await `ended`, and then call `stop` itself.
+//!
+//! # Equivalents in tokio and OTP
+//!
+//! | tokio, OTP or Elixir | Steadfast |
+//! |---|---|
+//! | a child `CancellationToken` | a nested supervisor, which stops its whole subtree |
+//! | `JoinHandle::abort` | `Task::kill` or `terminate_child`, which also wait for descendants |
+//! | `gen_server`, `call`, `cast` | an [actor](crate::actor), `call`, `send` |
+//! | a registered name, `{via, …}` | `Registry::via` |
+//! | `DynamicSupervisor`, `simple_one_for_one` | `DynamicSupervisor` |
+//! | `Task.Supervisor` | `TaskSupervisor` |
+//! | `proc_lib:init_ack` | `ChildSpec::acknowledged` and `context.ready()` |
+//! | `process_flag(trap_exit, true)` | `ChildSpec::trap_exit(true)`, `context.trap_exit(true)` |
+//! | `exit(Pid, Reason)`, `exit(Pid, kill)` | `context.exit`, `node.kill` |
+//! | `observer` | `SupervisorRef::tree` |
+//!
 //! # Differences from OTP
 //!
+//! - The exit of a process is published only after all its descendants have exited.
+//! - A child counts as started once it is spawned, unless its spec requires an acknowledgement.
+//!   OTP always waits for `init`.
+//! - Mailboxes are typed and bounded.
 //! - An exit signal from any sender, not only the parent, shuts down a supervisor and
 //!   interrupts its current operation.
 //! - During a restart, read-only calls are served, and a child that hangs during startup

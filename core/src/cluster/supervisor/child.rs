@@ -23,6 +23,21 @@ use crate::store::Value;
 use crate::types::{FencingToken, Key};
 
 /// One instance of a cluster child, with messages of type `M` and a state of type `S`.
+///
+/// A state has at most 128 KiB and is encoded like a message, so make it an enum if it may change.
+/// A state that could not be decoded again is not stored: the handover fails, as does `start_child`
+/// on a node that runs the type. A node that cannot decode a stored state reports a warning, and
+/// leaves the child to another. If none can, the child waits for one.
+///
+/// A child that returns on its own should first close its mailbox and receive the remaining
+/// messages. Otherwise they are dropped, which is reported.
+///
+/// # Pauses
+///
+/// A node never resumes a child's body after its session has run out on its own clock, even after a
+/// pause. It kills the child and the child's descendants. After a pause, the descendants may run
+/// briefly before they are killed, and a write that was already on its way to another system can
+/// arrive late. Use [`token`](Self::token) to reject such writes.
 #[non_exhaustive]
 pub struct Child<M = (), S = ()> {
     /// The child's name within its type.
@@ -81,6 +96,22 @@ type Placement = dyn Fn(&str, &[NodeId]) -> NodeId + Send + Sync;
 ///
 /// Add it to the builder of each node that may run them, with
 /// [`SystemBuilder::child_type`](crate::SystemBuilder::child_type).
+///
+/// Prefer a [`ClusterActor`](crate::actor::ClusterActor), unless the process needs its own receive
+/// loop, or an explicit start and stop.
+///
+/// # Handovers
+///
+/// A child hands over when its node stops or is drained, and when it is rebalanced or moved. Its
+/// state is kept even if the whole cluster stops, or if a store other than etcd is full. If the
+/// child makes no progress and is killed, the incident states whether it was in its start, a
+/// handler, its `stop` hook or a save. It also names any receiver that had yet to accept the
+/// child's message.
+///
+/// A child also hands over if its node keeps its lease while its view of the store stops advancing,
+/// or if the node is isolated from its peers. An isolated node gets a child only if all others are
+/// drained or isolated too. Only nodes that run children detect isolation, so a child does not move
+/// because a node without child types cannot reach it.
 #[must_use = "a child type does nothing until it is added to a builder"]
 #[derive(Clone)]
 pub struct ChildType {
@@ -226,6 +257,19 @@ impl ChildType {
     ///
     /// Messages to a child that is given up fail at once. It gets another attempt after `period` or
     /// its [`backoff`](Self::backoff), whichever is longer, and so on until it runs for `period`.
+    ///
+    /// Each such attempt selects a node again. The restart count is stored with the child.
+    ///
+    /// # Lost nodes
+    ///
+    /// Lost nodes have a count of their own, which identifies a child that crashes its node. It is
+    /// also reset after `period`, and omits a node that lost its lease but kept running. A child is
+    /// given up after 6 lost nodes in a row. With more children, it takes more crashes to identify
+    /// the culprit, so the threshold is 7 from 1,000 children in the cluster, 8 from 10,000, and so
+    /// on.
+    ///
+    /// Repeated crashes of the whole cluster, each within `period` of a child's start, count as
+    /// lost nodes, and can delay or give up a healthy child.
     pub const fn intensity(mut self, restarts: u32, period: Duration) -> Self {
         self.policy.intensity = restarts;
         self.policy.period = period;
@@ -251,6 +295,10 @@ impl ChildType {
     /// Sets the number of running children per second that each node hands over to the nodes on
     /// which they are placed, after a node has joined. Zero turns this off. Defaults to 500, and to
     /// zero for a singleton.
+    ///
+    /// A node is available once its application has started. Rebalancing begins half of
+    /// `session_ttl` after the set of available nodes has changed. A child that has not become idle
+    /// 1 second after its turn stays where it is, and its node tries again 15 seconds later.
     pub const fn rebalance(mut self, children_per_second: u32) -> Self {
         self.rebalance_rate = children_per_second;
         self

@@ -184,6 +184,10 @@ impl<R: Runtime> fmt::Debug for Session<R> {
 /// renewal, measured by its leader's clock. The next holder is therefore granted at least
 /// `delay` after the previous one's session ended (like Consul's lock delay), and two
 /// holders can overlap only if their clock rates differ by more than `delay / ttl`.
+///
+/// A change of the store's leader delays the expiry by up to one TTL. Further changes delay it only
+/// a little, because each new leader records the remaining TTL of the leases that are not being
+/// renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionOptions {

@@ -12,6 +12,8 @@ use crate::runtime::{Clock, timeout};
 use crate::telemetry::spans;
 
 /// The reply channel of a call. Dropping it without replying fails the call.
+///
+/// It can be passed on to another process of the same node, but not forwarded to another node.
 #[must_use = "dropping it without replying fails the call"]
 pub struct Reply<T>(ReplySender<T>);
 

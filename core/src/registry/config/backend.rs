@@ -10,6 +10,44 @@ use crate::registry::replicated::{ReplicatedConfig, ReplicatedConfigError};
 
 /// The backend of a registry, which determines where registrations are stored and which
 /// nodes see them.
+///
+/// Errors, causes, revisions and the atomicity of `register_all` are the same on all backends.
+/// These limits differ:
+///
+/// | limit | `memory`, `partitioned` | `replicated` | `consistent` |
+/// |---|---|---|---|
+/// | scope and name together | 1,024 bytes | 1,024 bytes | about 970 bytes, to fit a store key |
+/// | registry-wide values | 1,024 | 4,096, including deleted ones | 1,024 |
+///
+/// # The `replicated` backend
+///
+/// The name of a holder that has exited is free on other nodes when they receive the change.
+/// Registry-wide values are lost once all nodes have stopped.
+///
+/// A starting node waits for the names of its peers: up to 500 ms to find one, and up to 2 s in
+/// total.
+///
+/// If two processes hold the same name, all nodes choose the winner by these rules, in order:
+///
+/// 1. The higher rank according to the `Resolver`, if one is set in code.
+/// 2. The higher `Registration::priority`.
+/// 3. The earlier registration. This order is exact only up to the largest recent skew of any
+///    node's clock. A registration that a starting node made before it had the names of its peers
+///    counts as later.
+/// 4. The lower process ID.
+///
+/// # The `consistent` backend
+///
+/// It covers all nodes that share the store, and each needs its own `id`, even without `peers`.
+/// Registry-wide values are kept in the store. A large `register_all` takes one transaction per 127
+/// rows.
+///
+/// The name of a holder that has exited is free on other nodes once it is deleted from the store.
+/// If the holder's node cannot write, that takes up to 22 s by default, and one TTL more if the
+/// store elects a leader.
+///
+/// A node that is cut off removes its own names before they are free for others. However, its
+/// session has no grace period: if its clock is 1% slow, it can hold its names 100 ms too long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]

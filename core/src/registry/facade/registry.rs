@@ -39,6 +39,10 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 /// are then closed. It is not owned by the processes that use it: when one exits, only its
 /// own registrations are removed.
 ///
+/// Prefer to add a registry with [`SystemBuilder::names`](crate::SystemBuilder::names), and to get
+/// it from [`System::registry`](crate::System::registry). Without a system, use
+/// [`start`](Self::start).
+///
 /// # Examples
 ///
 /// ```
@@ -84,6 +88,8 @@ impl<R: Runtime> Registry<R> {
     /// Starts a registry with the configured backend and scopes. Its processes run under a
     /// dedicated top-level supervisor.
     ///
+    /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names) if the program has a system.
+    ///
     /// # Errors
     ///
     /// Returns [`StartRegistryError`] if the configuration is invalid, a scope cannot be
@@ -104,6 +110,8 @@ impl<R: Runtime> Registry<R> {
     /// Like [`start`](Self::start), but starts the registry's supervisor as a child of
     /// `supervisor`.
     ///
+    /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names) if the program has a system.
+    ///
     /// # Errors
     ///
     /// Returns [`StartRegistryError`] in the same cases as [`start`](Self::start).
@@ -121,6 +129,9 @@ impl<R: Runtime> Registry<R> {
     /// Creates a registry with the configured backend and scopes without starting its
     /// processes. Pass [`child_spec`](Self::child_spec) to a supervisor to start them.
     ///
+    /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names), unless the registry must be
+    /// part of your own supervision tree.
+    ///
     /// # Errors
     ///
     /// Returns [`StartRegistryError`] if the configuration is invalid or a scope cannot be
@@ -135,6 +146,9 @@ impl<R: Runtime> Registry<R> {
     }
 
     /// Like [`new`](Self::new), but uses `backend` instead of the configured one.
+    ///
+    /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names), unless the configuration
+    /// cannot describe the backend.
     ///
     /// # Errors
     ///
@@ -153,6 +167,9 @@ impl<R: Runtime> Registry<R> {
     }
 
     /// Creates a registry with the backend returned by `make`, without scopes or processes.
+    ///
+    /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names), unless you are implementing a
+    /// backend.
     pub fn with_backend<B: Backend + 'static>(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -250,6 +267,17 @@ impl<R: Runtime> Registry<R> {
     /// starts or stops before all are ready. A node that loses the store after it is ready is
     /// unhealthy, and accepts no change, until it can read the outcome.
     ///
+    /// Such a node can lose its names, as it can with either backend.
+    ///
+    /// # Requirements
+    ///
+    /// - Every node must be up, and run 0.1.6 or later. After `NodesAbsent`, start, upgrade or
+    ///   remove the listed nodes.
+    /// - No node's registry may be drained, or the result is `Undone`. Restart or remove that node.
+    /// - The call also unites nodes that use different backends. Each must use `replicated` or
+    ///   `consistent`, each name must have one holder, and the registry-wide values must be equal.
+    /// - After a switch to `consistent`, a starting node must open its scopes itself.
+    ///
     /// # Errors
     ///
     /// Returns `NoCluster`, `NodesAbsent`, `Busy` or `Undone` if no node has switched, and
@@ -286,6 +314,10 @@ impl<R: Runtime> Registry<R> {
     ///    old backend stays active.
     /// 6. Changes are unblocked. The old driver is stopped, and the new one is started
     ///    unless it is already running.
+    ///
+    /// The new backend can come from `RegistryConfig::backend_spec`. The registry keeps its
+    /// settings, such as `owner_only`. A node that has switched in a `FailOver` returns to the
+    /// cluster's backend on its own, and adopts the cluster's registry-wide values.
     ///
     /// # Errors
     ///
@@ -351,6 +383,23 @@ impl<R: Runtime> Registry<R> {
     /// name's holder has exited or is unreachable, this waits for the backend to release the name.
     /// The wait does not count against this handle's timeout. It ends with `AlreadyRegistered`
     /// after three times the backend's configured time to detect a lost node, and at least 30 s.
+    ///
+    /// # Names of cluster children
+    ///
+    /// That wait lets a cluster child, singleton or actor register the names of its previous
+    /// instance, with every backend and `session_ttl`. It also applies to `register_all` and
+    /// `serve`.
+    ///
+    /// - The call first probes the holder. If that is running, the call fails at once on the same
+    ///   node, and otherwise after a round trip and 100 ms. The probe uses messaging, so a conflict
+    ///   with a holder on a node without messaging takes the whole wait.
+    /// - After a crash, `replicated` releases the name in about 5 s, and `consistent` after the TTL
+    ///   of its own session. A shorter `session_ttl` starts the child sooner, but does not shorten
+    ///   this time.
+    /// - The limit of the wait comes from the registry's configuration, so a backend switch does
+    ///   not change it.
+    /// - If a descendant registers before it acknowledges its start, its start timeout must exceed
+    ///   the release time.
     ///
     /// # Errors
     ///
@@ -540,6 +589,9 @@ impl<R: Runtime> Registry<R> {
 
     /// Returns the registrations that match a query, from one consistent snapshot. They are
     /// sorted by name, process and revision, and truncated to the query's limit.
+    ///
+    /// To index a metadata field such as `city`, add `registry = { indexes = ["city"] }` to the
+    /// system's configuration.
     ///
     /// # Errors
     ///
@@ -739,6 +791,9 @@ impl<R: Runtime> Registry<R> {
     }
 
     /// Returns an address that resolves the name on each use.
+    ///
+    /// It reaches only a holder on this node. Prefer an [actor](crate::actor), or use
+    /// [`Cluster::address`](crate::cluster::Cluster::address) to reach a mailbox on any node.
     pub fn via<M: Send + 'static>(
         &self,
         scope: impl Into<Label>,
