@@ -23,6 +23,15 @@ pub(crate) const WATCHDOG_RANGE: RangeInclusive<u64> = 1..=86_400;
 pub(crate) struct WatchdogArguments {
     /// Seconds for which a run may compute or block before it counts as stalled [default: 60, or
     /// up to 600 while simulated time advances].
+    ///
+    /// A run is charged for its CPU time, including that of its process hosts, and for the time
+    /// in which it blocks in a real system call. It is not charged while it waits for a core or
+    /// the sweep is suspended. Without /proc, all real time is charged. A run is also killed if
+    /// it has had less than 1/20 of a core after 20 times the limit in real time.
+    ///
+    /// A slow run prints its progress every 30 seconds, and a timeout is printed at once. Its
+    /// report names the limit, the simulated time and the phase. If simulated time is stuck, it
+    /// also names the busy or blocked task.
     #[arg(long = "watchdog", value_name = "SECONDS", value_parser = parse_watchdog)]
     seconds: Option<u64>,
 }

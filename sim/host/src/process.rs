@@ -48,6 +48,34 @@ pub(crate) struct Prepared {
 
 /// A program to run as an operating-system process on a simulated machine. Pass it to a
 /// method of [`ProcessHosts`](crate::ProcessHosts).
+///
+/// When the process exits, its descendants are killed. No process outlives the test, even if
+/// the test is killed. A crash runs no destructor, and the next start has fresh statics. It
+/// loses unsynced data, which `ExtendedFault::Kill` keeps. The signal at the end of the run
+/// goes to the whole process group.
+///
+/// # Failures
+///
+/// An `abort` or an exit code other than 0 is an error of the host or client, and is reported
+/// with the last three lines of standard error. Before the first fault, it fails the run at
+/// once, unless the host will be restarted. A stack overflow or segmentation fault fails the
+/// run unless a handler recovers from it.
+///
+/// In a [linked](Self::new) program, even a caught panic fails the run. In a
+/// [command](Self::command), or a program that replaces the panic hook, only a panic that ends
+/// `main` does.
+///
+/// For a linked program, the report of an unsupported call, a segmentation fault or a spinning
+/// thread has a backtrace. For a command, it has a file, an offset and the name of the thread.
+///
+/// A capsule records the hashes of the real files that the run has opened, except for cargo's
+/// output and the libraries that the test itself loads.
+///
+/// # Linearizability
+///
+/// The operations of the simulator's `Clients` run in the simulator's own process. To reach a
+/// process host from them, use the sockets of `steadfast-tokio`, added as a development
+/// dependency under its own name.
 #[derive(Debug, Clone)]
 #[must_use = "pass the process to `process_host` or `process_client`"]
 pub struct Process {
@@ -86,6 +114,8 @@ impl Process {
     ///
     /// The process is a new execution of the test's executable, so it shares no memory with
     /// the test, and `main` cannot be a closure that captures variables.
+    ///
+    /// An existing `#[tokio::test]` function can also serve as `main`.
     pub fn new<T: Termination>(main: fn() -> T) -> Self {
         Self::from_source(Source::Linked(Entry::new(main)))
     }
@@ -97,6 +127,8 @@ impl Process {
     /// The process can read the software that is installed under `/usr`, next to the executable,
     /// and in the active environments of Python and conda, with which its `PATH` ends. It writes
     /// only to the simulated disk.
+    ///
+    /// For a shell command, use `Process::command("sh").args(["-c", "a | b"])`.
     pub fn command(program: impl Into<PathBuf>) -> Self {
         Self::from_source(Source::Command(program.into()))
     }
@@ -144,6 +176,9 @@ impl Process {
     }
 
     /// Sets an environment variable. The process inherits none from the test.
+    ///
+    /// A command starts with `PATH`. It and its children also have `OPENSSL_ia32cap`, which
+    /// hides the CPU's random number generator.
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
         self.environment.insert(name.into(), value.into());
         self
@@ -180,6 +215,8 @@ impl Process {
     /// Provides the directory `path` like a [copy](Self::copy), with the files that the command
     /// `preparation` writes there. The command runs in a simulation of its own when the process is
     /// added to a test. Its result is cached until it, or a real file that it has read, changes.
+    ///
+    /// The cache is in `target/steadfast-prepared`.
     pub fn prepare(mut self, path: impl Into<PathBuf>, preparation: Self) -> Self {
         let path = path.into();
         let preparation = preparation.directory(&path);

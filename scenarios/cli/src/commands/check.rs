@@ -49,7 +49,19 @@ Event types: invoke; ok (the operation took effect, and value is its result); fa
 did not and never will); info (indeterminate: it may take effect at any later time, or
 never). Operations still pending at the end are also indeterminate. A process runs one
 operation at a time. Each key is an independent object. Times are in nanoseconds and
-for display only; the order of the lines determines the order of events.
+for display only; the order of the lines determines the order of events. A file whose
+times restart is rejected, because that indicates concatenated logs of several clients.
+
+Fields of an event:
+
+  process  the client, as an integer or string; required
+  type     the event type; required
+  op       the name of the operation; optional in completions
+  key      an integer or string; optional in completions. Operations without a key
+           share one object.
+  value    null (the default), a boolean, an integer, a string, or a list of these
+  time     optional, from any origin
+  error    an optional message in a completion
 
 Models and their operations, as (value of invoke; value of ok):
 
@@ -69,13 +81,62 @@ Models and their operations, as (value of invoke; value of ok):
   queue      enqueue (message; null), dequeue (null; the message, or null if empty),
              drain (null; list); requires --delivery
 
-By Jepsen's convention, an ok that repeats its invocation's value carries no result.
+By Jepsen's convention, an ok that repeats its invocation's value carries no result,
+and a value [k v] without a key belongs to key k. An EDN set is read as a sorted list,
+and a transaction may omit f.
+
+Anomalies of transactions have Adya's names, as in Elle. A transaction must precede
+another that appended after it (ww), read its append (wr), or appended a value that its
+read lacks (rw). Every isolation level forbids these anomalies:
+
+  aborted read (G1a)       a read has a value of a failed transaction
+  intermediate read (G1b)  a read ends with a value whose transaction later appended
+                           another to that key
+  write cycle (G0)         a cycle of transactions has only ww
+  circular information flow (G1c)
+                           a cycle has only ww and wr
+  internal inconsistency   a read does not end with the earlier appends of its own
+                           transaction, or has a later one
+  reordered appends        a value in a read does not follow the earlier appends of
+                           its transaction to that key
+  incompatible orders      neither of two reads of a key is a prefix of the other, as
+                           when a crash has lost a committed append
+  duplicate, garbage       a read has a value twice, or one that was never appended
+  lost append              a final read of a test file lacks a committed value
+
+Each level above read-committed forbids more:
+
+  snapshot-isolation   non-repeatable reads, lost updates, read skew (G-single: a cycle
+                       with one rw) and long forks (G-nonadjacent: a cycle with several
+                       rw, no two of them adjacent)
+  serializable         also write skew (G2-item: any other cycle). repeatable-read is
+                       the same, because the model has no reads by a predicate.
+  strict-serializable  also cycles in which a transaction precedes another because it
+                       completed before that was invoked. Only this level requires a
+                       client to see its own earlier transactions.
+
+An indeterminate transaction counts as committed if a read has one of its values, and
+is ignored otherwise. The report shows the shortest cycle of the kind that the weakest
+level forbids; in a large history, the search for a shorter one is cut off. The check
+takes about linear time and has no false positives. It can miss only a violation of
+snapshot-isolation that depends on the order of two appends that no read contains.
+
+In a file, transactions have no final reads. Any drain after the last acknowledged
+enqueue is final. The last successful read of a set is final, and so is the last read
+of each other process if it starts after the last add. If that process also read before
+the last add, its read must overlap the set's last read, because a workload may end
+with a stale read. A file that reuses an appended or enqueued value is rejected.
 
 For the first four models, the verdict is linearizable, not linearizable (with a
 witness) or unknown (a search limit was reached). For the others, it is valid, invalid
 (with each anomaly) or unknown (the history could hide an anomaly); see
 docs/history-models.md. If the file cannot be read, the command prints the line and
 the reason.
+
+A history could hide an anomaly if no write was acknowledged, no transaction read
+another's append, a final read or drain is missing, a set acknowledged a value twice,
+or indeterminate dequeues could account for the missing messages. With --format json,
+findings has the key and the explanation of each anomaly and of each such reason.
 
 Exit codes:
   0   linearizable or valid

@@ -37,15 +37,58 @@ pub(crate) enum Command {
     /// List scenarios, specimens (known-bad scenarios) and faults.
     List(list::ListArguments),
     /// Run scenarios over a range of seeds (a sweep).
+    ///
+    /// Each seed runs in all scenarios before the next seed starts, so even a short sweep
+    /// covers every scenario. No environment variable affects the result. A passing sweep of
+    /// built-in scenarios prints how many runs were checked for orphaned tasks and swallowed
+    /// errors. That excludes specimens and `failure_model`, which drops failures on purpose.
+    ///
+    /// On SIGINT or SIGTERM, a sweep skips shrinking and prints the results so far. A second
+    /// signal exits without results, but only if it arrives at least a second after the first.
+    /// The `timeout` program, which signals twice, therefore keeps the results. Pass it
+    /// --preserve-status to get the sweep's exit code. For a time limit, prefer --for, which
+    /// also shrinks the failures.
+    ///
+    /// If a run is killed from outside, as by the OOM killer, the sweep stops with exit code 1
+    /// and keeps its earlier results.
     #[command(after_help = ExitCode::HELP)]
     Run(run::RunArguments),
-    /// Test programs in any language under faults, as described by a TOML file.
+    /// Test programs in any language under faults, as described by a TOML file
+    ///
+    /// A sweep that finds no bug is inconclusive, with exit code 14, if:
+    ///
+    /// - it has no runs, or none of its faults had an effect;
+    /// - a selector never named a host;
+    /// - no operation of a client ever succeeded, or no write did;
+    /// - no read ever observed a key that a client had written (or that `setup` had, if
+    ///   the clients only read). If there is a `check`, only its reads count, and only
+    ///   until it overwrites the key;
+    /// - with a queue or a `checker`, some kind of operation never succeeded;
+    /// - every run acknowledged some value of a set twice;
+    /// - no transaction of a client ever read an append of another;
+    /// - a linearizability check reached its limits, or a `checker` reached no verdict;
+    /// - the clients could not show that the system serves again after the faults; or
+    /// - indeterminate dequeues may have removed a missing message.
+    ///
+    /// JSON then has `"inconclusive": true`, and JUnit an error. A resumed or merged sweep
+    /// considers all runs together, so it can pass although one shard is inconclusive.
+    ///
+    /// A sweep warns if the clients always end before a fault has an effect. It also lists
+    /// each kind of fault and each scheduled fault that never had one.
+    #[command(verbatim_doc_comment)]
     #[command(after_help = ExitCode::HELP, mut_args = run::test::adapt)]
     Test(run::RunArguments),
     /// Merge the journals of a sweep that was run in parts.
+    ///
+    /// The parts can be shards or consecutive ranges of seeds. With --for, each shard ends at a
+    /// different seed. The result then notes the seed from which runs are missing, and its
+    /// digest covers the completed runs.
     #[command(after_help = ExitCode::HELP)]
     Merge(merge::MergeArguments),
     /// Rerun a seed or a capsule (replay file) and compare the digests.
+    ///
+    /// The capsule of a failure passes only if nearby runs pass too. A replay exits with 14 if
+    /// it misses an assertion in its `reaches`.
     #[command(after_help = ExitCode::HELP)]
     Replay(replay::ReplayArguments),
     /// Shrink a failing run and write a minimized capsule and a regression test.
@@ -70,6 +113,9 @@ pub(crate) enum Command {
     /// Generate a development CA and TLS certificates for the nodes of a cluster.
     Certificates(certificates::CertificatesArguments),
     /// Generate a shell completion script for commands, options and scenarios.
+    ///
+    /// Save it as `~/.local/share/bash-completion/completions/steadfast` for bash,
+    /// `~/.zfunc/_steadfast` for zsh, or `~/.config/fish/completions/steadfast.fish` for fish.
     Completions(completions::CompletionsArguments),
     /// Generate a manual page: steadfast man | man -l -
     Man(man::ManArguments),

@@ -1,4 +1,5 @@
-//! Test files, which describe a workload of process hosts. `docs/test-files.md` specifies them.
+//! Test files, which describe a workload of process hosts. `docs/test-file-reference.md`
+//! specifies them.
 //!
 //! [`source`] reads the text and locates mistakes in it, and [`mod@format`] defines its keys.
 //! [`names`] expands replicas and clients. [`programs`], with [`command`], and [`faults`] translate

@@ -20,7 +20,7 @@ const QUOTED_MAX: usize = 120;
 
 /// The hint for a mistake whose message is enough.
 pub(super) const MANUAL: &str =
-    "docs/test-files.md and docs/test-file-faults.md describe every key";
+    "docs/test-file-reference.md and docs/test-file-faults.md describe every key";
 
 pub(super) const RAISE_DURATION: &str = "raise `duration` in [workload]";
 

@@ -89,6 +89,10 @@ type AddChecker = Box<dyn FnOnce(Test) -> Test>;
 /// fails, if the history that the programs print violates the model, or if the system
 /// [stops serving](Self::allow_unavailability). The manual page `docs/test-files.md` has the details.
 ///
+/// As in a test file, many faults of a `Swarm` are aimed: they start right after a disk
+/// operation or a reply. The test's scheduled faults can name a host, a
+/// [selector](Self::selector), or a [client](Self::add_client) that has its own machine.
+///
 /// ```no_run
 /// use steadfast_host::{Host, Process, Workload, servers};
 /// use steadfast_sim::fault::{FaultKind, Swarm};

@@ -44,18 +44,27 @@ pub(crate) struct RunArguments {
     /// Run a smoke test: by default, seeds 0..3, and of the built-in scenarios only a few from
     /// each domain. This overrides the scenarios and seeds of steadfast.toml. Only --verbose lists
     /// the reachability assertions that the runs miss.
+    ///
+    /// It runs 12 built-in scenarios and all of your own, and is short even in an unoptimized
+    /// build. It cannot be combined with --for, --require-assertions or the other modes of
+    /// `run`.
     #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "world", "time", "require_assertions"])]
     pub(crate) quick: bool,
     /// Use the seed range that is unique to this date. --seeds is then relative to the
     /// start of that range.
+    ///
+    /// Each date has 100,000,000 seeds, which consist of the digits of the date and eight more.
+    /// For example, the range of 2026-12-20 starts at 2026122000000000.
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
     /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
-    /// completed. Without --seeds, `whole_system` gets more seeds than the other scenarios. With
-    /// --world real: the duration of each run.
+    /// completed. Without --seeds, `whole_system` runs every seed and the other scenarios one in
+    /// 17, because it finds the most bugs. With --world real: the duration of each run.
     #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
     /// Run only shard I of N equal shards. Use `merge` to combine their journals.
+    ///
+    /// Each shard includes a share of every scenario.
     #[arg(help_heading = RUNS, long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true, conflicts_with = "specimens")]
     pub(crate) shard: Shard,
     /// Number of parallel runs [default: the number of CPUs].
@@ -69,6 +78,10 @@ pub(crate) struct RunArguments {
     pub(crate) no_census: bool,
     /// Exit with 14 if a reachability assertion held in no run. Name one to require it
     /// even if it is never evaluated (repeatable).
+    ///
+    /// The exit code is also 14 if your scenarios evaluate no assertion. A sweep of all
+    /// built-in scenarios must evaluate every built-in assertion. For a sharded sweep, pass
+    /// this option to `merge`.
     #[arg(value_name = "NAME", num_args = 0..=1, require_equals = true)]
     #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable", "world"])]
     pub(crate) require_assertions: Option<Vec<String>>,
@@ -79,10 +92,21 @@ pub(crate) struct RunArguments {
     pub(crate) shrink: Option<Duration>,
     /// Append results to this file as they arrive. If it already has results of the same
     /// sweep, resume that sweep.
+    ///
+    /// A journal takes about 40 bytes per run. A resumed sweep repeats at most 5 seconds of
+    /// work, and the runs from the first unfinished one on. Time spent before the interruption
+    /// counts towards --for.
+    ///
+    /// A journal is rejected if the scenarios, their weights, the seeds, the shard, the build,
+    /// the test file or a file that its runs have read differ. It does not detect another PATH,
+    /// or a new file that a program finds only by listing the test file's directory.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
     pub(crate) journal: Option<PathBuf>,
     /// Run the specimens (known-bad scenarios) instead, each from several starting seeds
     /// until it is caught.
+    ///
+    /// Prints the number of seeds needed. With --verbose, each specimen has a row with its
+    /// checker and a failing seed.
     #[arg(help_heading = SPECIMENS, long)]
     pub(crate) specimens: bool,
     /// With --specimens: the number of searches for each specimen, each from another
@@ -95,6 +119,17 @@ pub(crate) struct RunArguments {
     pub(crate) compare: bool,
     /// Use coverage-guided search: prefer mutations of plans that reached new coverage.
     /// --seeds then sets the first seed and the number of runs per scenario.
+    ///
+    /// Guided sweeps are deterministic, but have not been shown to find more bugs than ordinary
+    /// sweeps in the same CPU time. Replay a guided run from its capsule, because its seed
+    /// gives the original plan.
+    ///
+    /// A mutation rearranges the plan's own faults, and keeps those that the scenario waits
+    /// for. It never makes more faults overlap, or moves a permanent fault to another target.
+    /// No fault becomes longer than the plan's longest of that kind on such a target.
+    ///
+    /// --guided and --until-stable cannot be combined with --for, --shard, --journal or
+    /// --require-assertions.
     #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "journal", "shard", "time"])]
     pub(crate) guided: bool,
     /// Stop a scenario after this many consecutive runs without new coverage [default:
@@ -102,17 +137,31 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RUNS, long, value_name = "RUNS", num_args = 0..=1, require_equals = true, default_missing_value = "200", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["specimens", "journal", "shard", "time"])]
     pub(crate) until_stable: Option<u64>,
     /// Output format.
+    ///
+    /// Results go to standard output, in JSON as a single object. Progress and diagnostics go
+    /// to standard error. If that is not a terminal, it receives the number of completed runs
+    /// at most once a minute. Set `NO_COLOR` to disable colours.
     #[arg(help_heading = RESULTS, long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
     /// Print the full tables, with a row for every scenario and fault, instead of a summary
     /// by domain.
+    ///
+    /// Without this option, more than ten scenarios are grouped into domains by the first words
+    /// of their names. Scenarios of no built-in domain share the row `other`. The table of
+    /// distinct failures, with their smallest seeds, then appears only if there are several.
     #[arg(help_heading = RESULTS, long, short)]
     pub(crate) verbose: bool,
     /// Also write the results to this file as JUnit XML.
+    ///
+    /// It has one suite per scenario, and one test case with a report per distinct failure.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
     pub(crate) junit: Option<PathBuf>,
     /// Directory for the capsules (replay files) of failing seeds; created if missing
     /// [default: capsules].
+    ///
+    /// It receives up to 1,000 capsules. The first eight distinct failures are also announced,
+    /// shrunk and reported. A shrunk run is saved as NAME-small.json and, for a scenario, with
+    /// a regression test in NAME-small.rs.
     #[arg(help_heading = RESULTS, long, value_name = "DIR", conflicts_with = "specimens")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -120,6 +169,10 @@ pub(crate) struct RunArguments {
     #[command(flatten)]
     pub(crate) watchdog: WatchdogArguments,
     /// Ignore steadfast.toml.
+    ///
+    /// That file sets defaults with the keys scenarios, seeds, jobs, watchdog, shrink and out.
+    /// Its seeds do not apply with --for or --world real. With --specimens, only jobs and
+    /// watchdog apply.
     #[arg(long)]
     no_config: bool,
 }
