@@ -1,17 +1,31 @@
 //! Supervised actors, a process registry, and distributed locks and leader election for async
 //! Rust.
 //!
-//! Steadfast provides the building blocks of a fault-tolerant service:
+//! The crate has two guarantees, which the `steadfast-sim` crate checks by running the same code
+//! under simulated crashes, partitions, clock drift and disk faults:
 //!
-//! - [Actors](actor) that restart after a failure, on one node or with their state kept across a
-//!   cluster.
-//! - [Supervision trees](supervision) that restart failed [processes](process), with the
-//!   semantics of Erlang/OTP.
-//! - A [registry] that maps names to processes, on one node or across a cluster.
-//! - [Coordination](coordination) primitives such as locks, elections and barriers, on top of
-//!   an in-memory, Raft or etcd [store].
-//! - An abstract [runtime], so that the same code runs on tokio in production and under a
-//!   deterministic simulator in tests.
+//! 1. **No orphaned tasks.** Every task has a parent, and none outlives its parent.
+//! 2. **No swallowed errors.** Every failure received from the runtime is returned to the
+//!    caller, escalated as an exit reason, or reported as an incident.
+//!
+//! # Start here
+//!
+//! Most programs need only these items, which the [`prelude`] exports:
+//!
+//! | item | purpose |
+//! |---|---|
+//! | [`System`] | A running node, with access to its actors, registry and store |
+//! | [`SystemBuilder`] | Declares the workers, actors and services of a node |
+//! | [`SystemConfig`] | The settings of a node, such as its peers and data directory |
+//! | [`Context`] | The argument of a *process*, which is a supervised async task |
+//! | [`Actor`](actor::Actor) | A struct that handles one message at a time |
+//! | [`ClusterActor`](actor::ClusterActor) | An actor that moves between nodes with its state |
+//! | [`ActorRef`](actor::ActorRef) | The typed address of an actor |
+//! | [`ChildSpec`](supervision::ChildSpec) | The start, restart and shutdown rules of a process |
+//! | [`Registry`](registry::Registry) | Maps names and groups to live processes |
+//! | [`LockGuard`](coordination::LockGuard) | A held cluster-wide lock, with its fencing token |
+//! | [`Election`](coordination::Election) | Elects one leader in a cluster |
+//! | [`Store`](store::Store) | A key-value store: in memory, on embedded Raft, or on etcd |
 //!
 //! # Example
 //!
@@ -47,66 +61,40 @@
 //! }
 //! ```
 //!
-//! # Guarantees
+//! # Preferred ways
 //!
-//! Two invariants hold throughout the crate, and the simulator checks both:
+//! - **Start a node** with [`System::builder`] or [`System::from_config`]. A bare [`Node`] is for
+//!   programs that assemble the services themselves.
+//! - **Write a process** as an [`actor`] if it handles messages, and otherwise as a
+//!   [worker](SystemBuilder::worker). For short-lived work, use [`supervision::tasks`] instead of
+//!   `tokio::spawn`.
+//! - **Address an actor** through the `ActorRef` from [`System::spawn`] or [`System::actor`].
+//!   `Address`, `Registry::via` and `Cluster::address` are for processes that read a mailbox
+//!   themselves.
+//! - **Create a registry** with [`SystemBuilder::names`]. The constructors of `Registry` are for
+//!   custom backends, and for nodes without a `System`.
+//! - **Take a lock** with [`System::lock`]. If you lock frequently, reuse a
+//!   [`Session`](coordination::Session).
 //!
-//! 1. **No orphaned tasks.** Every task has a parent, and none outlives its parent.
-//! 2. **No swallowed errors.** Every failure received from the runtime is returned to the
-//!    caller, escalated as an exit reason, or reported as an incident. See [`failure`].
+//! # Advanced modules
 //!
-//! # A tour of Steadfast
+//! | module | use it for |
+//! |---|---|
+//! | [`process`] | Links, monitors, exit signals and bounded, typed mailboxes |
+//! | [`supervision`] | Your own static and dynamic supervisors, with the semantics of Erlang/OTP |
+//! | [`boot`] | Services that start in dependency order and have health checks |
+//! | [`failure`] | Errors that must be returned, escalated or reported |
+//! | [`registry`] | Queries, and local, eventually consistent or strongly consistent backends |
+//! | [`cluster`] | Remote messages, monitors and tasks, and children that move between nodes |
+//! | [`membership`] | The set of live nodes, from the SWIM protocol |
+//! | [`coordination`] | Read-write locks, semaphores, barriers and counters |
+//! | [`store`] | Revisions, leases, transactions, watches and custom engines |
+//! | [`event`], [`telemetry`] | Structured events, and their stable names in `tracing` |
+//! | [`status`] | The state of a node as data, health probes and Prometheus metrics |
+//! | [`runtime`] | The traits for tasks, time, randomness, the network and storage |
 //!
-//! Most programs start with [`System::builder`] and import common items from the
-//! [`prelude`]. The modules below can also be used directly.
-//!
-//! ## Processes and supervision
-//!
-//! A *process* is an async task with an id, a parent and an exit reason. It is not an
-//! operating-system process. Its body is an async function that takes a [`Context`], and it
-//! runs on a [`Node`].
-//!
-//! - [`actor`] is the usual way to write one: a struct with a handler and a typed address, on
-//!   one node or with its state kept across a cluster.
-//! - [`process`] provides links, monitors, exit signals and bounded, typed mailboxes.
-//! - [`supervision`] provides static and dynamic supervisors, with restart strategies,
-//!   restart limits and backoff.
-//! - [`supervision::tasks`] runs short-lived tasks that return a value, with timeouts and
-//!   bounded concurrency.
-//! - [`boot`] starts services in dependency order and runs their health checks.
-//!
-//! ## Names and membership
-//!
-//! - [`registry`] maps names and groups to processes. A registration is removed when its
-//!   process exits. Backends range from a node-local table to an eventually consistent or
-//!   strongly consistent cluster-wide registry.
-//! - [`cluster`] sends messages to processes on any node, monitors them, runs tasks on other
-//!   nodes, and supervises children that move when their node is lost.
-//! - [`membership`] tracks which nodes are alive, using the SWIM protocol.
-//!
-//! ## Distributed coordination
-//!
-//! - [`coordination`] provides mutexes, read-write locks, semaphores, leader elections,
-//!   barriers and counters. Locks are held under a [`Session`](coordination::Session) and
-//!   carry a [`FencingToken`](coordination::FencingToken), which lets a resource reject a
-//!   stale holder.
-//! - [`store`] is the underlying key-value store, with revisions, leases, transactions and
-//!   watches. It runs in memory, replicated with Raft, or on an etcd cluster.
-//!
-//! ## Observability
-//!
-//! - [`event`] defines the structured events that the crate emits.
-//! - [`telemetry`] logs those events through `tracing`, with stable names.
-//! - [`status`] exposes the state of a node as data, or over HTTP with health probes and
-//!   Prometheus metrics.
-//!
-//! ## Runtimes and simulation
-//!
-//! Tasks, time, randomness, the network and storage are accessed through the traits in
-//! [`runtime`]. The `steadfast-sim` crate implements them in a deterministic simulator that
-//! injects crashes, partitions, clock drift and disk faults, and replays a failing run from
-//! its seed. Code that does not name a runtime type, like `Counter` above, runs unchanged on
-//! both.
+//! Code that does not name a runtime type, like `Counter` above, runs unchanged on tokio and in the
+//! simulator.
 //!
 //! # Feature flags
 //!

@@ -1,5 +1,8 @@
 //! The scenario catalogue, the specimens (known-bad scenarios that the simulator must
 //! catch) and the `steadfast` command line.
+//!
+//! Most users need only the command; see `steadfast --help`. To run your own scenarios, prefer the
+//! `steadfast-cli` crate, which builds faster because it omits the built-in ones.
 
 // Each domain has its `scenarios`, its model-based scenarios (`models`), its `specimens`, and
 // the `workload` code that they share.

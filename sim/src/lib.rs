@@ -4,48 +4,99 @@
 //! crashes, pauses, partitions, message loss, clock drift and disk faults. Checkers verify
 //! each run, and failing runs are shrunk and can be replayed exactly.
 //!
-//! It runs code that is written on the Steadfast runtime and, through `steadfast-tokio`, plain
-//! tokio programs. On x86-64 Linux, the *process hosts* of `steadfast-host` also run unmodified
-//! programs, each in an operating-system process of its own, with their threads, `std::fs`
-//! and C libraries.
+//! # Start here
 //!
-//! # Getting started
+//! Build with `--cfg madsim`, as `docs/installing.md` describes. Most tests need only these items:
 //!
-//! Build with `--cfg madsim`: set both `rustflags` and `rustdocflags` to `["--cfg", "madsim"]`
-//! under `[build]` in `.cargo/config.toml`.
+//! | item | purpose |
+//! |---|---|
+//! | [`this_test`] | Creates a [`Test`] for `cargo test` or `cargo nextest` |
+//! | [`Test::system`] | Runs a Steadfast service on every node |
+//! | [`Test::host`], [`Test::client`] | Run a plain tokio program, through `steadfast-tokio` |
+//! | [`Swarm`](fault::Swarm), [`FaultKind`](fault::FaultKind) | Generate each seed's faults |
+//! | [`Test::run`], [`World`] | Run a test's body, with access to the nodes and the clock |
+//! | [`Clients`] | Generates a workload, and checks its history for linearizability |
+//! | [`Test::check_tasks`] | Fails a test on an orphaned task or a swallowed error |
+//! | [`Test::replay`] | Keeps a failure as a regression test |
+//! | [`assert_behavior!`] | Compares the behavior of a service with a snapshot |
 //!
-//! Put the following in a `#[test]` function. It runs Steadfast's replicated store (feature
-//! `raft` of `steadfast`) on three nodes while messages are dropped, delayed and reordered, and
-//! checks the clients' history for linearizability:
+//! # Finding orphans and swallowed errors
+//!
+//! This program, whose `tokio` dependency is renamed to `steadfast-tokio`, has one bug of each
+//! kind. Both appear only when the follower crashes.
 //!
 //! ```no_run
-//! use steadfast_sim::check::linearizability::Kv;
+//! use std::{io, time::Duration};
 //! use steadfast_sim::fault::{FaultKind, Swarm};
-//! use steadfast_sim::{Clients, test};
+//! use tokio::net::UdpSocket;
+//! use tokio::time::{sleep, timeout};
 //!
-//! let clients = Clients::new(Kv, |client| async move { Ok(client.system().await) })
-//!     .operation("put", |system, call| async move {
-//!         system.store()?.put(call.key(), call.text()).await?;
-//!         Ok(())
-//!     })
-//!     .operation("get", |system, call| async move {
-//!         let found = system.store()?.get(call.key()).await?;
-//!         Ok(found.map(|entry| entry.value.to_string()))
-//!     });
-//! test("store_is_linearizable")
-//!     .seeds(0..5)
-//!     .system(|system| system.store())
-//!     .swarm(Swarm::of(FaultKind::MESSAGES))
-//!     .run_clients(clients);
+//! const SECOND: Duration = Duration::from_secs(1);
+//!
+//! async fn ping() -> io::Result<usize> {
+//!     let socket = UdpSocket::bind("0.0.0.0:0").await?;
+//!     socket.send_to(&[1], "follower:7000").await?;
+//!     socket.recv(&mut [0]).await
+//! }
+//!
+//! async fn leader() {
+//!     for _ in 0..8 {
+//!         sleep(SECOND).await;
+//!         // A swallowed error: no code reads this task's result.
+//!         tokio::spawn(async { timeout(SECOND, ping()).await? });
+//!         // An orphan: the timeout drops the handle, which does not stop the task.
+//!         if timeout(SECOND, tokio::spawn(ping())).await.is_err() {
+//!             eprintln!("no response");
+//!         }
+//!     }
+//!     std::future::pending().await
+//! }
+//!
+//! async fn follower() -> io::Result<()> {
+//!     let socket = UdpSocket::bind("0.0.0.0:7000").await?;
+//!     loop {
+//!         let (_, sender) = socket.recv_from(&mut [0]).await?;
+//!         socket.send_to(&[1], sender).await?;
+//!     }
+//! }
+//!
+//! // In a `#[test]` function:
+//! steadfast_sim::this_test()
+//!     .host("leader", leader)
+//!     .host("follower", follower)
+//!     .swarm(Swarm::of(&[FaultKind::Crash]))
+//!     .check_tasks()
+//!     .run_programs();
 //! ```
 //!
-//! - [`test()`] or [`this_test`] builds a simulated test for `cargo test` or `cargo nextest`.
-//! - [`Clients`] generates a random workload and checks its history for linearizability.
-//! - [`ScenarioBuilder`] builds a reusable [`Scenario`], and [`run_plan`] runs it once.
-//! - [`replay()`] turns a stored failure into a regression test.
-//! - [`assert_behavior!`] and [`Snapshot`] snapshot a protocol.
+//! The test fails until both are fixed. Each report names the line of the `spawn`, and ends with
+//! the command that replays the seed:
 //!
-//! # Concepts
+//! ```text
+//! swallowed error: … returned an error that was never read
+//! orphan: … never finished
+//! ```
+//!
+//! # Preferred ways
+//!
+//! - **Start the tested code** with [`Test::system`] if it uses Steadfast, and otherwise with
+//!   [`Test::host`]. If it needs threads, `std::fs` or C libraries, use `process_host` from
+//!   `steadfast-host`, on x86-64 Linux. The other ways are advanced: [`Test::system_per_node`]
+//!   gives nodes different roles, and [`Test::app`] and [`Test::boot`] start a bare node.
+//! - **Drive it** with [`Test::run`]. A test without a body ends with [`Test::run_programs`] or
+//!   [`Test::run_clients`], and [`Test::run_actor`] is a ready-made test of a cluster actor.
+//! - **Inject faults** with [`Test::swarm`]. For one fault at a known time, use a method such as
+//!   [`Test::crash`]. [`Test::faults`] and [`Test::plan`] are advanced.
+//! - **Add a checker** with [`Test::checker`]. [`Test::checkers`] replaces the standard ones.
+//! - **Take a snapshot** with [`assert_behavior!`]. [`assert_trace_snapshot!`] also shows the
+//!   library's internals.
+//!
+//! # Advanced API
+//!
+//! The remaining items are for custom checkers, scenarios and tools. [`ScenarioBuilder`] builds a
+//! reusable [`Scenario`], [`run_plan`] runs it once, and [`replay()`] repeats a stored failure.
+//!
+//! ## Concepts
 //!
 //! - A **scenario** ([`Scenario`]) is a workload together with its faults and checkers. It
 //!   generates one plan for each seed.
@@ -61,7 +112,7 @@
 //! A run depends only on its plan and its build. The same plan produces the same trace
 //! whether it runs alone, in a batch, with any number of jobs or in another process.
 //!
-//! # Modules
+//! ## Modules
 //!
 //! | task | module | contents |
 //! |---|---|---|
@@ -173,8 +224,7 @@ pub mod history {
     //! {"process":"b","type":"info","error":"timed out"}
     //! ```
     //!
-    //! The manual page `docs/sweeps.md` specifies the fields, and Jepsen's conventions, under
-    //! "History file format".
+    //! `steadfast check --help` specifies the fields, and Jepsen's conventions.
 
     pub use crate::record::history::{
         Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits,

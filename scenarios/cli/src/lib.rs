@@ -1,7 +1,8 @@
 //! The command line of the Steadfast simulator, for your own scenarios.
 //!
 //! [`command_line`] gives a program the commands of `steadfast`, such as `run`, `replay`,
-//! `shrink` and `trace`.
+//! `shrink` and `trace`. Most programs need no other item. [`Specimen`] and [`CaughtBy`] are
+//! advanced: they describe a known bug that a checker must catch.
 //!
 //! ```no_run,standalone_crate
 //! use std::process::ExitCode;

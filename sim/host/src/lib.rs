@@ -6,13 +6,23 @@
 //! reqwest, `std::thread`, `std::fs` and C libraries. It can be a function of the test, any
 //! executable, or one of the ready-made [`servers`].
 //!
+//! # Start here
+//!
+//! | item | purpose |
+//! |---|---|
+//! | [`ProcessHosts::process_host`] | Adds a server to a [`Test`] |
+//! | [`ProcessHosts::process_client`] | Adds a client, whose exit code is checked |
+//! | [`Process::new`] | Runs a function of the test as a program |
+//! | [`Process::command`] | Runs an executable |
+//! | [`servers`] | Configures an installed PostgreSQL, Redis or etcd |
+//!
 //! ```no_run
 //! use steadfast_host::{Process, ProcessHosts as _, servers};
 //! use steadfast_sim::fault::{FaultKind, Swarm};
 //!
 //! # fn server_main() {}
 //! # fn client_main() {}
-//! steadfast_sim::test("orders")
+//! steadfast_sim::this_test()
 //!     .process_host("db", servers::postgres())
 //!     .process_host("server", Process::new(server_main).args(["--port", "80"]))
 //!     .process_client("client", Process::new(client_main).env("URL", "http://server"))
@@ -20,12 +30,16 @@
 //!     .run_programs();
 //! ```
 //!
-//! A [`Workload`] adds readiness conditions, a setup before the faults, a check after them, and
-//! verdicts from what the programs print.
+//! # Advanced API
+//!
+//! A [`Workload`], with its [`Host`] and [`Client`], adds readiness conditions, a setup before the
+//! faults, a check after them, and verdicts from the programs' output. Unless such a test needs
+//! Rust code, prefer a test file, as described in `docs/test-files.md`.
+//!
+//! # Platforms
 //!
 //! Process hosts need x86-64 Linux with glibc. Elsewhere this crate compiles, and a test that
-//! adds a process fails. The manual page `docs/process-hosts.md` lists the tested libraries
-//! and the limits.
+//! adds a process fails. The manual page `docs/process-host-limits.md` lists the limits.
 
 #[doc(hidden)]
 #[path = "private.rs"]

@@ -6,6 +6,27 @@
 //!
 //! The path assumes a checkout in a directory `steadfast` beside your project.
 //!
+//! # Start here
+//!
+//! Keep using `tokio::spawn`, `tokio::net`, `tokio::time` and `tokio::fs`. In a test, pass the
+//! program's async main function to `Test::host` of `steadfast-sim`, whose front page has an
+//! example. `Test::check_tasks` then fails the test if a task is orphaned or its error is lost.
+//!
+//! If the program uses threads, `std::fs` or libraries that open their own sockets, keep this
+//! dependency, but run the program with `steadfast-host`.
+//!
+//! # Feature flags
+//!
+//! Besides tokio's features, there are three for programs with other libraries:
+//!
+//! | feature | enables |
+//! |---|---|
+//! | `axum` | A simulated listener for `axum::serve` |
+//! | `tonic` | Simulated connections for tonic's server and channel |
+//! | `libraries` | Libraries that start tasks and timers on the real tokio. The others imply it. |
+//!
+//! # The compiler flag
+//!
 //! Without `--cfg madsim`, this crate re-exports tokio. With it, each call is dispatched at
 //! run time: to the simulator on a simulated node, and to tokio elsewhere. One test binary
 //! can use both.
