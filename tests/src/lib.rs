@@ -63,10 +63,6 @@ struct Faults;
 struct Linearizability;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/history-models.md")]
-struct HistoryModels;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/testing-upgrades.md")]
 struct TestingUpgrades;
 
@@ -79,8 +75,8 @@ struct Tokio;
 struct SimulatedDisk;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/connections.md")]
-struct Connections;
+#[doc = include_str!("../../docs/metrics.md")]
+struct Metrics;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/monitoring.md")]
@@ -91,24 +87,12 @@ struct Monitoring;
 struct Snapshots;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/simulated-network.md")]
-struct SimulatedNetwork;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/checkers.md")]
-struct Checkers;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/process-hosts.md")]
 struct ProcessHosts;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/test-files.md")]
 struct TestFiles;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/operating.md")]
-struct Operating;
 
 #[cfg(doctest)]
 #[doc = include_str!("fragments.md")]

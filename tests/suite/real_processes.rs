@@ -1,9 +1,9 @@
-//! Compares the manual's table of scenarios that run only in the simulator with the scenarios.
+//! Compares the README's table of scenarios that run only in the simulator with the scenarios.
 
 #[test]
-fn manual_lists_every_scenario_that_runs_only_in_the_simulator() {
-    let manual = include_str!("../../docs/real-processes.md");
-    let (_, table) = manual.split_once("| Scenario | Reason |").unwrap();
+fn readme_lists_every_scenario_that_runs_only_in_the_simulator() {
+    let readme = include_str!("../README.md");
+    let (_, table) = readme.split_once("| Scenario | Reason |").unwrap();
     for scenario in steadfast_scenarios::catalogue() {
         let name = match scenario.name() {
             name if name.ends_with("_model") => "`*_model`".to_owned(),

@@ -876,16 +876,17 @@ fn contains_snippet(code: &str, snippet: &str) -> bool {
 }
 
 /// Files that compile the snippets of the manual whose dependencies the doctests lack.
-const COMPILED_SNIPPETS: &[&str] = &[
-    "sim/host/tests/linux/checkpoints_manual.rs",
-    "tests/libraries/tonic_service.rs",
-];
+const COMPILED_SNIPPETS: &[&str] = &["tests/libraries/tonic_service.rs"];
 
 #[test]
 fn rust_code_of_the_manual_is_compiled() {
     let root = root();
     let read = |path: &Path| fs::read_to_string(root.join(path)).expect("the file exists");
-    let mut files = vec![root.join("README.md"), root.join("tests/src/fragments.md")];
+    let mut files = vec![
+        root.join("README.md"),
+        root.join("sim/tokio/README.md"),
+        root.join("tests/src/fragments.md"),
+    ];
     collect(&root.join("docs"), &mut files);
     files.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
     let parse = |file: &PathBuf| {

@@ -68,7 +68,8 @@ impl Checkpoint {
 ///
 /// # Examples
 ///
-/// This one keeps its rows in memory. The manual page `docs/actor-states.md` has one for PostgreSQL.
+/// This one keeps its rows in memory. The manual page `docs/actor-states.md` links to one for
+/// PostgreSQL.
 ///
 /// ```
 /// use std::collections::BTreeMap;

@@ -11,8 +11,36 @@ use super::{Checker, Claims, ErrorAccounting, Exits, Liveness, Orphans};
 /// Returns the checkers for Steadfast's guarantees, in a fixed order.
 ///
 /// Locks, elections and barriers are checked per store and key prefix, until a fault or a
-/// revocation allows a holder to notice its loss late. Add [`LockHolders`] and its siblings
-/// to a scenario to check them unconditionally.
+/// revocation allows a holder to notice its loss late.
+///
+/// # Mutual exclusion
+///
+/// A restored cluster counts as a new store.
+///
+/// - **A node is paused or slowed, its clock drifts, or its disk is wiped:** Only fencing is
+///   checked for the rest of the run.
+/// - **A live session is revoked, a coordinator's keys are deleted, or another node resumes a held
+///   leadership:** The same, for that store and prefix.
+/// - **The store is etcd or a custom engine, or the run uses real processes:** The run is assumed
+///   to have one such store, unless a session ID repeats. Violations are reported at its end.
+///
+/// Fencing is checked for `check::Use` notes that name a lock or an election. For double barriers,
+/// only attendance is checked. If your faults stay within the sessions' tolerance, add
+/// [`LockHolders`], `Leaderships`, `Barriers` or `DoubleBarriers` from `check::builtin` to the test
+/// to check them unconditionally.
+///
+/// # Cluster children
+///
+/// The *cluster children* checker assumes one cluster per run. It stops checking after a disk is
+/// wiped, a live session is revoked or the supervisor's keys are deleted, and it allows overlapping
+/// instances once clocks have drifted by more than 8% in total.
+///
+/// # Evidence
+///
+/// The checkers read the trace and *evidence*: a record that a handle was dropped, or a signal or
+/// an error was read. The library emits evidence at the receiving end, apart from the code that it
+/// vouches for. Evidence is not part of traces, digests or snapshots, and the production runtime
+/// does not collect it.
 #[must_use]
 pub fn standard() -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> = vec![

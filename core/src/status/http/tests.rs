@@ -256,7 +256,7 @@ fn documented_metrics_match_the_exported_ones() {
         Some(name.to_owned())
     });
     let names: BTreeSet<String> = names.collect();
-    let docs = std::fs::read_to_string(package.join("../docs/monitoring.md")).unwrap();
+    let docs = std::fs::read_to_string(package.join("../docs/metrics.md")).unwrap();
     let documented = docs
         .lines()
         .filter_map(|line| line.strip_prefix("| `steadfast_"));

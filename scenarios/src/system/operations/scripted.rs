@@ -40,7 +40,7 @@ const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
 
 const SHORT_IDLE: Duration = Duration::from_millis(100);
 
-/// The reserve beyond a small quota, according to `docs/operating.md`.
+/// The reserve beyond a small quota, according to `docs/limits.md`.
 const RESERVE: u64 = 4 << 20;
 
 /// Assigns a script to the actor with this key.

@@ -87,7 +87,7 @@ type AddChecker = Box<dyn FnOnce(Test) -> Test>;
 ///
 /// A run fails if a host exits, if another program fails, if an assertion of an Antithesis SDK
 /// fails, if the history that the programs print violates the model, or if the system
-/// [stops serving](Self::allow_unavailability). The manual page `docs/test-files.md` has the details.
+/// [stops serving](Self::allow_unavailability). `docs/test-file-reference.md` has the details.
 ///
 /// As in a test file, many faults of a `Swarm` are aimed: they start right after a disk
 /// operation or a reply. The test's scheduled faults can name a host, a

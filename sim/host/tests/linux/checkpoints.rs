@@ -153,17 +153,13 @@ fn checkpoint_store_of_the_manual_keeps_its_contract() {
 }
 
 #[test]
-fn manual_has_the_tested_table_and_code() {
+fn manual_has_the_tested_table() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     // The published package does not contain the manual.
     if package.join("Cargo.toml.orig").exists() {
         return;
     }
     let manual = std::fs::read_to_string(package.join("../../docs/actor-states.md")).unwrap();
-    let source = include_str!("checkpoints_manual.rs");
-    let (_comment, code) = source.split_once("\n\n").unwrap();
-    for block in [TABLE, code] {
-        let fenced = format!("\n{block}```\n");
-        assert!(manual.contains(&fenced), "the manual lacks:\n{block}");
-    }
+    let fenced = format!("\n{TABLE}```\n");
+    assert!(manual.contains(&fenced), "the manual lacks:\n{TABLE}");
 }

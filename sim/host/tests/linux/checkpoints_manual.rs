@@ -1,4 +1,4 @@
-//! The `CheckpointStore` of `docs/actor-states.md`. A test compares the two.
+//! A `CheckpointStore` for PostgreSQL, to copy into a project. `docs/actor-states.md` has its table.
 
 use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
 use steadfast::coordination::FencingToken;

@@ -41,6 +41,28 @@ invariants! {
 /// The last six are checked only in simulation. A crash discards the open failures of its
 /// incarnation. Memory is bounded by the numbers of open failures, live processes and
 /// senders of abnormal exit signals.
+///
+/// # Required evidence, by kind of failure
+///
+/// - **Any `Failure`:** It is settled exactly once before its node stops.
+/// - **Reported:** An incident names it.
+/// - **Returned in a supervisor's reply:** The caller reads the reply, or else an incident is
+///   reported.
+/// - **Returned by a task handle, `wait_many` or a stream:** The caller receives the result, or
+///   else an incident is reported.
+/// - **Escalated as an exit reason:** An exit reason contains its message.
+/// - **Escalated as an exit signal:** A live process receives a signal that contains its message.
+/// - **Escalated through a task's link:** A live process receives the task's exit signal.
+/// - **Held by a process that is terminated:** The holder is being terminated or is panicking.
+/// - **Error or panic of a process's body, or panic of its destructor:** The exit reason contains
+///   its message.
+/// - **Error or panic of a child, including in a destructor:** Its parent reads the exit, or else
+///   an incident is reported, at the latest when the parent exits.
+/// - **The same, of a process that is linked to one that traps exits:** That process reads the
+///   exit, or else an incident is reported.
+/// - **The same, under a supervisor:** The supervisor turns it into a `Failure`.
+/// - **The same, of a remote task or a cluster child:** An incident on its node contains its
+///   message.
 #[derive(Default)]
 pub struct ErrorAccounting {
     /// The failures that were delivered, and are neither settled nor dropped.

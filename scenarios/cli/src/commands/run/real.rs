@@ -92,7 +92,7 @@ pub(super) fn run_real(
     if arguments.world.namespace {
         enter_network_namespace().map_err(|error| {
             let problem = format!("cannot create a network namespace: {error}");
-            CommandError::usage(problem, "omit --namespace, or see docs/real-processes.md")
+            CommandError::usage(problem, "omit --namespace, or see tests/README.md")
         })?;
     }
     let interruption = Interruption::install()?;
