@@ -1,4 +1,4 @@
-//! Generates `docs/invariants.md` and the simulator's copy of the names that it cannot import.
+//! Generates the simulator's copy of the names that it cannot import.
 //! This is the only package that sees every declaration of an invariant.
 
 use std::path::Path;
@@ -12,8 +12,7 @@ use crate::{cluster, common, coordination, registry, runtime, store, supervision
 
 const UPDATE: &str = "UPDATE_INVARIANTS";
 
-/// The line of each file after which the generated text begins.
-const PAGE_MARKER: &str = "<!-- The rest of this page is generated. See CONTRIBUTING.md. -->\n";
+/// The line after which the generated text begins.
 const SOURCE_MARKER: &str = "// The rest of this file is generated. See CONTRIBUTING.md.\n";
 
 const CLAIMS: &str = "claims";
@@ -89,7 +88,7 @@ fn higher_layers() -> impl Iterator<Item = &'static Names> {
 /// Compares the text after `marker` in a file of the repository with `generated`, or updates it.
 fn check_file(file: &str, marker: &str, generated: &str) {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    // The published package does not contain these files.
+    // The published package does not contain this file.
     if package.join("Cargo.toml.orig").exists() {
         return;
     }
@@ -106,22 +105,10 @@ fn check_file(file: &str, marker: &str, generated: &str) {
 }
 
 #[test]
-fn page_lists_every_invariant() {
-    let mut page = String::new();
-    for Checker {
-        key,
-        name,
-        invariants,
-    } in merge(steadfast_sim::__private::names().chain(higher_layers()))
-    {
-        let title = name[..1].to_uppercase() + &name[1..];
-        page += &format!("\n## {title}\n\n| Standard name | Stored key |\n|---|---|\n");
-        page += &format!("| **{name}** | `{key}` |\n");
-        for (key, name) in invariants {
-            page += &format!("| {name} | `{key}` |\n");
-        }
-    }
-    check_file("docs/invariants.md", PAGE_MARKER, &page);
+fn no_checker_is_declared_in_two_layers() {
+    let own = steadfast_sim::__private::names;
+    let count = own().count() + merge(higher_layers()).len();
+    assert_eq!(merge(own().chain(higher_layers())).len(), count);
 }
 
 #[test]

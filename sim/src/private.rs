@@ -77,7 +77,7 @@ pub use crate::check::consistency::file::{
     FileFinding, FileModel, FileReport, FileVerdict, check_file,
 };
 pub use crate::diagnose::explain::{Divergence, parting, story_between};
-pub use crate::diagnose::report::description::describe_key;
+pub use crate::diagnose::report::description::{all_names, describe_key};
 pub use crate::fault::names::{describe_left_out, kind_of};
 pub use crate::fault::swarm::{Shapes, Turn};
 #[cfg(not(steadfast_minimal))]
@@ -120,7 +120,7 @@ pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, boo
     reachability.results()
 }
 
-// For `steadfast-scenarios`, which generates the manual's list of invariants, attributes failures to
+// For `steadfast-scenarios`, which collects the names of invariants, attributes failures to
 // objects and faults, checks histories and disks, waits for events and stops whole systems.
 // `steadfast-host` also declares `Names`.
 

@@ -32,6 +32,19 @@ fn list_shows_scenarios_specimens_and_faults() {
 }
 
 #[test]
+fn invariants_are_listed_with_their_names_and_stored_keys() {
+    let steadfast = Steadfast::new();
+    let text = steadfast.run("list --invariants");
+    text.assert_stdout_contains("\nINVARIANTS: error accounting ");
+    text.assert_stdout_contains(" books/every_failure_is_settled\n");
+    let list = steadfast.json("list --invariants --format json");
+    let checkers = list["checkers"].as_array().unwrap();
+    let plan = checkers.iter().find(|it| it["key"] == "plan").unwrap();
+    assert_eq!(plan["invariants"][0]["key"], "the plan can be run");
+    assert_eq!(plan["invariants"][0]["name"], "the plan is valid");
+}
+
+#[test]
 fn list_groups_by_domain_and_prints_standard_checker_names() {
     let text = Steadfast::new().run("list");
     text.assert_stdout_contains("SCENARIOS: supervision\n");

@@ -1,11 +1,11 @@
-//! `steadfast list`: lists scenarios, specimens and faults.
+//! `steadfast list`: lists scenarios, specimens and faults, or invariants.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use steadfast_sim::__private::describe_key;
+use steadfast_sim::__private::{all_names, describe_key};
 use steadfast_sim::fault::{Corruption, Delay, ExtendedFault, Fault};
 use terminal_size::terminal_size_of;
 
@@ -18,6 +18,19 @@ use crate::output::table::Table;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArguments {
+    /// List the built-in checkers and their invariants instead.
+    ///
+    /// Failure reports print the standard name. Capsules, JSON, JUnit files and the source use the
+    /// stored key, often in the form `violated/CHECKER/INVARIANT`.
+    ///
+    /// The checker `*` stands for the name of a history, such as `clients`. It also has the
+    /// invariants of sets, transactions and queues. Your own checkers are reported under the names
+    /// that you give them, unless they use the stored keys of these invariants.
+    ///
+    /// Workloads report an assertion with the note `failed: INVARIANT: DETAIL`. The comparisons of
+    /// model scenarios use the same checker, and are not listed.
+    #[arg(long)]
+    invariants: bool,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -47,11 +60,32 @@ struct Item {
     domain: Option<&'static str>,
 }
 
+#[derive(Serialize)]
+struct InvariantListing {
+    checkers: Vec<Checker>,
+}
+
+#[derive(Serialize)]
+struct Checker {
+    key: &'static str,
+    name: &'static str,
+    invariants: Vec<Invariant>,
+}
+
+#[derive(Serialize)]
+struct Invariant {
+    key: &'static str,
+    name: &'static str,
+}
+
 pub(super) fn list(
     arguments: &ListArguments,
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
+    if arguments.invariants {
+        return list_invariants(arguments, output);
+    }
     let listing = listing(catalogue);
     match arguments.format {
         Format::Json => output.json(&listing, "the list")?,
@@ -61,6 +95,39 @@ pub(super) fn list(
             sections(output, "SPECIMENS (known-bad)", &listing.specimens, domains);
             let faults: Vec<&Item> = listing.faults.iter().collect();
             section(output, "FAULTS", &faults);
+        }
+    }
+    Ok(ExitCode::Passed)
+}
+
+fn list_invariants(
+    arguments: &ListArguments,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let checkers: Vec<Checker> = all_names()
+        .map(|names| Checker {
+            key: names.key,
+            name: names.name,
+            invariants: names
+                .invariants()
+                .into_iter()
+                .map(|(key, name)| Invariant { key, name })
+                .collect(),
+        })
+        .collect();
+    match arguments.format {
+        Format::Json => output.json(&InvariantListing { checkers }, "the list")?,
+        Format::Text => {
+            for checker in checkers {
+                let heading = format!("INVARIANTS: {}", checker.name);
+                let mut table = Table::new(&[heading.as_str(), "STORED KEY"], 0..0);
+                for Invariant { key, name } in checker.invariants {
+                    let key = format!("{}/{key}", checker.key);
+                    table.row([name, key.as_str()]);
+                }
+                output.table(table);
+                output.line("");
+            }
         }
     }
     Ok(ExitCode::Passed)

@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List scenarios, specimens (known-bad scenarios) and faults.
+    /// List scenarios, specimens (known-bad scenarios) and faults, or invariants.
     List(list::ListArguments),
     /// Run scenarios over a range of seeds (a sweep).
     ///

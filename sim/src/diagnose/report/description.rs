@@ -31,9 +31,13 @@ pub fn describe_key(key: &str) -> Option<String> {
     Some(format!("{checker}: {invariant}"))
 }
 
+/// Returns the names of all built-in checkers, including those of runs, process hosts and scenarios.
+pub fn all_names() -> impl Iterator<Item = &'static Names> {
+    check::names().chain(HIGHER_LAYERS)
+}
+
 fn checker_names(checker: &str) -> Option<&'static Names> {
-    let mut checkers = check::names().chain(HIGHER_LAYERS);
-    checkers.find(|names| names.key == checker)
+    all_names().find(|names| names.key == checker)
 }
 
 fn checker_name(checker: &str) -> Option<&'static str> {
