@@ -401,3 +401,19 @@ fn mistake_in_a_fault_or_a_change_of_hosts_is_reported_with_its_line() {
         steadfast.assert_rejected("test t.toml", &["t.toml, line 2: ", part]);
     }
 }
+
+#[test]
+fn extension_and_keywords_are_accepted_in_any_letter_case() {
+    let file = r#"
+hosts.db = { command = "sleep 1000", file_system = "POSIX", fail_call = { SEMGET = "enosys" } }
+faults.schedule = [{ kind = "Crash", host = "db", at = "1s", for = "1s" }]
+[workload]
+clients = ". ./set.sh; sleep 3; add 1 ok"
+check = ". ./set.sh; list 1"
+model = "SET"
+"#;
+    let steadfast = Steadfast::new();
+    steadfast.write("set.sh", OPERATIONS);
+    steadfast.write("t.TOML", file);
+    assert_result(&steadfast.run("test t.TOML --seeds 0..1"), 0, &["passed"]);
+}

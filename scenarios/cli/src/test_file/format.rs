@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde::de::value::MapAccessDeserializer;
+use serde::de::value::{MapAccessDeserializer, StringDeserializer};
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use toml::Spanned;
 
@@ -43,7 +43,7 @@ pub(super) struct HostTable {
     pub(super) exit_codes: Vec<u8>,
     pub(super) upgrades: Vec<Upgrade>,
     pub(super) prepare: Option<Text>,
-    pub(super) file_system: Disk,
+    pub(super) file_system: Keyword<Disk>,
     // serde's `flatten` would lose the lines of these keys, and accept unknown ones.
     env: BTreeMap<Text, Text>,
     files: BTreeMap<Text, Spanned<Contents>>,
@@ -66,9 +66,9 @@ pub(super) struct WorkloadTable {
     pub(super) setup: Option<Text>,
     pub(super) clients: Option<Spanned<Clients>>,
     pub(super) check: Option<Text>,
-    pub(super) model: Option<Spanned<ModelName>>,
-    pub(super) isolation: Option<Spanned<IsolationName>>,
-    pub(super) delivery: Option<Spanned<DeliveryName>>,
+    pub(super) model: Option<Spanned<Keyword<ModelName>>>,
+    pub(super) isolation: Option<Spanned<Keyword<IsolationName>>>,
+    pub(super) delivery: Option<Spanned<Keyword<DeliveryName>>>,
     pub(super) checker: Option<Text>,
     duration: Option<Length>,
     pub(super) timeout: Option<Length>,
@@ -182,6 +182,17 @@ pub(super) enum Disk {
 pub(super) enum Contents {
     Copy(String),
     Inline { text: String },
+}
+
+/// A variant of the enum `T`, written in any letter case.
+#[derive(Default)]
+pub(super) struct Keyword<T>(pub(super) T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Keyword<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?.to_ascii_lowercase();
+        T::deserialize(StringDeserializer::<D::Error>::new(name)).map(Self)
+    }
 }
 
 /// A number of replicas or clients.

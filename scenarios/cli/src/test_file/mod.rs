@@ -32,11 +32,15 @@ pub(crate) use model::describe_undecided;
 use names::Names;
 use source::{Mistake, Source};
 
-const EXTENSION: &str = ".toml";
-
 /// Returns whether the name of a scenario is the path of a test file.
 pub(crate) fn is_test_file(name: &str) -> bool {
-    name.ends_with(EXTENSION)
+    without_extension(name).is_some()
+}
+
+/// Removes the extension of a test file, in any letter case.
+fn without_extension(name: &str) -> Option<&str> {
+    let (stem, extension) = name.rsplit_once('.')?;
+    extension.eq_ignore_ascii_case("toml").then_some(stem)
 }
 
 /// Returns whether the key of an outcome means that a test file's history has no verdict.
@@ -52,7 +56,7 @@ pub(crate) fn digest(path: &str) -> Result<Digest, CommandError> {
 /// Returns the start of the names of a scenario's output files.
 pub(crate) fn stem(name: &str) -> &str {
     let file = name.rsplit('/').next().unwrap_or(name);
-    file.strip_suffix(EXTENSION).unwrap_or(name)
+    without_extension(file).unwrap_or(name)
 }
 
 /// Reads a test file and runs its preparations. The scenario is named by `path`, so that the

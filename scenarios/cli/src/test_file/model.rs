@@ -5,7 +5,7 @@ use steadfast_host::Workload;
 use steadfast_sim::check::linearizability::{Counter, Kv, Lock, Register};
 use toml::Spanned;
 
-use super::format::WorkloadTable;
+use super::format::{Keyword, WorkloadTable};
 use super::source::Mistake;
 use crate::model::{Model, Parameter, ParameterError, reject_parameters};
 
@@ -48,8 +48,8 @@ pub(super) fn add(workload: Workload, table: &WorkloadTable) -> Result<Workload,
     })
 }
 
-fn value<T: Copy>(key: Option<&Spanned<T>>) -> Option<T> {
-    key.map(|value| *value.get_ref())
+fn value<T: Copy>(key: Option<&Spanned<Keyword<T>>>) -> Option<T> {
+    key.map(|value| value.get_ref().0)
 }
 
 /// Returns a description and a remedy if the key of a test file's outcome is no verdict.

@@ -285,10 +285,12 @@ impl Program<'_> {
             (Some(_), Some(server), _) => return Err(Mistake::at(server, EITHER, MANUAL)),
             (None, None, _) => return Ok(None),
         };
-        Ok(Some(process.file_system(match member.table.file_system {
-            Disk::Ext4 => FileSystem::Ext4Flushing,
-            Disk::Posix => FileSystem::Posix,
-        })))
+        Ok(Some(process.file_system(
+            match member.table.file_system.0 {
+                Disk::Ext4 => FileSystem::Ext4Flushing,
+                Disk::Posix => FileSystem::Posix,
+            },
+        )))
     }
 
     fn server(&self, server: &Text, replicas: &[&str]) -> Result<Process, Mistake> {
@@ -296,12 +298,13 @@ impl Program<'_> {
             let message = "the arguments of a `server` cannot use a shell";
             return Err(Mistake::at(server, message, "put them in single quotes"));
         };
-        let process = match words.first().map_or("", String::as_str) {
+        let name = words.first().map_or("", String::as_str);
+        let process = match name.to_ascii_lowercase().as_str() {
             "postgres" => servers::postgres(),
             "redis" => servers::redis(),
             "etcd" => servers::etcd_member(replicas),
-            other => {
-                let name = Spanned::new(server.span(), other.to_owned());
+            _ => {
+                let name = Spanned::new(server.span(), name.to_owned());
                 return Err(Mistake::unknown(&name, "server", &SERVERS));
             }
         };
@@ -329,11 +332,12 @@ impl Program<'_> {
             process = process.visible(self.real(path.get_ref(), path.span())?);
         }
         for (call, error) in self.settings.fail_call {
-            if !is_system_call(call.get_ref()) {
+            let name = call.get_ref().to_ascii_lowercase();
+            if !is_system_call(&name) {
                 let message = format!("Linux has no system call {:?}", call.get_ref());
                 return Err(Mistake::at(call, message, "copy its name from the report"));
             }
-            process = process.fail_call(call.get_ref(), error_number(error)?);
+            process = process.fail_call(&name, error_number(error)?);
         }
         if let Some(limit) = self.settings.spin_limit {
             process = process.spin_limit(limit.0);
@@ -417,7 +421,7 @@ impl Size {
 fn error_number(name: &Text) -> Result<i32, Mistake> {
     let is_named = |number: &i32| {
         let error = Errno::from_raw(*number);
-        error != Errno::UnknownErrno && format!("{error:?}") == *name.get_ref()
+        error != Errno::UnknownErrno && format!("{error:?}").eq_ignore_ascii_case(name.get_ref())
     };
     let unknown = || Mistake::at(name, "unknown error", "use a name such as ENOSYS or EPERM");
     (1..=ERROR_NUMBER_MAX).find(is_named).ok_or_else(unknown)

@@ -90,7 +90,9 @@ impl Kind {
 
     /// Returns the kind that a test file names.
     pub(super) fn parse(name: &Text) -> Result<Self, Mistake> {
-        let found = KINDS.into_iter().find(|kind| kind.name == name.get_ref());
+        let found = KINDS
+            .into_iter()
+            .find(|kind| kind.name.eq_ignore_ascii_case(name.get_ref()));
         found.ok_or_else(|| Mistake::unknown(name, "kind of fault", &KINDS.map(|kind| kind.name)))
     }
 }
