@@ -1,5 +1,6 @@
 //! Guarantees of [`Network`] about ports and errors.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use super::case::contract_cases;
@@ -142,7 +143,23 @@ async fn cancel_safe<H: Harness>(harness: Arc<H>) -> Verdict {
         poll_once(inbox.receive()).is_pending(),
         "a message came from nowhere"
     );
-    let message = exchange(&*harness, &from, (NODES[1], PORT), &[1], &mut inbox).await?;
+    // The network may lose a message, so this retransmits. Each copy arrives during a receive that
+    // is then dropped, so none remains if such a receive takes it.
+    let kept = async {
+        loop {
+            {
+                let mut receive = pin!(inbox.receive());
+                if poll_once(receive.as_mut()).is_pending() {
+                    from.send(NODES[1], PORT, vec![1]).unwrap_or(());
+                }
+                harness.pass(WINDOW).await;
+            }
+            if let Some(message) = inbox.try_receive() {
+                break message;
+            }
+        }
+    };
+    let message = eventually(&*harness, "the message of a dropped receive", kept).await?;
     ensure_eq!(message.payload, [1], "the next receive gave");
     Ok(())
 }
