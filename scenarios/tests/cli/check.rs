@@ -72,13 +72,13 @@ fn check_verdicts(directory: &Path) -> usize {
 
 #[test]
 fn public_histories_of_transactions_and_sets_get_the_expected_verdict() {
-    let Some(directory) = std::env::var_os("STEADFAST_HISTORIES") else {
+    let directory = std::env::var_os("STEADFAST_HISTORIES").map(|it| Path::new(&it).join("elle"));
+    let Some(directory) = directory.filter(|it| it.exists()) else {
+        // Output of `eprintln!` would be shown only for failed tests.
+        let notice = "\nskipped: the histories of elle-cli are not in $STEADFAST_HISTORIES/elle\n";
+        std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return;
     };
-    let directory = Path::new(&directory).join("elle");
-    if !directory.exists() {
-        return;
-    }
     let steadfast = Steadfast::new();
     for (name, model, code, part) in [
         (
