@@ -23,10 +23,10 @@ jobs:
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: .ci/run
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: capsules
           path: target/capsules
@@ -36,7 +36,7 @@ jobs:
   deny:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: EmbarkStudios/cargo-deny-action@v2
 
   # Documents and tests the packages as they would be published.
@@ -47,7 +47,7 @@ jobs:
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: .ci/packages
 
   # Tests and documents the build for projects that use only the simulator.
@@ -58,7 +58,7 @@ jobs:
       RUSTFLAGS: --cfg madsim --cfg steadfast_minimal
       RUSTDOCFLAGS: --cfg madsim --cfg steadfast_minimal
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo test --locked -p stock -p steadfast-libraries
       - run: cargo doc --locked -p steadfast-tokio -p steadfast-sim --no-deps
 
@@ -70,7 +70,7 @@ jobs:
       RUSTFLAGS: --cfg madsim
       RUSTDOCFLAGS: --cfg madsim
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
       - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler

@@ -17,13 +17,13 @@ jobs:
         # Enables `pipefail`.
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo apt-get update && sudo apt-get install --yes just
       - run: just mutation-scores | tee mutants.txt
       - name: Show the scores in the summary
         if: always()
         run: sed -n '/^--seconds expired/p; /^DOMAIN/,$p' mutants.txt | sed 's/^/    /' >>"$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: mutants
@@ -37,11 +37,11 @@ jobs:
       matrix:
         target: [history, network, state, stored]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo apt-get update && sudo apt-get install --yes just
       - run: cargo install --debug --locked cargo-fuzz
       - run: just fuzz ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: fuzz-${{ matrix.target }}

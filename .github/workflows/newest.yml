@@ -20,6 +20,6 @@ jobs:
       CARGO_INCREMENTAL: 0
       INSTA_UPDATE: "no"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo update
       - run: cargo test --workspace --no-fail-fast

@@ -13,7 +13,7 @@ jobs:
   deny:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: EmbarkStudios/cargo-deny-action@v2
 
   # A new version of a dependency can make a user's project compile the library twice.
@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo update
       - run: cargo test --workspace --test features project_of_the_readme
 
@@ -34,11 +34,11 @@ jobs:
       # A shard that starts after midnight, or is repeated, must use the same seeds.
       date: ${{ steps.date.outputs.date }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: date
         run: echo "date=$(date -u +%F)" >>"$GITHUB_OUTPUT"
       - run: cargo build --profile dist --locked --bin steadfast
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: steadfast
           path: target/dist/steadfast
@@ -61,13 +61,13 @@ jobs:
       SHARD: ${{ matrix.shard }}
       SHARDS: ${{ strategy.job-total }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: steadfast
       - run: chmod +x steadfast
       - run: ./steadfast run --date "$DATE" --for 1h --shard "$SHARD/$SHARDS" --journal "$SHARD.journal"
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: shard-${{ matrix.shard }}
           path: |
@@ -82,7 +82,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 10
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - run: chmod +x steadfast

@@ -23,7 +23,7 @@ jobs:
     container: ${{ matrix.container }}
     timeout-minutes: 150
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
@@ -40,7 +40,7 @@ jobs:
         run: |
           objdump -T target/*/dist/steadfast target/*/dist/steadfastctl >symbols
           ! grep -E 'GLIBC_2\.(3[5-9]|[4-9][0-9])' symbols
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.runner }}
           path: target/archives/*.tgz*
@@ -54,7 +54,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes "" ./*.tgz*

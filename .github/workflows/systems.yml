@@ -18,7 +18,7 @@ jobs:
       # Process hosts use ptrace, and disable the randomization of addresses.
       options: --cap-add SYS_PTRACE --security-opt seccomp=unconfined
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - name: Install the systems
         run: |
           apt-get update
@@ -27,7 +27,7 @@ jobs:
           /opt/venv/bin/pip install ZODB==6.4 duckdb==2.0.1 pysyncobj==0.3.17 chromadb==1.5.9
       - run: cargo build --release --locked
       - run: PATH="/opt/venv/bin:$PATH" .ci/systems target/release/steadfast
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: capsules
