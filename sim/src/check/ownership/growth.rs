@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 const INCREASES_MIN: usize = 3;
 
 /// The number of rounds from which a count that then stays level gets a warning.
-const DOUBTFUL_ROUNDS: usize = 5;
+const UNDECIDED_ROUNDS: usize = 5;
 
 /// The time in which tasks can end by a timeout. It exceeds a lifetime of one day.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(48 * 3_600);
@@ -96,7 +96,7 @@ pub(super) enum Growth {
     Rounds(Vec<usize>),
     /// The counts after each run of the workload and the pause that follows it.
     Pauses(Vec<usize>),
-    /// The counts that raise a [doubt](Population::doubt).
+    /// The [undecided counts](Population::undecided_counts).
     Unexamined(Vec<usize>),
 }
 
@@ -115,7 +115,7 @@ impl Population {
     }
 
     /// Returns `true` if another repetition could reach the limit.
-    pub(super) fn is_crowded(&self, run: &CensusRun) -> bool {
+    pub(super) fn is_near_limit(&self, run: &CensusRun) -> bool {
         let count = self.rises.len();
         let added = count - count_until(&self.rises, run.clients_started_at);
         let runs = (run.early.len() + run.late.len().saturating_sub(1)).max(1);
@@ -132,7 +132,7 @@ impl Population {
 
     fn over_repetitions(&self, run: &CensusRun) -> Option<Growth> {
         let ends = [&run.early[..], run.late.get(1..)?].concat();
-        let has_grown = if self.is_crowded(run) {
+        let has_grown = if self.is_near_limit(run) {
             // Only a few repetitions may fit below the limit.
             keeps_pace(&self.counts_at(&[&[run.clients_started_at], &ends[..]].concat()))
         } else {
@@ -160,12 +160,12 @@ impl Population {
 
     /// Returns the counts after each round of spawns, if they suggest a leak that the repetitions
     /// could neither confirm nor refute.
-    pub(super) fn doubt(&self, run: &CensusRun) -> Option<Vec<usize>> {
+    pub(super) fn undecided_counts(&self, run: &CensusRun) -> Option<Vec<usize>> {
         let has_failed = run.failure.is_some();
         let (times, rounds_min) = match self.repeated {
-            Repeated::Unknown if self.is_crowded(run) => (&self.spawns, 1),
+            Repeated::Unknown if self.is_near_limit(run) => (&self.spawns, 1),
             Repeated::Unknown if has_failed => (&self.unowned, INCREASES_MIN),
-            Repeated::Unknown | Repeated::Requests { .. } => (&self.unowned, DOUBTFUL_ROUNDS),
+            Repeated::Unknown | Repeated::Requests { .. } => (&self.unowned, UNDECIDED_ROUNDS),
             Repeated::Spawner if has_failed => (&self.spawns, INCREASES_MIN),
             Repeated::Spawner => return None,
         };

@@ -23,7 +23,7 @@ const FIRST_USE: u64 = 1_000_000_000;
 
 /// The groups of a census run that have members and are not allowed, at one time.
 pub(crate) struct Survey<'a> {
-    around: &'a dyn Surroundings,
+    surroundings: &'a dyn Surroundings,
     run: &'a CensusRun,
     now: u64,
     samples: Vec<Sample<'a>>,
@@ -42,7 +42,7 @@ impl Ownership {
     /// Returns the present state of a census run.
     pub(crate) fn survey<'a>(
         &'a self,
-        around: &'a dyn Surroundings,
+        surroundings: &'a dyn Surroundings,
         now: u64,
     ) -> Option<Survey<'a>> {
         let run = self.census_run.as_ref()?;
@@ -57,7 +57,7 @@ impl Ownership {
             }
             let mut sample = Sample {
                 group,
-                is_client: around.source(group.host).node.is_none(),
+                is_client: surroundings.source(group.host).node.is_none(),
                 tasks: tasks.remove(&Some(group.clone())).unwrap_or_default(),
                 holding: self.counts.holdings.get(group),
                 population: Population::default(),
@@ -68,11 +68,11 @@ impl Ownership {
                 rises.retain(|time| *time <= run.start());
                 sample.tasks.retain(|task| task.spawned_at <= run.start());
             }
-            sample.population = self.population(around, run, &sample, rises);
+            sample.population = self.population(surroundings, run, &sample, rises);
             samples.push(sample);
         }
         Some(Survey {
-            around,
+            surroundings,
             run,
             now,
             samples,
@@ -81,7 +81,7 @@ impl Ownership {
 
     fn population(
         &self,
-        around: &dyn Surroundings,
+        surroundings: &dyn Surroundings,
         run: &CensusRun,
         sample: &Sample<'_>,
         rises: Vec<u64>,
@@ -93,11 +93,11 @@ impl Ownership {
             ..Population::default()
         };
         match group.kind {
-            Kind::Tasks => self.add_tasks(around, run, sample, &mut population),
+            Kind::Tasks => self.add_tasks(surroundings, run, sample, &mut population),
             Kind::Actors => self.actors.add_helpers(group, &mut population),
             Kind::Libraries => {
                 // Each open connection may have a task.
-                let connections = around.connections(group.host);
+                let connections = surroundings.connections(group.host);
                 let accepted = connections.iter().filter(|it| it.is_accepted).count();
                 population.unowned = population.rises.iter().copied().skip(accepted).collect();
                 population.spawns = population.rises.clone();
@@ -136,7 +136,7 @@ impl Ownership {
 
     fn add_tasks(
         &self,
-        around: &dyn Surroundings,
+        surroundings: &dyn Surroundings,
         run: &CensusRun,
         sample: &Sample<'_>,
         population: &mut Population,
@@ -145,7 +145,7 @@ impl Ownership {
         let spawners = SortedSet::from_iter(tasks.iter().map(|task| &task.spawned_by));
         population.spawner_ran_at = self.ran_at(group, |code| spawners.contains(&code));
         population.spawns = tasks.iter().map(|task| task.spawned_at).collect();
-        population.unowned = unowned(around, tasks, run.has_faults);
+        population.unowned = unowned(surroundings, tasks, run.has_faults);
         // The end of a task's own round may overlap with the next one.
         population.is_in_use = tasks
             .windows(3)
@@ -163,7 +163,7 @@ impl Ownership {
                 it.origin.is_some_and(|origin| origin.is_with_client)
                     && it
                         .link
-                        .is_none_or(|link| !around.connection(link.end).is_connected)
+                        .is_none_or(|link| !surroundings.connection(link.end).is_connected)
             });
         population.repeated = if tasks.iter().any(|task| task.spawn.is_in_process) {
             Repeated::Unknown
@@ -207,8 +207,8 @@ impl Survey<'_> {
     }
 
     /// Returns `true` if another repetition could exceed a limit of the simulator.
-    pub(crate) fn is_crowded(&self) -> bool {
-        self.any(|it| it.is_crowded(self.run))
+    pub(crate) fn is_near_limit(&self) -> bool {
+        self.any(|it| it.is_near_limit(self.run))
     }
 
     /// Returns `true` if a longer wait could exceed such a limit.
@@ -226,13 +226,16 @@ impl Survey<'_> {
 
     /// Returns `true` if a group may be reported, unless its members end.
     pub(crate) fn may_leak(&self) -> bool {
-        self.has_kept_growth() || self.has_leak() || self.any(|it| it.doubt(self.run).is_some())
+        self.has_kept_growth()
+            || self.has_leak()
+            || self.any(|it| it.undecided_counts(self.run).is_some())
     }
 
     /// Returns the tasks of the groups that would be reported.
     pub(crate) fn reported_tasks(&self) -> Vec<u64> {
         let samples = self.samples.iter().filter(|Sample { population, .. }| {
-            population.growth(self.run, self.now).is_some() || population.doubt(self.run).is_some()
+            population.growth(self.run, self.now).is_some()
+                || population.undecided_counts(self.run).is_some()
         });
         let tasks = samples.flat_map(|sample| &sample.tasks);
         tasks
@@ -272,7 +275,7 @@ impl Survey<'_> {
             None if is_timed || is_complete && sample.is_client => return None,
             None => (
                 Problem::UnexaminedGrowth,
-                Growth::Unexamined(population.doubt(self.run)?),
+                Growth::Unexamined(population.undecided_counts(self.run)?),
             ),
         };
         let mut detail = self.describe(sample);
@@ -287,7 +290,7 @@ impl Survey<'_> {
             detail += "; each run had the faults of this seed";
         }
         let first = sample.tasks.first().map(|it| it.spawn.source.clone());
-        let source = first.unwrap_or_else(|| self.around.source(group.host));
+        let source = first.unwrap_or_else(|| self.surroundings.source(group.host));
         let mut finding = Finding::new(problem, group.site.clone(), source, &detail);
         finding.count = population.spawns.len() as u64;
         finding.growth = Some(growth);
@@ -306,7 +309,7 @@ impl Survey<'_> {
 
     /// Returns `true` if repeated faults have left connections that their keepalive probes will end.
     fn awaits_keepalive(&self, sample: &Sample<'_>) -> bool {
-        let expiring = self.around.connections(sample.group.host).into_iter();
+        let expiring = self.surroundings.connections(sample.group.host).into_iter();
         let expiring = expiring.filter(|it| it.will_time_out).count();
         let added = sample
             .population
@@ -348,10 +351,11 @@ impl Survey<'_> {
         );
         let purposes = sample.tasks.iter().map(|task| &task.purpose);
         let ends = purposes.filter_map(|it| Some(it.link.or(it.origin)?.end));
-        let ends = SortedSet::from_iter(ends.filter(|end| self.around.connection(*end).is_held));
+        let ends =
+            SortedSet::from_iter(ends.filter(|end| self.surroundings.connection(*end).is_held));
         // A single connection is more likely one that the spawner holds.
         if let count @ 2.. = ends.len()
-            && let Some(peer) = ends.first().and_then(|it| self.around.peer(*it))
+            && let Some(peer) = ends.first().and_then(|it| self.surroundings.peer(*it))
         {
             text += &format!("; {count} of their connections are open, the first with {peer}");
         }
@@ -384,10 +388,10 @@ enum Served {
 }
 
 /// Returns the times at which the tasks without a purpose of their own have lost their handles.
-fn unowned(around: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -> Vec<u64> {
+fn unowned(surroundings: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -> Vec<u64> {
     let served = |Task { purpose, spawn, .. }: &Task| {
         let connection = purpose.origin.filter(|link| {
-            let status = around.connection(link.end);
+            let status = surroundings.connection(link.end);
             // A handler that has ended without its reply has left its helpers behind.
             let is_forsaken = purpose.spawner != Spawner::Running && status.owes_reply;
             link.is_accepted && status.is_connected && !is_forsaken
@@ -405,7 +409,9 @@ fn unowned(around: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -> Vec<
     // Faults can spread the start of a pool over any time, but end the connections of leaked tasks.
     let has_lost_connection = |Task { purpose, .. }: &Task| {
         let link = purpose.link.or(purpose.origin);
-        link.is_some_and(|link| !link.is_accepted && !around.connection(link.end).is_connected)
+        link.is_some_and(|link| {
+            !link.is_accepted && !surroundings.connection(link.end).is_connected
+        })
     };
     let tasks = tasks.iter().filter(|task| {
         !served(task).iter().flatten().any(|it| counts[it] == 1)

@@ -224,7 +224,7 @@ impl Orphan {
 
 impl Ownership {
     /// Returns the running suspects among the tasks of the workload.
-    fn suspects<'a>(&'a self, around: &dyn Surroundings) -> Vec<Suspect<'a>> {
+    fn suspects<'a>(&'a self, surroundings: &dyn Surroundings) -> Vec<Suspect<'a>> {
         let suspect = |(number, task): (&u64, &'a Task)| {
             let request = task.purpose.origin.filter(|link| link.is_accepted);
             let upstream = task.purpose.link.filter(|link| Some(*link) != request);
@@ -233,8 +233,8 @@ impl Ownership {
                 site: task.spawn.site.as_ref().filter(|it| self.examines(it))?,
                 task,
                 siblings: self.tasks.sites.get(&task.group(Kind::Tasks)?)?,
-                request: request.map(|link| around.connection(link.end)),
-                upstream: upstream.map(|link| around.connection(link.end)),
+                request: request.map(|link| surroundings.connection(link.end)),
+                upstream: upstream.map(|link| surroundings.connection(link.end)),
             };
             suspect.causes().next().map(|_| suspect)
         };
@@ -246,14 +246,17 @@ impl Ownership {
             .collect()
     }
 
-    pub(crate) fn suspected_tasks(&self, around: &dyn Surroundings) -> Vec<u64> {
-        self.suspects(around).iter().map(|it| it.number).collect()
+    pub(crate) fn suspected_tasks(&self, surroundings: &dyn Surroundings) -> Vec<u64> {
+        self.suspects(surroundings)
+            .iter()
+            .map(|it| it.number)
+            .collect()
     }
 
     /// Counts the tasks and actors that may be orphans, and the errors that may never be read.
     pub(crate) fn suspicions(
         &self,
-        around: &dyn Surroundings,
+        surroundings: &dyn Surroundings,
     ) -> SortedMap<(Site, Suspicion), u64> {
         let mut counts = SortedMap::new();
         let mut add = |site: &Site, suspicion| {
@@ -261,7 +264,7 @@ impl Ownership {
                 *counts.entry((site.clone(), suspicion)).or_default() += 1;
             }
         };
-        for suspect in self.suspects(around) {
+        for suspect in self.suspects(surroundings) {
             if let Some(cause) = suspect.causes().next() {
                 add(suspect.site, Suspicion::Task(cause));
             }
@@ -280,7 +283,7 @@ impl Ownership {
     /// Returns the inspected suspects that are orphans. They have had the time `waited` to finish.
     pub(crate) fn orphans(
         &self,
-        around: &dyn Surroundings,
+        surroundings: &dyn Surroundings,
         now: u64,
         waited: Duration,
     ) -> Vec<Orphan> {
@@ -288,7 +291,8 @@ impl Ownership {
             |wait: &Wait| Duration::from_nanos(now - wait.since) >= IDLE_MIN.min(waited / 2);
         let has_deadline = |task: &Task| {
             let link = task.purpose.link;
-            let will_time_out = link.is_some_and(|link| around.connection(link.end).will_time_out);
+            let will_time_out =
+                link.is_some_and(|link| surroundings.connection(link.end).will_time_out);
             task.wait.as_ref().is_some_and(|wait| {
                 is_idle(wait) && wait.observed.contains(&Operation::Timer)
                     || will_time_out && wait.observed.contains(&Operation::Socket)
@@ -320,7 +324,7 @@ impl Ownership {
                 may_finish,
             })
         };
-        self.suspects(around)
+        self.suspects(surroundings)
             .into_iter()
             .filter_map(judge)
             .collect()

@@ -108,7 +108,7 @@ impl Director<'_> {
 
     async fn observe_growth(&self) -> Result<(), Aborted> {
         let own_events = self.events();
-        self.let_pass(SETTLING_TIME).await?;
+        self.sleep_and_count(SETTLING_TIME).await?;
         let start = self.shared.now();
         let early = |run: &mut CensusRun, end| run.early.push(end);
         self.update(|run| early(run, start));
@@ -130,7 +130,7 @@ impl Director<'_> {
         if self.survey(|it| it.has_kept_growth()) {
             self.repeat(LATE_LEVEL, LATE_MAX, long / 2, late).await?;
         }
-        let is_open = self.survey(|it| !it.has_leak() && !it.is_crowded());
+        let is_open = self.survey(|it| !it.has_leak() && !it.is_near_limit());
         if is_open && !counts.is_empty() && !self.repeats_faults() {
             self.update(|run| run.pauses.push(now));
             self.repeat_after_pauses(counts, short).await?;
@@ -158,7 +158,7 @@ impl Director<'_> {
                 .await?;
             let now = self.shared.now();
             self.update(|run| run.pauses.push(now));
-            if !has_grown() || self.survey(|it| it.is_crowded()) {
+            if !has_grown() || self.survey(|it| it.is_near_limit()) {
                 break;
             }
             counts = self.survey(|it| it.counts());
@@ -180,7 +180,7 @@ impl Director<'_> {
         let events_max = self.events().saturating_add(events);
         let mut ends = vec![self.shared.now()];
         for runs in 1..=runs_max {
-            if self.survey(|it| it.is_crowded()) {
+            if self.survey(|it| it.is_near_limit()) {
                 break;
             }
             self.run_workload_again().await?;
@@ -237,7 +237,7 @@ impl Director<'_> {
         let (closed_at, host) = (self.shared.now(), self.shared.lock().workload_host());
         Kernel::new(&mut self.shared.lock(), closed_at, &mut wakers).close_since(host, now);
         wakers.into_iter().for_each(Waker::wake);
-        self.let_pass(SETTLING_TIME / 2).await
+        self.sleep_and_count(SETTLING_TIME / 2).await
     }
 
     /// Lets up to 48 hours pass while `condition` holds for the number of events since then.
@@ -294,7 +294,7 @@ impl Director<'_> {
     }
 
     /// Waits, and then counts the resources of the processes.
-    async fn let_pass(&self, time: Duration) -> Result<(), Aborted> {
+    async fn sleep_and_count(&self, time: Duration) -> Result<(), Aborted> {
         self.sleep(time).await?;
         self.take_inventory();
         Ok(())
