@@ -27,6 +27,8 @@ enum Shape {
     SplitLeader,
     /// The same for a random server, in the middle of its work, and sometimes in one direction.
     Flapping,
+    /// Each server in turn is separated, and the others restart just before it returns.
+    SplitRestart,
     /// Two servers are separated, while a third one reaches both and restarts.
     Bridge,
     /// Each node in turn is paused in the middle of its work.
@@ -51,8 +53,8 @@ enum Shape {
 const CYCLE: u64 = 40;
 
 /// A seed of the cycle, its shape and the number of rounds. The first entry that a swarm permits
-/// applies. This is a table, so that the 20 default seeds of a test file have every shape.
-const TURNS: [(u64, Shape, u32); 15] = [
+/// applies. This is a table, so that the 20 default seeds of a test file have every kind of fault.
+const TURNS: [(u64, Shape, u32); 17] = [
     (3, Shape::Split, 3),
     (5, Shape::Pause, 4),
     (6, Shape::PowerFailure, 3),
@@ -64,10 +66,12 @@ const TURNS: [(u64, Shape, u32); 15] = [
     (13, Shape::Reset, 3),
     (14, Shape::Skew, 3),
     (15, Shape::Bridge, 3),
+    (16, Shape::SplitRestart, 3),
     (17, Shape::Failover, 5),
     (17, Shape::AimedFailedDisk, 6),
     (18, Shape::Pause, 5),
     (19, Shape::DiskErrors, 3),
+    (29, Shape::AimedFailedDisk, 6),
 ];
 
 /// The faults of a seed.
@@ -146,6 +150,7 @@ impl<'a> Shapes<'a> {
             && match shape {
                 Shape::Split | Shape::SplitLeader | Shape::Flapping => is_cluster && self.has(Cut),
                 Shape::Bridge => targets > 2 && self.has(Cut),
+                Shape::SplitRestart => targets > 2 && self.has(Cut) && self.has(Crash),
                 Shape::Pause => self.servers.len() + self.clients.len() > 1 && self.has(Pause),
                 Shape::Failover => is_cluster && (self.has(Crash) || self.has_extended(Kill)),
                 Shape::PowerFailure => targets > 1 && self.has(Crash),

@@ -78,6 +78,7 @@ impl<'a> Round<'a> {
             Shape::Split => vec![self.split(self.group())],
             Shape::SplitLeader => vec![self.split(vec![self.leader()])],
             Shape::Flapping => vec![self.flap()],
+            Shape::SplitRestart => self.split_and_restart(),
             Shape::Bridge => self.bridge(),
             Shape::Pause => vec![self.amid_work(node, on_node(Fault::Pause))],
             Shape::Failover if self.shapes.has(FaultKind::Crash) => {
@@ -132,6 +133,18 @@ impl<'a> Round<'a> {
     fn split(self, left: Vec<NodeId>) -> Episode {
         let right = self.others(&left);
         self.episode(CUT, Target::Between { left, right }, LONG)
+    }
+
+    /// The majority must remember on disk that it has replaced the separated server.
+    fn split_and_restart(self) -> Vec<Episode> {
+        let group = self.group();
+        let end = self.after(self.duration(LONG).saturating_sub(self.duration(0.0)));
+        let others = self
+            .others(&group)
+            .into_iter()
+            .filter(|it| self.order.contains(it));
+        let crashes = others.map(|node| end.episode(CRASH, Target::Node(node), 0.0));
+        [self.split(group)].into_iter().chain(crashes).collect()
     }
 
     fn flap(self) -> Episode {
