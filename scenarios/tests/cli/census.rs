@@ -13,6 +13,13 @@ kept, listener = [], socket.create_server(('', 80))
 def thread(work): threading.Thread(target=work, daemon=True).start()
 def child(work): return os.fork() or os._exit(work() or 0)
 def leak(): resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128)); os.pipe()
+def store():
+    with open('/data/log', 'wb', 0) as log:
+        try: log.write(b'x')
+        except OSError: leak()
+def forget_thread():
+    import ctypes; c = ctypes.CDLL(None)
+    c.pthread_create(ctypes.byref(ctypes.c_long()), None, c.getpid, None)
 def reaches(host):
     with socket.socket() as link: return link.connect_ex((host, 80)) == 0
 while True:
@@ -46,13 +53,14 @@ const CHECKED: &str = "check_tasks = true\n[faults]\nkinds = []";
 fn each_kind_of_leak_and_lost_error_is_a_warning() {
     let work = "kept += [link.dup(), open('server.py'), socket.socket(), os.pipe()]; \
                 thread(threading.Event().wait); thread(lambda: 1 / 0); child(os.abort); \
-                child(lambda: os.execlp('sleep', 'sleep', 'inf'))";
+                forget_thread(); child(lambda: os.execlp('sleep', 'sleep', 'inf'))";
     let Some(output) = test(&Steadfast::new(), work, CALM) else {
         return;
     };
     assert_result(&output, 0, &["passed"]);
     for part in [
-        "threads of python3 leak",
+        "python3/threads",
+        "unjoined threads of python3 leak",
         "child processes of python3 leak",
         "`sleep inf`, which python3 started",
         "zombie processes of python3 leak",
@@ -94,6 +102,14 @@ fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
     let output = steadfast.run("test t.toml --seeds 0..1 --journal j");
     assert_result(&output, 10, &["descriptors of python3 leak", allow]);
     assert_result(&steadfast.run("merge j"), 10, &[]);
+    assert_result(&steadfast.run("replay t.toml --seed 0"), 10, &["leak"]);
+    // The sweep was killed in its census.
+    let journal = steadfast.read("j");
+    steadfast.write(
+        "j",
+        String::from_iter(journal.split_inclusive('\n').take(2)),
+    );
+    assert_result(&steadfast.run("merge j"), 14, &[]);
 }
 
 #[test]
@@ -103,8 +119,20 @@ fn leak_that_needs_a_fault_grows_with_its_repetitions() {
 command = "/usr/bin/python3 -SB server.py pass"
 ready = { port = 80 }
 [faults]
-schedule = [{ kind = "kill", host = "db", at = "100ms", for = "600ms" }]"#;
+schedule = [
+  { kind = "kill", host = "app", at = "1ms", for = "1ms" },
+  { kind = "kill", host = "db", at = "100ms", for = "600ms" },
+]"#;
     if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or leak()", more) {
+        output.assert_stderr_contains("descriptors of python3 leak");
+    }
+}
+
+#[test]
+fn leak_at_a_failed_write_is_found_although_a_crash_follows() {
+    let more = r#"[faults]
+schedule = [{ kind = "failed_write", host = "app", at = "100ms", for = "880ms" }]"#;
+    if let Some(output) = test(&Steadfast::new(), "store()", more) {
         output.assert_stderr_contains("descriptors of python3 leak");
     }
 }
@@ -112,9 +140,14 @@ schedule = [{ kind = "kill", host = "db", at = "100ms", for = "600ms" }]"#;
 #[test]
 fn checked_test_whose_client_cannot_run_again_is_inconclusive() {
     let file = format!("{HOST}[workload]\nclients = 'mkdir /tmp/once'\n{CHECKED}");
-    let output = test_in(&Steadfast::new(), &file);
-    assert_result(&output, 14, &[]);
-    output.assert_stderr_contains("leaks were not fully checked");
+    let (steadfast, warning) = (Steadfast::new(), "leaks were not fully checked");
+    steadfast.write("t.toml", file);
+    for command in ["test t.toml --seeds 0 --journal j", "merge j"] {
+        let output = steadfast.run(&format!("{command} --format json --junit x"));
+        assert_result(&output, 14, &[warning]);
+        output.assert_stderr_contains(warning);
+        assert!(steadfast.read("x").contains(warning));
+    }
 }
 
 #[test]

@@ -300,8 +300,8 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
     }
     // An unoptimized seed takes much of the default limit on a busy machine.
     test.watchdog(300 * SECOND)
-        // The pools of Go's runtime vary with the faults, and examining them takes minutes.
-        .allow_site("etcd")
+        // It would take minutes, and the leaks of etcd are not this test's subject.
+        .no_census()
         .duration(DURATION)
         .faults(faults)
         .checker(Holds::default)

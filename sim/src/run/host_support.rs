@@ -16,7 +16,7 @@ use steadfast::runtime::TaskEnd;
 
 use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
-use super::runtime::ownership::{Problem, Site, report, track_program};
+use super::runtime::ownership::{Observation, Problem, Site, observe, report, track_program};
 use super::runtime::{SimRuntime, annotate_node, sockets, start_detached};
 use crate::plan::SimulationModel;
 use crate::record::{Outcome, target_directory};
@@ -136,6 +136,15 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
     // Stored capsules keep their results.
     if applies && runtime.0.is_alive() && !is_stopping && state.model >= SimulationModel::V4 {
         report(&mut state, problem, &Site::within(name, part), node, detail);
+    }
+}
+
+/// Requests a census run with the disk errors of this run, if they have raised a count. A single
+/// error cannot show that, so `check_tasks` always does.
+pub fn on_disk_error(runtime: &SimRuntime, has_grown: bool) {
+    let shared = &runtime.0.shared;
+    if has_grown || shared.policy.as_ref().is_some_and(|it| it.checks_tasks) {
+        observe(shared, Observation::DiskError(runtime.0.node));
     }
 }
 

@@ -327,6 +327,13 @@ impl Test {
         self
     }
 
+    /// Skips the further runs that find leaks, each of which takes several times as long as a seed.
+    /// Orphans and swallowed errors are still found.
+    pub const fn no_census(mut self) -> Self {
+        self.policy.skips_census = true;
+        self
+    }
+
     /// Ignores the findings of a site, both as warnings and under [`check_tasks`](Self::check_tasks).
     ///
     /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an

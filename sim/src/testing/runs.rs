@@ -81,6 +81,9 @@ impl Runs {
                     note,
                     warnings,
                 } => {
+                    if let Some(text) = self.kept_leak(stored)? {
+                        return Ok(TestResult::Failed(text));
+                    }
                     for report in &reports {
                         summary.add(report);
                     }
@@ -119,6 +122,7 @@ impl Runs {
             // The remedy for a single orphan, such as keepalive, would leave a leak in place.
             if is_orphan(&planned.run.report.outcome)
                 && separation == Separation::Process
+                && !self.policy.skips_census
                 && let Some(leak) = self.examine(watchdog, |it| it.leak_of(&planned.plan))?
             {
                 return Ok(self.leak_failure(leak, watchdog));
@@ -129,6 +133,18 @@ impl Runs {
             return Ok(TestResult::Failed(describe(&failure)));
         }
         self.conclude(summary, reachability.as_ref(), watchdog)
+    }
+
+    /// Describes the leak of a kept census run that has passed for lack of `check_tasks`.
+    fn kept_leak(&self, stored: &StoredRun) -> Result<Option<String>, String> {
+        let findings = first_findings(&self.policy, |seed| seed == stored.plan.seed)?;
+        let leak = findings.iter().find(|(_, it)| it.problem.is_leak());
+        let name = self.scenario.name();
+        Ok(
+            leak.map(|(seed, it)| {
+                format!("{name} seed {seed}: the kept leak is not fixed\n  {it}")
+            }),
+        )
     }
 
     /// Completes the summary of runs that have all passed, and examines them for leaks and orphans.
@@ -177,6 +193,7 @@ impl Runs {
             policy: &self.policy,
             watchdog,
             source: &|seed| self.source(seed),
+            is_interrupted: &|| false,
         })
     }
 

@@ -9,7 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
-use crate::output::{Output, note};
+use crate::output::{Output, note, warn};
 use crate::sweep::inputs::Inputs;
 use crate::sweep::journal::JournalContents;
 use crate::sweep::junit::JunitFile;
@@ -55,6 +55,9 @@ pub(super) fn merge(
     let junit = junit.transpose()?;
     let results = parts.into_iter().map(|(_, part)| part.results);
     let mut totals = Totals::of(results.collect());
+    for warning in &totals.findings.warnings {
+        warn(warning);
+    }
     let has_test_file = totals
         .scenarios
         .iter()

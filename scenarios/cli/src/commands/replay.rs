@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 use steadfast_sim::__private::{
-    CurvePoint, Replayed, StoredRun, chance_after, curve, replay_stored, steepest, story_between,
+    CurvePoint, Replayed, StoredRun, chance_after, checks_tasks, curve, examine, is_census,
+    replay_stored, steepest, story_between,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{
@@ -21,7 +22,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
-use crate::output::{Output, describe_outcome};
+use crate::output::{Output, describe_outcome, note, warn};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::{Replay, Target, annotate, recorded_run, run_once};
 use crate::test_file;
@@ -84,10 +85,7 @@ pub(super) fn replay(
             output.line(TIMEOUT_NOTE);
         } else if let Some(diverged) = compare_with_capsule(capsule, &first) {
             if test_file::is_test_file(scenario.name()) && !arguments.any_build {
-                output.line("note: the run differs from the capsule's, as it does after a change to the test file, its programs or their paths");
-                if let Some(files) = stored.changed_files() {
-                    output.line(format!("note: {files}"));
-                }
+                note_changes(stored, output);
             }
             difference = difference.or(is_same_build.then_some(diverged));
         }
@@ -96,6 +94,11 @@ pub(super) fn replay(
         .stored()
         .filter(|_| has_digest && difference.is_none())
         && let Some(code) = confirm_pass(scenario, stored, &mut first, watchdog, output)?
+    {
+        return Ok(code);
+    }
+    if difference.is_none()
+        && let Some(code) = examine_pass(scenario, &first, arguments.seed, watchdog, output)?
     {
         return Ok(code);
     }
@@ -116,6 +119,13 @@ pub(super) fn replay(
         remark,
         output,
     ))
+}
+
+fn note_changes(stored: &StoredRun, output: &mut Output) {
+    output.line("note: the run differs from the capsule's, as it does after a change to the test file, its programs or their paths");
+    if let Some(files) = stored.changed_files() {
+        output.line(format!("note: {files}"));
+    }
 }
 
 /// Returns a run, and its difference from a repetition.
@@ -188,6 +198,41 @@ fn confirm_pass(
         }
     }
     Ok(None)
+}
+
+/// Prints the findings of a test file's passing run. Under `check_tasks`, also counts the leaks of
+/// its `seed`, and returns an exit code unless there are none.
+fn examine_pass(
+    scenario: &dyn Scenario,
+    planned: &PlannedRun,
+    seed: Option<u64>,
+    watchdog: Watchdog,
+    output: &mut Output,
+) -> Result<Option<ExitCode>, CommandError> {
+    if planned.run.report.outcome != Outcome::Passed || !test_file::is_test_file(scenario.name()) {
+        return Ok(None);
+    }
+    let seed = seed.filter(|_| checks_tasks(scenario));
+    let examined = examine(scenario, seed, &[], watchdog, &|| false).map_err(|error| {
+        CommandError::internal("cannot count the leaks", &std::io::Error::other(error))
+    })?;
+    for warning in &examined.warnings {
+        warn(warning);
+    }
+    if seed.is_none() && !is_census(&planned.plan) {
+        note("not checked: leaks, which the command `test` counts");
+    }
+    let Some(planned) = &examined.leak else {
+        return Ok(examined.is_inconclusive.then_some(ExitCode::Unknown));
+    };
+    let report = FailureReport {
+        planned,
+        capsule: None,
+        trace: None,
+        command: "the same command",
+    };
+    output.line(Replay::report(None, report, &[]));
+    Ok(Some(ExitCode::of_run(planned)))
 }
 
 /// Reports a failing run near the stored one, with a capsule of its own for the other commands.

@@ -108,6 +108,10 @@ fn document(summary: &Summary) -> String {
         if let Some(counts) = summary.operations {
             cases += &format!("    <system-out>operations: {counts}</system-out>\n");
         }
+        if !summary.warnings.is_empty() {
+            let warnings = escaped(&summary.warnings.join("\n"));
+            cases += &format!("    <system-err>{warnings}</system-err>\n");
+        }
         suites += &suite(name, suite_count, &cases);
         count.add(suite_count);
     }

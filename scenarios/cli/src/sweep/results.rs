@@ -24,6 +24,21 @@ use super::shard::Shard;
 /// Reachability assertions, and whether each has held in some run.
 pub(crate) type Assertions = BTreeMap<String, bool>;
 
+/// The results of a test file's examination for leaks, orphans and swallowed errors.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Findings {
+    /// Whether `check_tasks` has no verdict on the leaks, or none yet.
+    pub(crate) is_undecided: bool,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Findings {
+    fn add_warnings(&mut self, mut warnings: Vec<String>) {
+        warnings.retain(|it| !self.warnings.contains(it));
+        self.warnings.extend(warnings);
+    }
+}
+
 /// A batch of consecutive runs, stored as one line of a journal.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Batch {
@@ -47,6 +62,8 @@ pub(crate) struct Batch {
     /// crash cannot keep the results without them.
     #[serde(default, skip_serializing_if = "Inputs::is_empty")]
     pub(crate) inputs: Inputs,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) findings: Option<Findings>,
     /// Wall-clock time of the batch.
     wall: Duration,
 }
@@ -80,6 +97,7 @@ pub(crate) struct Results {
     operations: Option<OperationCounts>,
     moments: MomentCounts,
     pub(crate) inputs: Inputs,
+    findings: Findings,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
@@ -97,6 +115,7 @@ pub(crate) struct Totals {
     pub(crate) assertions: Assertions,
     pub(crate) operations: Option<OperationCounts>,
     pub(crate) moments: MomentCounts,
+    pub(crate) findings: Findings,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     pub(crate) digest: Digest,
@@ -121,11 +140,10 @@ impl BatchBuilder {
         self.failed.extend(failed);
     }
 
-    /// Returns a batch with only a failed census run. It has no place in the order of the seeds.
-    pub(crate) fn census_batch(&mut self, result: &SeedResult, failed: Option<FailedRun>) -> Batch {
+    /// Adds a failed census run, which has no place in the order of the seeds.
+    pub(crate) fn add_census(&mut self, result: &SeedResult, failed: Option<FailedRun>) {
         self.figures.add(result);
         self.failed.extend(failed);
-        self.take_batch(Duration::ZERO)
     }
 
     pub(crate) fn add_counts(&mut self, counts: RunCounts) {
@@ -152,6 +170,7 @@ impl BatchBuilder {
             operations: self.operations.take(),
             moments: mem::take(&mut self.moments),
             inputs: Inputs::default(),
+            findings: None,
             wall,
         }
     }
@@ -173,6 +192,7 @@ impl Results {
             operations: None,
             moments: MomentCounts::default(),
             inputs: Inputs::default(),
+            findings: Findings::default(),
             groups: FailureGroups::default(),
             wall: Duration::ZERO,
             outcomes: BTreeMap::new(),
@@ -257,6 +277,10 @@ impl Results {
         accumulate_operations(&mut self.operations, batch.operations);
         self.moments.absorb(batch.moments);
         self.inputs.absorb(batch.inputs);
+        if let Some(findings) = batch.findings {
+            self.findings.is_undecided = findings.is_undecided;
+            self.findings.add_warnings(findings.warnings);
+        }
         Ok(())
     }
 }
@@ -283,6 +307,7 @@ impl Totals {
             assertions: first.assertions,
             operations: first.operations,
             moments: first.moments,
+            findings: first.findings,
             groups: first.groups,
             wall: first.wall,
             digest,
@@ -297,6 +322,8 @@ impl Totals {
             accumulate_operations(&mut total.operations, part.operations);
             total.moments.absorb(part.moments);
             total.groups.merge(part.groups, &names);
+            total.findings.is_undecided |= part.findings.is_undecided;
+            total.findings.add_warnings(part.findings.warnings);
             total.wall += part.wall;
         }
         total

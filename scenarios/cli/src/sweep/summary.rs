@@ -76,6 +76,9 @@ pub(crate) struct Summary {
     explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     assertions_never_held: Vec<String>,
+    /// The findings of a test file that do not fail it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) warnings: Vec<String>,
     /// Whether no run failed, but the runs do not support a verdict.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) inconclusive: bool,
@@ -206,6 +209,7 @@ impl Summary {
             total: sum,
             interrupted_of: options.planned,
             explored: None,
+            warnings: total.findings.warnings,
             assertions_never_held: options.never_held.clone(),
             inconclusive: options.error == Some(ExitCode::Unknown),
             options,

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all, try_join_all};
 use steadfast_sim::__private::host;
 use steadfast_sim::SimRuntime;
 
@@ -40,7 +40,10 @@ pub(super) async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Result<
         join_all(steps.map(|(name, _, process)| run(runtime, name, process)))
     };
     let limit = schedule.duration + schedule.grace + schedule.timeout;
-    let results = world.within(limit, run_all(Role::Client)).await;
+    let selectors = try_join_all(schedule.selectors.iter().map(|it| it.repeat(runtime)));
+    let selectors = world.within(schedule.duration, selectors);
+    let (results, selected) = join(world.within(limit, run_all(Role::Client)), selectors).await;
+    selected.transpose()?;
     let hosts = Vec::from_iter(&schedule.hosts);
     let ready = await_hosts(runtime, &hosts, limit, "the clients ended").await;
     ready.map_err(|violation| violation.detail)?;

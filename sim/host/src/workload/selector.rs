@@ -74,6 +74,11 @@ impl Selector {
         }
     }
 
+    /// Chooses the targets of the faults that a census run repeats. Returns only an error.
+    pub(super) async fn repeat(&self, runtime: &SimRuntime) -> Result<(), String> {
+        Err(self.serve(runtime, &mut Outcome::Unused).await.detail)
+    }
+
     /// Runs the command whenever an episode waits for it. Returns only if its output is invalid.
     async fn serve(&self, runtime: &SimRuntime, outcome: &mut Outcome) -> Violation {
         let world = host::world(runtime);

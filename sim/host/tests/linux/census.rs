@@ -61,6 +61,11 @@ async fn app() -> Checked {
                 std::panic::set_hook(Box::new(|_| ()));
                 tokio::task::spawn_blocking(|| panic!("broken"));
             }
+            "printed" => {
+                tokio::spawn(async {}).await?;
+                eprintln!("thread 'worker' panicked at a library");
+                std::process::exit(0);
+            }
             _ => {
                 tokio::spawn(refuse(true));
                 tokio::spawn(sleep(7 * 86_400 * SECOND));
@@ -116,6 +121,17 @@ fn lost_errors_and_panics_of_tasks_are_found() {
         &["3 tasks", "census::refuse", "on app: refused"],
     );
     assert_fails(with_app("panic"), &[") panicked", "on app: broken"]);
+    let exiting = Process::new(app).env("MODE", "printed");
+    let test = test().check_tasks().client("client", async || {
+        sleep(SECOND).await;
+        TcpStream::connect("app:80").await?;
+        sleep(SECOND).await;
+        io::Result::Ok(())
+    });
+    assert_fails(
+        test.process_host("app", exiting),
+        &["panicked at a library"],
+    );
 }
 
 #[test]

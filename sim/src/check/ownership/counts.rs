@@ -13,6 +13,8 @@ pub enum Resource {
     LibraryTasks,
     /// The threads other than the main one.
     Threads,
+    /// The stacks of the threads that have ended without being joined.
+    Unjoined,
     /// The sockets other than accepted connections.
     Sockets,
     /// The running descendants of a program's first process.
@@ -33,6 +35,7 @@ impl Resource {
         match self {
             Self::LibraryTasks => ("libraries", "library tasks"),
             Self::Threads => ("threads", "threads"),
+            Self::Unjoined => ("unjoined", "unjoined threads"),
             Self::Sockets => ("sockets", "socket descriptors"),
             Self::Children => ("children", "child processes"),
             Self::Zombies => ("zombies", "zombie processes"),
@@ -59,12 +62,14 @@ pub struct Holding {
 }
 
 /// One thread, descriptor or process.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Member {
     /// The time of its creation, in nanoseconds since the start of the run.
     pub created_at: u64,
     /// The last time at which it ran, or a system call used it.
     pub used_at: u64,
+    /// Whether it is a thread or a process whose pending system call has a timeout.
+    pub has_timeout: bool,
     /// A noun phrase with its origin.
     pub description: String,
 }

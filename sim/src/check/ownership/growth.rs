@@ -25,6 +25,8 @@ pub(crate) struct CensusRun {
     pub(crate) clients_started_at: u64,
     /// The first failure after the test's own workload.
     pub(crate) failure: Option<String>,
+    /// The reason why some leaks are undecided, if a correct program may have it too.
+    pub(crate) omission: Option<String>,
     /// The test's own run, and the first repetitions.
     pub(crate) early: Vec<u64>,
     /// The end of the wait that follows those, once it is over, and the repetitions after it.

@@ -10,7 +10,7 @@ use super::finding::{CUT_SHORT, duration_text};
 use super::growth::{Growth, Population, Repeated};
 use super::tasks::{Code, Spawner, Task};
 use super::{
-    CensusRun, EndpointId, Finding, Group, Holding, Kind, Operation, Ownership, Problem,
+    CensusRun, EndpointId, Finding, Group, Holding, Kind, Member, Operation, Ownership, Problem,
     Surroundings, WAIT_MAX,
 };
 
@@ -20,6 +20,9 @@ const PAUSE_MIN: u64 = 100_000_000;
 
 /// The time after its creation within which the use of a resource belongs to the same request.
 const FIRST_USE: u64 = 1_000_000_000;
+
+/// The time after which Linux's default keepalive has ended a connection whose peer has vanished.
+const KEEPALIVE_TIME: Duration = Duration::from_secs(7_200 + 9 * 75);
 
 /// The groups of a census run that have members and are not allowed, at one time.
 pub(crate) struct Survey<'a> {
@@ -112,10 +115,14 @@ impl Ownership {
                 let members = sample.holding.iter().flat_map(|it| &it.members);
                 // A parent that reaps too few children reaps the oldest, so survivors show nothing.
                 population.spawns = population.rises.clone();
-                let unused = members.filter(|it| it.used_at < it.created_at + FIRST_USE);
-                population.unowned = unused.map(|it| it.created_at).collect();
                 let examined = run.clients_started_at..run.last_start();
-                population.unowned.retain(|time| examined.contains(time));
+                let members = members.filter(|it| examined.contains(&it.created_at));
+                let (unused, used): (Vec<&Member>, _) =
+                    members.partition(|it| it.used_at < it.created_at + FIRST_USE);
+                // The repetitions may end before each member of a large pool has had its next turn.
+                if 2 * used.len() < unused.len() {
+                    population.unowned = unused.iter().map(|it| it.created_at).collect();
+                }
                 population.limit = sample.holding.and_then(|it| it.limit);
                 population.repeated = Repeated::Unknown;
             }
@@ -250,6 +257,16 @@ impl Survey<'_> {
         findings.flatten().collect()
     }
 
+    /// Describes a group that grows, but has no finding because keepalive probes may end its members.
+    pub(crate) fn omission(&self) -> Option<String> {
+        let mut excused = self.samples.iter().filter(|it| self.awaits_keepalive(it));
+        let sample = excused.find(|it| it.population.growth(self.run, self.now).is_some())?;
+        let site = &sample.group.site.place;
+        Some(format!(
+            "{site} grew, but pending keepalive probes may explain that"
+        ))
+    }
+
     fn waited(&self) -> Duration {
         Duration::from_nanos(self.run.wait_end(self.now) - self.run.start())
     }
@@ -258,7 +275,9 @@ impl Survey<'_> {
         let Sample {
             group, population, ..
         } = sample;
-        if self.awaits_keepalive(sample) || self.awaits_timer(sample) && self.waited() >= WAIT_MAX {
+        // A thread that sleeps for longer than the whole wait never ends.
+        let is_long_job = !sample.tasks.is_empty() && self.waited() >= WAIT_MAX;
+        if self.awaits_keepalive(sample) || is_long_job && self.awaits_timer(sample) {
             return None;
         }
         // After a shorter wait, the timer may be that of a loop. Its task may also hold resources.
@@ -282,7 +301,7 @@ impl Survey<'_> {
         if let Some(failure) = &self.run.failure {
             detail += &format!("; the clients failed when they were repeated: {failure}");
         } else if is_timed {
-            detail += "; a pending timer of a task may yet end them";
+            detail += "; a pending timer may yet end them";
         } else if problem == Problem::UnexaminedGrowth {
             detail += "; later work did not use them: they leak if a limit was reached, or if the \
                        host ignores repeated requests";
@@ -297,8 +316,16 @@ impl Survey<'_> {
         Some(finding)
     }
 
-    /// Returns `true` if the inspected tasks are waiting for a timer that outlasts the run.
+    /// Returns `true` if the inspected tasks, or most threads, wait for a timer that outlasts the run.
     fn awaits_timer(&self, sample: &Sample<'_>) -> bool {
+        if let Some(Holding { members, .. }) = sample.holding {
+            let is_idle = |it: &&Member| it.used_at < it.created_at + FIRST_USE;
+            // The youngest have not yet had the time for the next iteration of a loop.
+            let early = self.run.clients_started_at..self.run.wait_end(self.now);
+            let early = members.iter().filter(|it| early.contains(&it.created_at));
+            let timed = early.clone().filter(is_idle).filter(|it| it.has_timeout);
+            return self.waited() < WAIT_MAX && 2 * timed.count() > early.count();
+        }
         let has_timeout = |task: &&Task| {
             let wait = task.wait.as_ref()?;
             let is_idle = wait.since <= task.spawned_at.midpoint(self.now);
@@ -317,7 +344,9 @@ impl Survey<'_> {
             .iter()
             .filter(|it| **it > self.run.start());
         let is_explained = self.run.has_faults && expiring > 0 && 2 * expiring >= added.count();
-        is_explained && sample.population.repeated == Repeated::Unknown
+        is_explained
+            && sample.population.repeated == Repeated::Unknown
+            && self.waited() < KEEPALIVE_TIME
     }
 
     /// Describes the members of a group, and the connections that they hold open.

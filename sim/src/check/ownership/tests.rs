@@ -196,14 +196,15 @@ fn tasks_of_requests_that_are_ignored_the_second_time_leak_if_they_never_run() {
 
 #[test]
 fn threads_leak_unless_they_level_off_and_are_used_again() {
-    let with = |early, late, added: u64, bound, used_at| {
+    let with_timeout = |early, late, added: u64, bound, used_at, has_timeout| {
         let mut members = Vec::new();
         census(early, late, |checker, _, start| {
             let times = (0..added).map(|it| start + it * 9 * SECOND / added);
             members.extend(times.map(|created_at| Member {
                 created_at,
                 used_at,
-                description: String::new(),
+                has_timeout,
+                ..Member::default()
             }));
             members.truncate(bound);
             checker.counts.set_inventory(
@@ -218,7 +219,15 @@ fn threads_leak_unless_they_level_off_and_are_used_again() {
             );
         })
     };
+    let with = |early, late, added, bound, used_at| {
+        with_timeout(early, late, added, bound, used_at, false)
+    };
     let leak = [Problem::Leak(Kind::Resource(Resource::Threads))];
+    assert_eq!(
+        with_timeout(5, 8, 1, usize::MAX, 0, true),
+        [Problem::UnexaminedGrowth]
+    );
+    assert_eq!(with_timeout(5, 8, 1, usize::MAX, u64::MAX, true), leak);
     assert_eq!(with(5, 8, 1, usize::MAX, 0), leak);
     assert_eq!(with(5, 8, 5, 32, u64::MAX), []);
     assert_eq!(with(5, 8, 5, 32, 0), [Problem::UnexaminedGrowth]);
@@ -238,8 +247,7 @@ fn zombies_leak_although_the_oldest_are_reaped_and_a_namesake_has_more() {
             members: vec![
                 Member {
                     created_at,
-                    used_at: 0,
-                    description: String::new()
+                    ..Member::default()
                 };
                 count
             ],

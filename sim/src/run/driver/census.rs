@@ -54,12 +54,10 @@ impl Director<'_> {
     pub(super) fn publish_counts(&self) {
         self.take_inventory();
         let settled = (self.shared.now()).saturating_sub(nanoseconds(SETTLING_TIME / 2));
-        let observation = self.query(|ownership, state| {
+        let observation = self.query(|ownership, _| {
             let has_programs = !ownership.tasks.numbers().is_empty();
             if self.has_processes() && has_programs {
-                // A repetition of the same faults would reset the counts of the other hosts again.
                 let counts = ownership.counts.until(settled);
-                let counts = counts.filter(|(group, _)| state.node(group.host).incarnation == 1);
                 return Some(Observation::Held {
                     has_faults: !self.shared.plan.episodes.is_empty(),
                     counts: counts
@@ -101,8 +99,9 @@ impl Director<'_> {
             self.update(|run| run.failure = Some(reason.unwrap_or_default()));
         }
         report_growth(&mut self.shared.lock(), now, is_complete);
-        let failure = self.update(|run| run.failure.clone());
-        observe(&self.shared, Observation::CensusEnded(failure));
+        let (failure, omission) = self.update(|run| (run.failure.clone(), run.omission.clone()));
+        let omission = omission.or_else(|| self.survey(|it| it.omission()));
+        observe(&self.shared, Observation::CensusEnded { failure, omission });
         observed
     }
 
@@ -164,7 +163,10 @@ impl Director<'_> {
             counts = self.survey(|it| it.counts());
         }
         // Correct clients may fail after days, for example because a session has expired.
-        self.update(|run| run.failure = failure);
+        self.update(|run| {
+            let late = std::mem::replace(&mut run.failure, failure);
+            run.omission = late.map(|it| format!("they failed after a long pause: {it}"));
+        });
         Ok(())
     }
 

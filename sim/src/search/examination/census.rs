@@ -3,8 +3,12 @@
 use std::cmp::Reverse;
 
 use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::runtime::NodeId;
 
-use super::{Examination, Examiner, first_findings, observations};
+use super::{Examination, Examiner, observations};
+use crate::fault::AnyFault;
+use crate::fault::ExtendedFault::{FailedSync, FailedWrite, Kill, Stop};
+use crate::fault::Target;
 use crate::plan::Plan;
 use crate::record::Syntax;
 use crate::run::runtime::ownership::census_run::with_census;
@@ -20,8 +24,9 @@ const CHECKED_PROCESS_SEEDS_MAX: usize = 3;
 /// The factor by which a census run may exceed the timeout of a run.
 const TIMEOUT_FACTOR: u32 = 5;
 
-const PROCESS_GAPS: &str = "not checked: leaks within a client process, and tasks or coroutines \
-                            within a process that does not use `steadfast-tokio`";
+const PROCESS_GAPS: &str = "not checked: leaks within a client process, a single stuck task or \
+                            thread, data files that are open once, and the tasks of a process \
+                            that does not use `steadfast-tokio`";
 
 /// Returns the watchdog of a census run.
 #[must_use]
@@ -37,8 +42,11 @@ enum Census {
     /// A leak is among the test's findings.
     Leaks,
     Failed(Box<PlannedRun>),
-    /// Holds the reason why it has not examined everything.
-    Incomplete(String),
+    /// It has not examined everything. `is_expected` means that a correct test may cause this too.
+    Incomplete {
+        reason: String,
+        is_expected: bool,
+    },
 }
 
 impl Examiner<'_> {
@@ -59,16 +67,22 @@ impl Examiner<'_> {
         };
         calm.episodes.clear();
         let first = self.take_census(calm.clone());
-        let seeds = [busiest, self.seeds_with_excess()?].concat();
-        let plans = seeds.into_iter().map(plan).chain(kept);
+        let excess = self.seeds_with_excess()?.into_iter();
+        let excess = excess.map(|(seed, host)| sparing(plan(seed), host));
+        let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
         let others = plans
             .filter(|it| *it != calm)
             .map(|it| self.take_census(it));
-        let (mut gap, mut is_examined) = (None, false);
+        let mut gaps = SortedMap::new();
         for census in [first].into_iter().chain(others) {
             match census? {
-                Census::Level => is_examined = true,
-                Census::Incomplete(reason) => gap = gap.or(Some(reason)),
+                Census::Level => {}
+                Census::Incomplete {
+                    reason,
+                    is_expected,
+                } => {
+                    gaps.entry(is_expected).or_insert(reason);
+                }
                 Census::Leaks => {
                     let note = "not checked: further leaks, until these are fixed or allowed";
                     result.notes.push(note.to_owned());
@@ -80,11 +94,11 @@ impl Examiner<'_> {
                 }
             }
         }
-        if self.policy.checks_tasks && !is_examined {
-            result.is_inconclusive = true;
-            result.warnings.extend(gap);
+        if self.policy.checks_tasks {
+            result.is_inconclusive = gaps.contains_key(&false);
+            result.warnings.extend(gaps.into_values());
         } else {
-            result.notes.extend(gap);
+            result.notes.extend(gaps.into_values());
         }
         Ok(result)
     }
@@ -105,26 +119,27 @@ impl Examiner<'_> {
     fn take_census(&self, plan: Plan) -> Result<Census, String> {
         let plan = with_census(plan);
         let seed = plan.seed;
-        let of_seed =
-            || observations(self.policy).map(|all| all.into_iter().filter(|it| it.0 == seed));
-        let earlier = of_seed()?.count();
+        let earlier = observations(self.policy)?.len();
         let planned = self.run(Source::Plan(&plan), for_census(self.watchdog))?;
         let report = &planned.run.report;
         if is_orphan(&report.outcome) {
             return Ok(Census::Failed(Box::new(planned)));
-        }
-        let findings = first_findings(self.policy, |other| other == seed)?;
-        if findings.iter().any(|(_, it)| it.problem.is_leak()) {
-            return Ok(Census::Leaks);
         }
         let mut failure = Some(match (report.known_digest(), self.policy.syntax) {
             (Some(_), _) => report.outcome.key(),
             (None, Syntax::Rust) => "it crashed or reached the limit of `.watchdog(…)`".to_owned(),
             (None, Syntax::TestFile) => "it crashed or reached the limit of --watchdog".to_owned(),
         });
-        for (_, observation) in of_seed()?.skip(earlier) {
-            if let Observation::CensusEnded(reason) = observation {
-                failure = reason;
+        let mut omission = None;
+        for (_, observation) in observations(self.policy)?.into_iter().skip(earlier) {
+            if matches!(&observation, Observation::Finding(it) if it.problem.is_leak()) {
+                return Ok(Census::Leaks);
+            } else if let Observation::CensusEnded {
+                failure: failed,
+                omission: omitted,
+            } = observation
+            {
+                (failure, omission) = (failed, omitted);
             }
         }
         let faults = if plan.episodes.is_empty() {
@@ -132,12 +147,29 @@ impl Examiner<'_> {
         } else {
             "with"
         };
-        Ok(failure.map_or(Census::Level, |failure| {
-            Census::Incomplete(format!(
+        // A server may refuse all work from a failed write until its restart.
+        let has_failed_disk = plan.episodes.iter().any(|it| {
+            matches!(
+                it.fault.decode(),
+                AnyFault::Extended(FailedWrite | FailedSync)
+            )
+        });
+        let is_expected = failure.is_none() || has_failed_disk;
+        let ending = if failure.is_some() {
+            "failed"
+        } else {
+            "was inconclusive"
+        };
+        Ok(failure.or(omission).map_or(Census::Level, |cause| {
+            let reason = format!(
                 "leaks were not fully checked, because repeating the clients of seed {seed} \
-                 {faults} faults failed: {}",
-                OneLine(&failure)
-            ))
+                 {faults} faults {ending}: {}",
+                OneLine(&cause)
+            );
+            Census::Incomplete {
+                reason,
+                is_expected,
+            }
         }))
     }
 
@@ -159,30 +191,36 @@ impl Examiner<'_> {
         Ok(seeds.into_iter().map(|(_, seed)| seed).collect())
     }
 
-    /// Returns the seeds in which faults have raised a count the most, for a test with processes.
-    fn seeds_with_excess(&self) -> Result<Vec<u64>, String> {
+    /// Returns the seeds in which faults have raised a count of a process the most, each with its host.
+    fn seeds_with_excess(&self) -> Result<Vec<(u64, NodeId)>, String> {
         let mut calm = SortedMap::new();
-        let mut faulty = Vec::new();
+        let (mut faulty, mut at_disk_errors) = (Vec::new(), Vec::new());
         for (seed, observation) in observations(self.policy)? {
             match observation {
                 Observation::Held {
                     has_faults: false,
                     counts,
-                } => calm.extend(counts),
+                } => {
+                    for (group, count) in counts {
+                        let least = calm.entry(group).or_insert(count);
+                        *least = count.min(*least);
+                    }
+                }
                 Observation::Held { counts, .. } => {
                     faulty.extend(counts.into_iter().map(|it| (seed, it)));
                 }
+                Observation::DiskError(host) => at_disk_errors.push((seed, host)),
                 Observation::Finding(_)
                 | Observation::UnreadError(_)
                 | Observation::LiveTasks(_)
                 | Observation::Suspects(..)
-                | Observation::CensusEnded(_) => {}
+                | Observation::CensusEnded { .. } => {}
             }
         }
         for (_, (group, count)) in &mut faulty {
             *count = count.saturating_sub(calm.get(group).copied().unwrap_or(0));
         }
-        faulty.compact_sort_by_key(|(_, (_, excess))| Reverse(*excess));
+        faulty.compact_sort_by_key(|(seed, (_, excess))| (Reverse(*excess), *seed));
         // A count that faults always raise, such as that of a pool, must not take all the runs.
         let (mut sites, mut seeds) = (SortedSet::new(), SortedSet::new());
         faulty.retain(|(seed, (group, excess))| {
@@ -196,6 +234,38 @@ impl Examiner<'_> {
         } else {
             1
         });
-        Ok(faulty.into_iter().map(|(seed, _)| seed).collect())
+        let mut seeds = Vec::from_iter(faulty.iter().map(|(seed, (group, _))| (*seed, group.host)));
+        // The crash after a failed disk leaves no excess.
+        let at_disk_error = at_disk_errors
+            .into_iter()
+            .min()
+            .filter(|it| !seeds.contains(it));
+        seeds.extend(at_disk_error);
+        Ok(seeds)
     }
+}
+
+/// Keeps the faults of a plan from restarting `host`, which would reset its counts.
+fn sparing(mut plan: Plan, host: NodeId) -> Plan {
+    for episode in std::mem::take(&mut plan.episodes) {
+        let fault = episode.fault.decode();
+        if !matches!(
+            fault,
+            AnyFault::Crash { .. } | AnyFault::Extended(Kill | Stop)
+        ) {
+            plan.episodes.push(episode);
+            continue;
+        }
+        // A selector usually chooses among the servers that `host` uses.
+        let covered = plan
+            .topology
+            .ids()
+            .filter(|it| *it != host && episode.target.covers_node(*it));
+        for node in covered.chain(episode.target.selector()) {
+            let mut episode = episode.clone();
+            episode.target = Target::Node(node);
+            plan.episodes.push(episode);
+        }
+    }
+    plan
 }

@@ -20,7 +20,7 @@ impl Examiner<'_> {
     /// the runs themselves would change their digests. Returns a warning if a replay fails.
     pub(super) fn confirm_suspects(&self) -> Result<Option<String>, String> {
         let policy = self.policy;
-        let queue = replay_order(observations(policy)?);
+        let queue = replay_order(by_seed(policy)?);
         let seeds: SortedSet<u64> = queue.iter().map(|replay| replay.seed).collect();
         let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
         policy.is_confirming.store(true, Ordering::Relaxed);
@@ -47,28 +47,53 @@ impl Examiner<'_> {
         Ok(None)
     }
 
-    /// Replays the runs with unread errors, to see whether their tasks have logged them.
-    pub(super) fn confirm_errors(&self) -> Result<(), String> {
-        let mut sites = SortedMap::<_, SortedMap<_, _>>::new();
-        for (seed, observation) in observations(self.policy)? {
+    /// Replays the runs with unread errors, to see whether their tasks have logged them. Returns a
+    /// note if there are too many.
+    pub(super) fn confirm_errors(&self) -> Result<Option<String>, String> {
+        let mut unread = Vec::new();
+        let mut repeats = SortedMap::<_, usize>::new();
+        for (seed, observation) in by_seed(self.policy)? {
             if let Observation::UnreadError(Finding { site, detail, .. }) = observation {
-                sites.entry(site).or_default().entry(detail).or_insert(seed);
+                let repeat = repeats.entry((site.clone(), detail)).or_default();
+                unread.push((*repeat, seed, site));
+                *repeat += 1;
             }
         }
+        // A new message is the most likely to come from a path that logs nothing.
+        unread.compact_sort();
         self.policy.reads_logs.store(true, Ordering::Relaxed);
-        // Another message may come from a path that logs nothing.
-        let seeds = sites.values().flat_map(|it| it.values().take(REPLAYS_MIN));
-        for seed in SortedSet::from_iter(seeds.copied()) {
+        let (mut replayed, mut confirmed) = (SortedSet::new(), SortedSet::new());
+        for (_, seed, site) in unread {
+            if confirmed.contains(&site) || !replayed.insert(seed) {
+                continue;
+            } else if replayed.len() > REPLAYS_MAX {
+                return Ok(Some(format!(
+                    "not checked: whether {} logs its errors in more than {REPLAYS_MAX} seeds; {} \
+                     checks all",
+                    site.place,
+                    self.policy.syntax.check_tasks()
+                )));
+            }
             // Unless the replay clears a site, its first finding stands.
             self.replay(seed)?;
+            let findings = first_findings(self.policy, |other| other == seed)?.into_iter();
+            let swallowed = findings.filter(|(_, it)| it.problem == Problem::SwallowedError);
+            confirmed.extend(swallowed.map(|(_, it)| it.site));
         }
-        Ok(())
+        Ok(None)
     }
 
     fn replay(&self, seed: u64) -> Result<Outcome, String> {
         let planned = self.run((self.source)(seed), self.watchdog.silent())?;
         Ok(planned.run.report.outcome)
     }
+}
+
+/// Returns the observations in an order that does not depend on the number of jobs.
+fn by_seed(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
+    let mut all = observations(policy)?;
+    all.compact_sort_by_key(|(seed, _)| *seed);
+    Ok(all)
 }
 
 fn leaking_sites(findings: &[(u64, Finding)]) -> Vec<Site> {

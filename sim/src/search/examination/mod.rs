@@ -10,7 +10,6 @@ use crate::run::Scenario;
 use crate::run::isolation::Separation;
 use crate::run::runtime::ownership::{Observation, Policy, Problem};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
-use steadfast::__private::collections::CompactSort;
 
 pub use census::for_census;
 pub(crate) use findings::{first_findings, warnings};
@@ -35,6 +34,7 @@ pub(crate) struct Examiner<'a> {
     pub(crate) watchdog: Watchdog,
     /// Returns the run of a seed.
     pub(crate) source: &'a dyn Fn(u64) -> Source<'a>,
+    pub(crate) is_interrupted: &'a dyn Fn() -> bool,
 }
 
 impl Examiner<'_> {
@@ -43,20 +43,29 @@ impl Examiner<'_> {
         let mut result = Examination::default();
         // On a thread, further runs would repeat the test's side effects in its own process.
         if self.watchdog.separation == Separation::Process {
-            result = self.find_leaks(first, kept)?;
+            if self.policy.skips_census {
+                result
+                    .notes
+                    .push("not checked: leaks, because of `.no_census()`".to_owned());
+            } else {
+                result = self.find_leaks(first, kept)?;
+            }
             if result.leak.is_none() {
                 result.warnings.extend(self.confirm_suspects()?);
-                self.confirm_errors()?;
+                result.notes.extend(self.confirm_errors()?);
             }
         }
         let findings = first_findings(self.policy, |_| true)?;
-        let has_doubt = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
-        result.is_inconclusive |= self.policy.checks_tasks && has_doubt;
+        let is_undecided = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
+        result.is_inconclusive |= self.policy.checks_tasks && is_undecided;
         result.warnings.extend(warnings(self.policy)?);
         Ok(result)
     }
 
     fn run(&self, source: Source<'_>, watchdog: Watchdog) -> Result<PlannedRun, String> {
+        if (self.is_interrupted)() {
+            return Err("it was interrupted".to_owned());
+        }
         run_isolated(self.scenario, source, Keep::Report, watchdog).map_err(|it| it.to_string())
     }
 }
@@ -66,12 +75,13 @@ impl Examiner<'_> {
 ///
 /// # Errors
 ///
-/// Fails if a run cannot start, or the observations cannot be read.
+/// Fails if a run cannot start, the observations cannot be read, or `is_interrupted` returns `true`.
 pub fn examine(
     scenario: &dyn Scenario,
     first: Option<u64>,
     resumed: &[u64],
     watchdog: Watchdog,
+    is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Examination, String> {
     let policy = &scenario.policy().unwrap_or_default();
     let Some(first) = first else {
@@ -85,6 +95,7 @@ pub fn examine(
         policy,
         watchdog,
         source: &Source::Seed,
+        is_interrupted,
     };
     // Their counts select the faults of the census runs.
     for seed in resumed.iter().filter(|_| policy.checks_tasks) {
@@ -93,14 +104,17 @@ pub fn examine(
     examiner.examine(first, Vec::new())
 }
 
-/// Returns the observations in the order of their seeds, and those of one seed in the order of its runs.
+/// Returns whether leaks, orphans and swallowed errors fail the runs of a scenario.
+#[must_use]
+pub fn checks_tasks(scenario: &dyn Scenario) -> bool {
+    scenario.policy().is_some_and(|it| it.checks_tasks)
+}
+
+/// Returns the observations in the order of their arrival.
 fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
     let Some(list) = &policy.observations else {
         return Ok(Vec::new());
     };
-    let mut all = list
-        .read()
-        .map_err(|error| format!("cannot read the warnings: {error}"))?;
-    all.compact_sort_by_key(|(seed, _)| *seed);
-    Ok(all)
+    list.read()
+        .map_err(|error| format!("cannot read the warnings: {error}"))
 }

@@ -1,5 +1,6 @@
 //! The faults that a scenario generates today, which a correct program must survive.
 
+use std::io::{self, Write as _};
 use std::time::Duration;
 
 use crate::fault::{Aim, Episode, Start};
@@ -32,7 +33,15 @@ pub(crate) fn plans_of(
     };
     match isolate(GENERATION_LIMIT, all) {
         Ok(Ending::Returned(plans)) => plans,
-        Ok(_) => Vec::new(),
+        Ok(_) => {
+            // A failed write does not fail the test.
+            drop(writeln!(
+                io::stderr(),
+                "warning: generating the plans of other seeds exited or took over \
+                 {GENERATION_LIMIT:?}, so shrinking and replay cannot compare with them"
+            ));
+            Vec::new()
+        }
         // Without a fork, the runs share this process too.
         Err(_) => all(),
     }

@@ -23,7 +23,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, with_separators};
 use crate::sweep::failure_groups::FailureGroups;
 use crate::sweep::junit::JunitFile;
-use crate::sweep::results::{Assertions, Totals};
+use crate::sweep::results::{Assertions, Findings, Totals};
 use crate::sweep::shard::Shard;
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{sweep_error, write_summary};
@@ -89,6 +89,7 @@ pub(super) fn run_guided(
         assertions: Assertions::new(),
         operations: None,
         moments: MomentCounts::default(),
+        findings: Findings::default(),
         groups,
         wall,
     };

@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
+use steadfast_sim::__private::{checks_tasks, examine};
 use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
@@ -26,7 +26,7 @@ use crate::output::table::pluralize;
 use crate::output::{Output, note, warn};
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
-use crate::sweep::results::{Batch, BatchBuilder, Results, Totals};
+use crate::sweep::results::{Batch, BatchBuilder, Findings, Results, Totals};
 use crate::sweep::runs::{RunId, RunSet, Weight};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{require_assertions, sweep_error, write_summary};
@@ -105,6 +105,7 @@ pub(super) fn run_seeds(
         junit.truncate()?;
     }
     let interruption = Interruption::install()?;
+    sweep.needs_census = !arguments.no_census && test_file.is_some_and(|it| checks_tasks(&**it));
     let resumed = sweep.results.done;
     let mut error = sweep.run(&scenarios, &interruption, output);
     if let Some(file) = test_file.filter(|_| error.is_none()) {
@@ -169,6 +170,8 @@ struct SeedSweep<'a> {
     failures: FailureHandler<'a>,
     reachability: Reachability,
     operations: Option<OperationLog>,
+    /// Whether the sweep has no verdict until its leaks have been counted.
+    needs_census: bool,
     /// Time since the last batch.
     since: Stopwatch,
 }
@@ -209,6 +212,7 @@ impl<'a> SeedSweep<'a> {
             failures,
             reachability: Reachability::collect(),
             operations: arguments.has_test_file().then(OperationLog::collect),
+            needs_census: false,
             since: Stopwatch::start(),
         })
     }
@@ -297,30 +301,36 @@ impl<'a> SeedSweep<'a> {
         }
         let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
         let resumed = Vec::from_iter(resumed.map(|run| run.seed));
-        let examined =
-            examine(file, seed, &resumed, self.arguments.watchdog.build()).map_err(|error| {
-                CommandError::internal("cannot count the leaks", &io::Error::other(error))
-            })?;
+        let (watchdog, since) = (self.arguments.watchdog.build(), Stopwatch::start());
+        let is_interrupted = || interruption.is_requested();
+        let mut examined = examine(file, seed, &resumed, watchdog, &is_interrupted);
+        if seed.take_if(|_| is_interrupted()).is_some() {
+            examined = examine(file, None, &[], watchdog, &is_interrupted);
+        }
+        let examined = examined.map_err(|error| {
+            CommandError::internal("cannot count the leaks", &io::Error::other(error))
+        })?;
         for warning in &examined.warnings {
             warn(warning);
         }
         for text in &examined.notes {
             note(text);
         }
-        let Some(planned) = examined.leak else {
-            return examined
-                .is_inconclusive
-                .then(test::undecided_leaks)
-                .map_or(Ok(()), Err);
-        };
-        let is_from_seed = false;
-        let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
-        let result = SeedResult {
-            scenario: 0,
-            seed: planned.plan.seed,
-            planned,
-        };
-        let batch = self.builder.census_batch(&result, failed);
+        if let Some(planned) = examined.leak {
+            let is_from_seed = false;
+            let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
+            let result = SeedResult {
+                scenario: 0,
+                seed: planned.plan.seed,
+                planned,
+            };
+            self.builder.add_census(&result, failed);
+        }
+        let mut batch = self.builder.take_batch(since.elapsed());
+        batch.findings = Some(Findings {
+            is_undecided: examined.is_inconclusive || self.needs_census && is_interrupted(),
+            warnings: examined.warnings,
+        });
         self.add_batch(batch)
     }
 
@@ -377,6 +387,10 @@ impl<'a> SeedSweep<'a> {
         // A batch has the assertions that are new, or have held for the first time.
         let new = results.filter(|(name, has_held)| known.get(name) < Some(has_held));
         batch.assertions = new.collect();
+        batch.findings = self.needs_census.then(|| Findings {
+            is_undecided: true,
+            ..Findings::default()
+        });
         self.since = Stopwatch::start();
         self.add_batch(batch)
     }

@@ -19,6 +19,12 @@ use crate::test_file::{describe_undecided, is_optional, is_test_file, is_undecid
 /// The default for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
 
+const UNDECIDED_LEAKS: (&str, &str) = (
+    "`check_tasks` could not determine whether the hosts leak",
+    "resume the sweep if it was interrupted; otherwise see the warnings, and let the clients run \
+     again with new values from $STEADFAST_INCARNATION, or allow the site",
+);
+
 /// The arguments of `run` that apply only to scenarios.
 const UNSUPPORTED: [&str; 9] = [
     "compare",
@@ -85,7 +91,7 @@ pub(super) fn run(
 /// about faults that had no effect, or none on the clients.
 pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
     let (message, hint) = if totals.groups.len() == 0 {
-        untested(totals)?
+        untested(totals).or(totals.findings.is_undecided.then_some(UNDECIDED_LEAKS))?
     } else if (totals.groups.iter()).all(|group| is_undecided(&group.scenario, &group.outcome)) {
         let group = totals.groups.iter().next()?;
         describe_undecided(&group.scenario, &group.outcome)?
@@ -95,16 +101,6 @@ pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
     let mut error = CommandError::usage(message, hint);
     error.code = ExitCode::Unknown;
     Some(error)
-}
-
-/// Returns the error of a test that checks its tasks, if its census has no verdict.
-pub(super) fn undecided_leaks() -> CommandError {
-    let mut error = CommandError::usage(
-        "`check_tasks` could not determine whether the hosts leak",
-        "see the warnings; let the clients run again with new values from $STEADFAST_INCARNATION, or allow the site",
-    );
-    error.code = ExitCode::Unknown;
-    error
 }
 
 /// Returns a message and a hint if the runs, which have all passed, have tested nothing.

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::__private::host::{
-    Holding, Member, ProcessProblem, ProcessTasks, Resource, is_alive, node, report_process,
-    run_time, unmonitored,
+    Holding, Member, ProcessProblem, ProcessTasks, Resource, is_alive, node, on_disk_error,
+    report_process, run_time, unmonitored,
 };
 use steadfast_sim::SimRuntime;
 
@@ -20,6 +20,7 @@ use super::signal::Info;
 use super::socket::Protocol;
 use super::thread::{THREADS_MAX, Thread};
 use super::{Exit, Kernel};
+use crate::platform::memory::Memory;
 use crate::platform::tracer::SystemCall;
 
 /// The maximum size of a task's report.
@@ -27,6 +28,15 @@ const REPORT_MAX: usize = 1 << 20;
 
 /// The number of bytes of a child's command line that describe it.
 const COMMAND_MAX: usize = 100;
+
+/// The time, in nanoseconds, after which a process has survived a panic that it has printed.
+const SURVIVAL_TIME: u64 = 1_000_000_000;
+
+/// The number of unjoined threads that are counted. Linux limits the mappings for their stacks.
+const UNJOINED_MAX: usize = 1_000;
+
+/// The smallest share of a descriptor limit. A kind with fewer members is not about to exhaust it.
+const SHARE_MIN: usize = 16;
 
 /// The start and a further part of the line with which a runtime prints an error that no code has
 /// handled: for the threads of Python and the JVM, and for asyncio, Rust and Ruby.
@@ -60,6 +70,7 @@ impl Usage {
         Member {
             created_at: self.created_at,
             used_at: self.used_at.get(),
+            has_timeout: false,
             description,
         }
     }
@@ -75,11 +86,19 @@ pub(super) struct Record {
     pub(super) tasks: RefCell<Option<ProcessTasks>>,
     /// Whether its last write without a reader was to a pipe, whose `SIGPIPE` ends a pipeline.
     pub(super) has_broken_pipe: Cell<bool>,
-    /// Whether its disk has failed, to which an abort is a correct response.
-    has_disk_error: Cell<bool>,
+    /// The number of its descriptors and threads at its last disk error, to which an abort is a
+    /// correct response.
+    at_disk_error: Cell<Option<usize>>,
+    /// The threads that have ended and may not have been joined, by their thread pointers.
+    ended: RefCell<BTreeMap<u64, EndedThread>>,
     /// An uncaught error on its main thread or after a disk error, which is lost only if the
     /// process keeps running.
     fatal_error: RefCell<Option<String>>,
+}
+
+struct EndedThread {
+    exit_word: u64,
+    member: Member,
 }
 
 impl Record {
@@ -90,11 +109,33 @@ impl Record {
             ..Self::default()
         }
     }
+}
 
-    pub(super) fn on_error(&self, error: Errno) {
-        if matches!(error, Errno::EIO | Errno::ENOSPC) {
-            self.has_disk_error.set(true);
+/// Notes a failed call. A crash may follow a disk error, and would hide a leak on its error path.
+pub(super) fn on_error(kernel: &Kernel, error: Errno) {
+    if matches!(error, Errno::EIO | Errno::ENOSPC) {
+        let count = kernel.descriptors.borrow().usage().count() + kernel.threads.borrow().len();
+        let previous = kernel.record.at_disk_error.replace(Some(count));
+        if previous.is_none_or(|it| it < count) {
+            on_disk_error(&kernel.runtime, previous.is_some());
         }
+    }
+}
+
+/// Remembers a thread that ends, whose stack remains until it is joined.
+pub(super) fn on_thread_exit(Call { kernel, thread, .. }: Call<'_>) {
+    let mut ended = kernel.record.ended.borrow_mut();
+    if let Ok(registers) = thread.tracee.registers()
+        && ended.len() < UNJOINED_MAX
+    {
+        let member = Member {
+            created_at: run_time(&kernel.runtime),
+            used_at: u64::MAX,
+            has_timeout: false,
+            description: "a thread that has ended, and is neither joined nor detached".to_owned(),
+        };
+        let exit_word = thread.exit_word.get();
+        ended.insert(registers.fs_base, EndedThread { exit_word, member });
     }
 }
 
@@ -103,7 +144,7 @@ fn name(kernel: &Kernel) -> String {
 }
 
 /// Returns a name that is padded with zeros.
-fn unpadded(name: &[u8]) -> String {
+pub(super) fn unpadded(name: &[u8]) -> String {
     String::from_utf8_lossy(name)
         .trim_end_matches('\0')
         .to_owned()
@@ -125,8 +166,10 @@ pub(super) fn receive_report(
     (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
 }
 
-/// Notes the files that a call accesses at an offset.
+/// Notes the files that a call accesses at an offset, and the panics that its process has survived.
 pub(super) fn on_call(call: Call<'_>, request: SystemCall) {
+    let succeeds = request.number == libc::SYS_exit_group && request.arguments[0] == 0;
+    report_panics(call.kernel, if succeeds { 0 } else { SURVIVAL_TIME });
     let descriptor = match request.number {
         libc::SYS_pread64 | libc::SYS_preadv => request.arguments[0],
         libc::SYS_mmap => request.arguments[4],
@@ -153,8 +196,8 @@ pub(super) fn on_line(kernel: &Kernel, line: &str) {
     let is_main = line.contains("thread 'main'") || line.contains("thread \"main\"");
     if let Some(tasks) = &mut *kernel.record.tasks.borrow_mut() {
         // The program may yet join the task. The limit on its output bounds this list.
-        tasks.panics.push(detail);
-    } else if is_main || kernel.record.has_disk_error.get() {
+        tasks.panics.push((run_time(&kernel.runtime), detail));
+    } else if is_main || kernel.record.at_disk_error.get().is_some() {
         kernel.record.fatal_error.replace(Some(detail));
     } else {
         report_process(
@@ -175,7 +218,7 @@ pub(super) fn on_fatal_signal(kernel: &Kernel, info: Info) {
         libc::SIGHUP | libc::SIGINT | libc::SIGQUIT | libc::SIGTERM => false,
         libc::SIGKILL => is_own,
         libc::SIGPIPE => !record.has_broken_pipe.get(),
-        libc::SIGABRT if record.has_disk_error.get() => false,
+        libc::SIGABRT if record.at_disk_error.get().is_some() => false,
         _ => is_own || info.code == libc::SI_KERNEL,
     };
     if is_accident && let Some(child) = describe_child(kernel) {
@@ -199,6 +242,7 @@ pub(super) fn inventory() -> Vec<Holding> {
         let mut add = |owner, resource, members, descriptors_max| {
             let limit = match resource {
                 Resource::Threads => Some(THREADS_MAX),
+                Resource::Unjoined => Some(UNJOINED_MAX),
                 Resource::Children | Resource::Zombies => Some(PROCESSES_MAX),
                 Resource::LibraryTasks => None,
                 Resource::Sockets
@@ -220,12 +264,19 @@ pub(super) fn inventory() -> Vec<Holding> {
             for (resource, members) in resources(&kernel) {
                 let limit = kernel.descriptor_limit.get().soft as usize;
                 let lowered = Some(limit).filter(|it| *it < DESCRIPTORS_MAX as usize);
-                add(name(&kernel), resource, members, lowered);
+                // All kinds of descriptor share the limit.
+                let all = kernel.descriptors.borrow().usage().count().max(1);
+                let share = lowered.map(|it| (it * members.len()).div_ceil(all).max(SHARE_MIN));
+                add(name(&kernel), resource, members, share);
             }
             let Record { creator, usage, .. } = &kernel.record;
             if let Some((creator, child)) = creator.clone().zip(describe_child(&kernel)) {
                 let children = descendants.entry((creator, Resource::Children));
-                children.or_default().push(usage.member(child));
+                let has_timeout = kernel.threads.borrow().values().all(|it| has_timeout(it));
+                children.or_default().push(Member {
+                    has_timeout,
+                    ..usage.member(child)
+                });
             }
             report_survivor(&kernel);
         }
@@ -237,8 +288,8 @@ pub(super) fn inventory() -> Vec<Holding> {
             );
             let member = Member {
                 created_at: zombie.ended_at,
-                used_at: 0,
                 description,
+                ..Member::default()
             };
             let zombies = descendants.entry((parent.unwrap_or_default(), Resource::Zombies));
             zombies.or_default().push(member);
@@ -250,16 +301,26 @@ pub(super) fn inventory() -> Vec<Holding> {
     holdings
 }
 
+/// Reports the printed panics of at least this age, which no task of the program has claimed.
+fn report_panics(kernel: &Kernel, age: u64) {
+    let runtime = &kernel.runtime;
+    if let Some(ProcessTasks { panics, .. }) = &mut *kernel.record.tasks.borrow_mut() {
+        for (_, detail) in panics.extract_if(.., |(time, _)| *time + age <= run_time(runtime)) {
+            report_process(
+                runtime,
+                &name(kernel),
+                ProcessProblem::FailedThread,
+                &detail,
+            );
+        }
+    }
+}
+
 fn report_survivor(kernel: &Kernel) {
     let report =
         |problem, detail: &str| report_process(&kernel.runtime, &name(kernel), problem, detail);
-    let panics =
-        (kernel.record.tasks.borrow_mut().as_mut()).map(|it| std::mem::take(&mut it.panics));
-    for detail in panics
-        .into_iter()
-        .flatten()
-        .chain(kernel.record.fatal_error.take())
-    {
+    report_panics(kernel, 0);
+    if let Some(detail) = kernel.record.fatal_error.take() {
         report(ProcessProblem::FailedThread, &detail);
     }
     let has_workers =
@@ -278,8 +339,14 @@ fn report_survivor(kernel: &Kernel) {
 fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
     let threads = kernel.threads.borrow();
     let threads = threads.values().filter(|it| it.id != kernel.id);
-    let threads = threads.map(|it| it.usage.member(describe_thread(it)));
-    let mut resources = BTreeMap::from([(Resource::Threads, Vec::from_iter(threads))]);
+    let threads = threads.map(|it| Member {
+        has_timeout: has_timeout(it),
+        ..it.usage.member(describe_thread(it))
+    });
+    let mut resources = BTreeMap::from([
+        (Resource::Threads, Vec::from_iter(threads)),
+        (Resource::Unjoined, unjoined(kernel)),
+    ]);
     // A storage engine keeps each of its tables open once, so their number grows with its data.
     let mut tables = BTreeSet::new();
     let mut is_table = |file: &File| {
@@ -303,6 +370,42 @@ fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
         resources.insert(Resource::LibraryTasks, tasks.library_tasks());
     }
     resources
+}
+
+/// Returns the ended threads whose stacks remain. The C library also caches a few for reuse.
+fn unjoined(kernel: &Kernel) -> Vec<Member> {
+    let Some(process) = kernel
+        .threads
+        .borrow()
+        .values()
+        .next()
+        .map(|it| it.tracee.process())
+    else {
+        return Vec::new();
+    };
+    let memory = Memory::new(process);
+    let mut ended = kernel.record.ended.borrow_mut();
+    // The ABI makes a thread's block point to itself. A join or a reuse overwrites the exit word.
+    ended.retain(|pointer, it| {
+        memory.words(*pointer) == Ok([*pointer]) && memory.int(it.exit_word) == Ok(0)
+    });
+    ended.values().map(|it| it.member.clone()).collect()
+}
+
+/// Returns whether the call in which a thread waits ends by itself.
+fn has_timeout(thread: &Thread) -> bool {
+    let SystemCall {
+        number, arguments, ..
+    } = thread.tracee.system_call();
+    match number {
+        libc::SYS_nanosleep | libc::SYS_clock_nanosleep => true,
+        libc::SYS_poll => arguments[2] as i32 > 0,
+        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => arguments[3] as i32 > 0,
+        libc::SYS_ppoll => arguments[2] != 0,
+        libc::SYS_futex => arguments[3] != 0,
+        libc::SYS_select | libc::SYS_pselect6 => arguments[4] != 0,
+        _ => false,
+    }
 }
 
 fn describe_child(kernel: &Kernel) -> Option<String> {

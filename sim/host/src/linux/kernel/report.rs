@@ -144,7 +144,7 @@ fn locate(call: Call<'_>) -> String {
     });
     let place = place.unwrap_or_else(|| format!("{address:#x}"));
     let name = call.thread.name.get();
-    let thread = match String::from_utf8_lossy(&name).trim_end_matches('\0') {
+    let thread = match &*super::census::unpadded(&name) {
         "" => String::new(),
         name => format!(" in the thread {name:?}"),
     };

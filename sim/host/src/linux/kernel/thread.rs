@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::call::{Call, Failure, Outcome, fail, unsupported};
-use super::census::Usage;
+use super::census::{self, Usage};
 use super::signal::ThreadSignals;
 use super::{Exit, Kernel};
 use crate::platform::tracer::Tracee;
@@ -76,6 +76,7 @@ pub(super) fn exit(call: Call<'_>, code: u8) -> Outcome {
     let word = thread.exit_word.get();
     if word != 0 && call.memory.write(word, &[0; 4]).is_ok() {
         kernel.machine.futexes.wake_one(call, word);
+        census::on_thread_exit(call);
     }
     thread.tracee.exit();
     kernel.threads.borrow_mut().remove(&thread.id);

@@ -227,7 +227,7 @@ async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcom
         }
         Err(Failure::Errno(error)) => {
             hints::observe(call, request, error);
-            call.kernel.record.on_error(error);
+            census::on_error(call.kernel, error);
             Completion::Returned(-(error as i64))
         }
         Err(Failure::Restartable) => Completion::Interrupted(request.number),

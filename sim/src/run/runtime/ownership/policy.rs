@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
+use steadfast::runtime::NodeId;
 
 use crate::check::ownership::{Finding, Group, Problem, REPEATS_MIN, Site, Suspicion};
 use crate::record::{Origin, Outcome, Syntax, Violation};
@@ -21,15 +22,20 @@ pub(crate) enum Observation {
     UnreadError(Finding),
     /// The workload ended with this number of tasks and spawned actors.
     LiveTasks(usize),
-    /// The workload of a test with processes ended with these counts on the hosts that never restarted.
+    /// The workload of a test with processes ended with these counts.
     Held {
         has_faults: bool,
         counts: Vec<(Group, usize)>,
     },
     /// The run ended with this number of suspects. Equal runs probably have the same findings.
     Suspects(Site, Suspicion, u64),
-    /// A census run has ended, with the reason why it is incomplete.
-    CensusEnded(Option<String>),
+    /// A process of this host may leak on the path of a disk error.
+    DiskError(NodeId),
+    /// A census run has ended, with the reasons why it is incomplete.
+    CensusEnded {
+        failure: Option<String>,
+        omission: Option<String>,
+    },
 }
 
 /// A test's settings for findings, shared by the processes of its runs.
@@ -37,6 +43,8 @@ pub(crate) enum Observation {
 pub struct Policy {
     /// Whether orphans and swallowed errors fail the run.
     pub(crate) checks_tasks: bool,
+    /// Whether the test makes no census runs.
+    pub(crate) skips_census: bool,
     /// Whether the first panic of an actor fails the run.
     pub(crate) denies_panics: bool,
     pub(crate) has_processes: bool,

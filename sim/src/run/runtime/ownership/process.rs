@@ -112,8 +112,8 @@ pub struct ProcessTasks {
     handles: SortedMap<u64, u64>,
     /// The latest writes to standard output and error, with their times.
     output: VecDeque<(u64, String)>,
-    /// The printed panics that no reported task accounts for.
-    pub panics: Vec<String>,
+    /// The printed panics that no reported task accounts for, with their times.
+    pub panics: Vec<(u64, String)>,
     alive: usize,
     /// The times at which the number of the other tasks has reached each level.
     libraries: Vec<u64>,
@@ -217,6 +217,7 @@ impl ProcessTasks {
         let member = |time: &u64| Member {
             created_at: *time,
             used_at: u64::MAX,
+            has_timeout: false,
             description: "a task on the real tokio, which shows only their number".to_owned(),
         };
         self.libraries.iter().map(member).collect()
