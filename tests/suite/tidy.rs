@@ -227,7 +227,7 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "directory",
     "activation",
     "refresh",
-    "closing",
+    "shutdown",
     "suspension",
     "follow",
     "states",
