@@ -25,6 +25,8 @@ enum Shape {
     Split,
     /// The same for the busiest server, which is probably the leader.
     SplitLeader,
+    /// The same, and the clients then lose the new leader, so that they return to the old one.
+    StaleLeader,
     /// The same for a random server, in the middle of its work, and sometimes in one direction.
     Flapping,
     /// Each server in turn is separated, and the others restart just before it returns.
@@ -35,6 +37,8 @@ enum Shape {
     Pause,
     /// Each server in turn goes down in the middle of its work.
     Failover,
+    /// The machine of each client in turn crashes in the middle of its work, while the servers stay up.
+    ClientCrash,
     /// All servers lose power, and the busiest returns last, so the disks of its followers decide.
     PowerFailure,
     /// The wall clock of each server in turn is slightly ahead.
@@ -45,6 +49,8 @@ enum Shape {
     FailedDisk,
     /// The same from a moment of any kind, to reach the errors of rare operations.
     AimedFailedDisk,
+    /// The same for all servers at once, so that no replica can make up for an ignored error.
+    AllDisks,
     /// Some disk operations of each server in turn fail, so that a retry can succeed. Then it crashes.
     DiskErrors,
 }
@@ -54,15 +60,16 @@ const CYCLE: u64 = 40;
 
 /// A seed of the cycle, its shape and the number of rounds. The first entry that a swarm permits
 /// applies. This is a table, so that the 20 default seeds of a test file have every kind of fault.
-const TURNS: [(u64, Shape, u32); 17] = [
+const TURNS: [(u64, Shape, u32); 19] = [
     (3, Shape::Split, 3),
     (5, Shape::Pause, 4),
     (6, Shape::PowerFailure, 3),
     (7, Shape::Flapping, 10),
+    (8, Shape::ClientCrash, 5),
     (9, Shape::FailedDisk, 6),
     (10, Shape::SplitLeader, 3),
     (11, Shape::Pause, 3),
-    (12, Shape::SplitLeader, 1),
+    (12, Shape::StaleLeader, 1),
     (13, Shape::Reset, 3),
     (14, Shape::Skew, 3),
     (15, Shape::Bridge, 3),
@@ -71,6 +78,7 @@ const TURNS: [(u64, Shape, u32); 17] = [
     (17, Shape::AimedFailedDisk, 6),
     (18, Shape::Pause, 5),
     (19, Shape::DiskErrors, 3),
+    (19, Shape::AllDisks, 4),
     (29, Shape::AimedFailedDisk, 6),
 ];
 
@@ -137,7 +145,9 @@ impl<'a> Shapes<'a> {
         let has_clients = matches!(shape, Shape::Pause | Shape::Reset);
         let targets = self.targets.iter().copied();
         targets
-            .filter(|node| has_clients || !self.clients.contains(node))
+            .filter(|node| {
+                has_clients || self.clients.contains(node) == (shape == Shape::ClientCrash)
+            })
             .collect()
     }
 
@@ -148,7 +158,9 @@ impl<'a> Shapes<'a> {
         let is_cluster = self.servers.len() > 1;
         targets > 0
             && match shape {
-                Shape::Split | Shape::SplitLeader | Shape::Flapping => is_cluster && self.has(Cut),
+                Shape::Split | Shape::SplitLeader | Shape::StaleLeader | Shape::Flapping => {
+                    is_cluster && self.has(Cut)
+                }
                 Shape::Bridge => targets > 2 && self.has(Cut),
                 Shape::SplitRestart => targets > 2 && self.has(Cut) && self.has(Crash),
                 Shape::Pause => self.servers.len() + self.clients.len() > 1 && self.has(Pause),
@@ -159,6 +171,8 @@ impl<'a> Shapes<'a> {
                 Shape::FailedDisk | Shape::AimedFailedDisk => {
                     self.has_extended(FailedWrite) || self.has_extended(FailedSync)
                 }
+                Shape::AllDisks => targets > 1 && self.permits(Shape::FailedDisk),
+                Shape::ClientCrash => self.has(Crash),
                 Shape::DiskErrors => self.has(DiskError) && self.has(Crash),
             }
     }

@@ -77,6 +77,7 @@ impl<'a> Round<'a> {
         match shape {
             Shape::Split => vec![self.split(self.group())],
             Shape::SplitLeader => vec![self.split(vec![self.leader()])],
+            Shape::StaleLeader => self.stale_leader(),
             Shape::Flapping => vec![self.flap()],
             Shape::SplitRestart => self.split_and_restart(),
             Shape::Bridge => self.bridge(),
@@ -85,6 +86,10 @@ impl<'a> Round<'a> {
                 vec![self.amid_work(node, on_node(CRASH))]
             }
             Shape::Failover => vec![self.amid_work(node, on_node(ExtendedFault::Kill.into()))],
+            Shape::ClientCrash => {
+                vec![self.amid_work(node, self.episode(CRASH, Target::Node(node), 0.0))]
+            }
+            Shape::AllDisks => self.everywhere(self.disk_failure(), HALF),
             Shape::PowerFailure => {
                 let mut episodes = vec![self.episode(CRASH, Target::Node(self.leader()), LONG)];
                 episodes.extend(self.everywhere(CRASH, 0.0));
@@ -147,6 +152,22 @@ impl<'a> Round<'a> {
         [self.split(group)].into_iter().chain(crashes).collect()
     }
 
+    fn stale_leader(self) -> Vec<Episode> {
+        let mut episodes = vec![self.split(vec![self.leader()])];
+        if self.shapes.swarm.nodes.is_empty() {
+            let right = [&self.shapes.clients[..], &[Target::CLIENTS]].concat();
+            let target = Target::Between {
+                left: vec![Target::BUSIEST],
+                right,
+            };
+            episodes.push(
+                self.after(self.duration(LONG) / 2)
+                    .episode(CUT, target, LONG / 2.0),
+            );
+        }
+        episodes
+    }
+
     fn flap(self) -> Episode {
         let node = *one_of(self.key.with_text("node"), self.order);
         let (left, right) = (vec![node], self.others(&[node]));
@@ -185,8 +206,8 @@ impl<'a> Round<'a> {
         episodes
     }
 
-    /// Each group has two rounds: one for its writes, and one for its syncs.
-    fn failed_disks(self, moment: Option<&Choice>) -> Vec<Episode> {
+    /// Failed writes and failed syncs take turns.
+    fn disk_failure(self) -> Fault {
         let has = |kind| self.shapes.has_extended(kind);
         let fails_writes = has(ExtendedFaultKind::FailedWrite)
             && (self.index.is_multiple_of(2) || !has(ExtendedFaultKind::FailedSync));
@@ -195,9 +216,14 @@ impl<'a> Round<'a> {
         } else {
             ExtendedFault::FailedSync
         };
+        fault.into()
+    }
+
+    /// Each group has two rounds: one for its writes, and one for its syncs.
+    fn failed_disks(self, moment: Option<&Choice>) -> Vec<Episode> {
         let turns = self.order.iter().skip(self.index / 2 % self.order.len());
         let episodes = turns.step_by(self.count.div_ceil(2)).map(|node| {
-            let episode = self.episode(fault.into(), Target::Node(*node), HALF);
+            let episode = self.episode(self.disk_failure(), Target::Node(*node), HALF);
             match moment {
                 Some(moment) => self.aim(*node, moment.clone(), episode),
                 None => episode,
