@@ -85,7 +85,7 @@ pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::search::capsule::StoredRun;
 pub use crate::search::examination::{Examination, checks_tasks, examine, for_census};
-pub use crate::search::kept::{Replayed, replay_stored};
+pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
 pub use crate::search::{AnnotatedRun, CurvePoint, chance_after, curve, guided, steepest};
 
 pub fn into_program_scenario(test: Test) -> Arc<dyn Scenario> {

@@ -6,7 +6,7 @@ use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_sim::__private::{AnnotatedRun, StoredRun};
+use steadfast_sim::__private::{AnnotatedRun, StoredRun, check_as_recorded};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
@@ -122,6 +122,7 @@ impl Target {
             .find(&stored.plan.scenario, &input)?
             .scenario
             .clone();
+        check_as_recorded(&*scenario, &stored);
         Ok(Self::Stored {
             // The programs of a test file are not part of the build, and change with every fix.
             is_same_build: is_same_build && !is_test_file(&stored.plan.scenario),

@@ -110,6 +110,12 @@ fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
         String::from_iter(journal.split_inclusive('\n').take(2)),
     );
     assert_result(&steadfast.run("merge j"), 14, &[]);
+    let resumed = steadfast.run("test t.toml --seeds 0..1 --journal j --no-census");
+    assert_result(&resumed, 14, &[]);
+    steadfast.write("t.toml", steadfast.read("t.toml").replace(CHECKED, CALM));
+    let mut capsules = steadfast.files().into_iter();
+    let capsule = capsules.find(|name| name.ends_with(".json")).unwrap();
+    assert_result(&steadfast.run(&format!("replay {capsule}")), 10, &["leak"]);
 }
 
 #[test]

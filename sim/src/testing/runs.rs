@@ -81,9 +81,6 @@ impl Runs {
                     note,
                     warnings,
                 } => {
-                    if let Some(text) = self.kept_leak(stored)? {
-                        return Ok(TestResult::Failed(text));
-                    }
                     for report in &reports {
                         summary.add(report);
                     }
@@ -113,6 +110,7 @@ impl Runs {
                 }
             }
         }
+        self.policy.set_kept(None);
         if let Some(seeds) = self.seeds
             && let Some(planned) = self.first_failure(seeds, watchdog, log, &mut summary)?
         {
@@ -133,18 +131,6 @@ impl Runs {
             return Ok(TestResult::Failed(describe(&failure)));
         }
         self.conclude(summary, reachability.as_ref(), watchdog)
-    }
-
-    /// Describes the leak of a kept census run that has passed for lack of `check_tasks`.
-    fn kept_leak(&self, stored: &StoredRun) -> Result<Option<String>, String> {
-        let findings = first_findings(&self.policy, |seed| seed == stored.plan.seed)?;
-        let leak = findings.iter().find(|(_, it)| it.problem.is_leak());
-        let name = self.scenario.name();
-        Ok(
-            leak.map(|(seed, it)| {
-                format!("{name} seed {seed}: the kept leak is not fixed\n  {it}")
-            }),
-        )
     }
 
     /// Completes the summary of runs that have all passed, and examines them for leaks and orphans.

@@ -9,7 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::Format;
-use crate::output::{Output, note, warn};
+use crate::output::{Output, note};
 use crate::sweep::inputs::Inputs;
 use crate::sweep::journal::JournalContents;
 use crate::sweep::junit::JunitFile;
@@ -55,9 +55,7 @@ pub(super) fn merge(
     let junit = junit.transpose()?;
     let results = parts.into_iter().map(|(_, part)| part.results);
     let mut totals = Totals::of(results.collect());
-    for warning in &totals.findings.warnings {
-        warn(warning);
-    }
+    totals.findings.print();
     let has_test_file = totals
         .scenarios
         .iter()

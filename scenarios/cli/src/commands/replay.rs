@@ -212,6 +212,7 @@ fn examine_pass(
     if planned.run.report.outcome != Outcome::Passed || !test_file::is_test_file(scenario.name()) {
         return Ok(None);
     }
+    let seed = seed.or(is_census(&planned.plan).then_some(planned.plan.seed));
     let seed = seed.filter(|_| checks_tasks(scenario));
     let examined = examine(scenario, seed, &[], watchdog, &|| false).map_err(|error| {
         CommandError::internal("cannot count the leaks", &std::io::Error::other(error))
@@ -219,7 +220,7 @@ fn examine_pass(
     for warning in &examined.warnings {
         warn(warning);
     }
-    if seed.is_none() && !is_census(&planned.plan) {
+    if seed.is_none() {
         note("not checked: leaks, which the command `test` counts");
     }
     let Some(planned) = &examined.leak else {

@@ -108,9 +108,9 @@ fn document(summary: &Summary) -> String {
         if let Some(counts) = summary.operations {
             cases += &format!("    <system-out>operations: {counts}</system-out>\n");
         }
-        if !summary.warnings.is_empty() {
-            let warnings = escaped(&summary.warnings.join("\n"));
-            cases += &format!("    <system-err>{warnings}</system-err>\n");
+        let remarks = [&summary.warnings[..], &summary.notes].concat().join("\n");
+        if !remarks.is_empty() {
+            cases += &format!("    <system-err>{}</system-err>\n", escaped(&remarks));
         }
         suites += &suite(name, suite_count, &cases);
         count.add(suite_count);

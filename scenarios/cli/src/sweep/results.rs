@@ -20,6 +20,7 @@ use super::failure_groups::{FailedRun, FailureGroups};
 use super::inputs::Inputs;
 use super::runs::{RunId, RunSet};
 use super::shard::Shard;
+use crate::output::{note, warn};
 
 /// Reachability assertions, and whether each has held in some run.
 pub(crate) type Assertions = BTreeMap<String, bool>;
@@ -30,12 +31,29 @@ pub(crate) struct Findings {
     /// Whether `check_tasks` has no verdict on the leaks, or none yet.
     pub(crate) is_undecided: bool,
     pub(crate) warnings: Vec<String>,
+    /// The checks that have not run.
+    pub(crate) notes: Vec<String>,
 }
 
 impl Findings {
-    fn add_warnings(&mut self, mut warnings: Vec<String>) {
-        warnings.retain(|it| !self.warnings.contains(it));
-        self.warnings.extend(warnings);
+    fn absorb(&mut self, other: Self) {
+        self.is_undecided |= other.is_undecided;
+        for (known, mut new) in [
+            (&mut self.warnings, other.warnings),
+            (&mut self.notes, other.notes),
+        ] {
+            new.retain(|it| !known.contains(it));
+            known.extend(new);
+        }
+    }
+
+    pub(crate) fn print(&self) {
+        for warning in &self.warnings {
+            warn(warning);
+        }
+        for text in &self.notes {
+            note(text);
+        }
     }
 }
 
@@ -97,7 +115,7 @@ pub(crate) struct Results {
     operations: Option<OperationCounts>,
     moments: MomentCounts,
     pub(crate) inputs: Inputs,
-    findings: Findings,
+    pub(crate) findings: Findings,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
@@ -278,8 +296,10 @@ impl Results {
         self.moments.absorb(batch.moments);
         self.inputs.absorb(batch.inputs);
         if let Some(findings) = batch.findings {
-            self.findings.is_undecided = findings.is_undecided;
-            self.findings.add_warnings(findings.warnings);
+            // A later examination replaces the verdict, but does not see the earlier runs' warnings.
+            self.findings.is_undecided = false;
+            self.findings.notes.clear();
+            self.findings.absorb(findings);
         }
         Ok(())
     }
@@ -322,8 +342,7 @@ impl Totals {
             accumulate_operations(&mut total.operations, part.operations);
             total.moments.absorb(part.moments);
             total.groups.merge(part.groups, &names);
-            total.findings.is_undecided |= part.findings.is_undecided;
-            total.findings.add_warnings(part.findings.warnings);
+            total.findings.absorb(part.findings);
             total.wall += part.wall;
         }
         total

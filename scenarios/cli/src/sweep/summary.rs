@@ -79,6 +79,9 @@ pub(crate) struct Summary {
     /// The findings of a test file that do not fail it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) warnings: Vec<String>,
+    /// The checks of a test file that have not run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) notes: Vec<String>,
     /// Whether no run failed, but the runs do not support a verdict.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) inconclusive: bool,
@@ -210,6 +213,7 @@ impl Summary {
             interrupted_of: options.planned,
             explored: None,
             warnings: total.findings.warnings,
+            notes: total.findings.notes,
             assertions_never_held: options.never_held.clone(),
             inconclusive: options.error == Some(ExitCode::Unknown),
             options,
@@ -257,7 +261,9 @@ impl Summary {
 
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(crate) fn shortfall(&self) -> Option<String> {
-        let planned = self.interrupted_of?;
+        // A signal can also arrive after the last seed, while leaks are counted.
+        let is_cut_short = self.options.was_interrupted && !self.notes.is_empty();
+        let planned = self.interrupted_of.or(is_cut_short.then_some(0))?;
         let has_failed = self.options.error.is_some() && !self.inconclusive;
         let word = if self.options.was_interrupted || has_failed {
             "INTERRUPTED"
@@ -408,6 +414,11 @@ impl Summary {
             && self.scenarios.iter().any(|it| is_test_file(&it.name))
         {
             output.line(describe_left_out(self.faults.keys()));
+            let unused = self.faults.iter().filter(|(_, it)| it.effective == 0);
+            let unused = Vec::from_iter(unused.map(|(name, _)| &**name));
+            if !unused.is_empty() {
+                output.line(format!("faults without effect: {}", unused.join(", ")));
+            }
         }
         let is_planned = |fault: &str| self.faults.contains_key(fault);
         if !self.moments.is_empty() && (is_planned("crash") || is_planned("kill")) {

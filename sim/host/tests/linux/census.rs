@@ -55,7 +55,8 @@ async fn app() -> Checked {
         match &*mode {
             "task" => drop(tokio::spawn(subscribe())),
             "library" => drop(::tokio::spawn(pending::<()>())),
-            "error" => drop(tokio::spawn(refuse(false))),
+            // The line of one task must not account for the error of the other.
+            "error" => drop([false, true].map(|is_logged| tokio::spawn(refuse(is_logged)))),
             "panic" => {
                 // The hook of a process host would fail the run at once.
                 std::panic::set_hook(Box::new(|_| ()));
@@ -68,6 +69,9 @@ async fn app() -> Checked {
             }
             _ => {
                 tokio::spawn(refuse(true));
+                tokio::spawn(async { Err::<(), _>(io::Error::other("denied")) });
+                sleep(SECOND / 100).await;
+                std::thread::spawn(|| eprintln!("denied")).join().unwrap();
                 tokio::spawn(sleep(7 * 86_400 * SECOND));
                 timeout(SECOND, tokio::spawn(sleep(9 * SECOND)))
                     .await

@@ -5,6 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `tasks`, `actors` | the owner, connection and result of each task; the user's actors |
+//! | `log` | the rule for an error that its task has logged |
 //! | `counts` | the number of tasks, actors and operating-system resources of each site |
 //! | `growth` | the rules that distinguish a leak from a bounded number |
 //! | `leaks` | the application of those rules in a census run |
@@ -16,6 +17,7 @@ mod counts;
 mod finding;
 mod growth;
 mod leaks;
+mod log;
 mod orphans;
 mod site;
 mod tasks;
@@ -33,9 +35,10 @@ pub use counts::{Holding, Member, Resource};
 pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
 pub(crate) use growth::{CensusRun, WAIT_MAX};
 pub(crate) use leaks::Survey;
+pub(crate) use log::LogLine;
 pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};
 pub(crate) use site::Site;
-pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers, is_logged};
+pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers};
 
 /// The facts about hosts and connections that no event reports.
 pub(crate) trait Surroundings {
@@ -75,8 +78,8 @@ impl Ownership {
 
     /// Counts an occurrence of a problem.
     pub(crate) fn report(&mut self, problem: Problem, site: &Site, source: Source, detail: &str) {
-        // The test's own runs report everything but leaks.
-        if self.examines(site) && self.census_run.is_none() {
+        // Repeated requests may cause errors in a correct program, but should kill no child.
+        if self.examines(site) && (self.census_run.is_none() || problem == Problem::KilledChild) {
             let new = || Finding::new(problem, site.clone(), source, detail);
             let entry = self.found.entry((problem, site.clone()));
             entry.or_insert_with(new).count += 1;

@@ -7,6 +7,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
+use super::log::{Log, LogLine};
 use super::{Group, Kind, Ownership, Problem, Site, Wait};
 use crate::trace::annotation::{Source, TaskChange};
 
@@ -75,8 +76,7 @@ pub(crate) struct Timers {
 pub(crate) enum TaskEvent {
     /// Only the runs that examine tasks report polls.
     Polled(Timers),
-    /// It has logged this text as a warning or an error.
-    Warned(String),
+    Logged(LogLine),
     /// A timeout has elapsed that it created at this time.
     TimedOut {
         since: u64,
@@ -157,8 +157,7 @@ pub(super) struct Task {
     timer_at: u64,
     /// The last time at which something other than its own timers woke it.
     pub(super) served_at: u64,
-    /// The time and the text of the last warning or error that it has logged.
-    warning: Option<(u64, String)>,
+    log: Log,
     pub(super) wait: Option<Box<Wait>>,
 }
 
@@ -341,23 +340,6 @@ impl Tasks {
     }
 }
 
-/// Returns whether the text of a log covers an error. If the type of the error hides its message,
-/// any warning does that `is_final` in its task.
-pub(crate) fn is_logged(message: &str, text: &str, is_final: bool) -> bool {
-    if message.starts_with("the `Err` of") {
-        return is_final;
-    }
-    // A log may have the `Debug` form, or only one error of a chain.
-    let letters = |it: &str| {
-        it.to_lowercase()
-            .replace(|it: char| !it.is_alphanumeric(), "")
-    };
-    let text = letters(text);
-    let message = message.split(" (os error").next().unwrap_or(message);
-    let mut parts = message.split(": ").map(letters);
-    parts.any(|part| !part.is_empty() && text.contains(&part))
-}
-
 impl Ownership {
     /// Registers a task, and returns its number.
     pub(crate) fn spawned(
@@ -383,7 +365,7 @@ impl Ownership {
             },
             timer_at: now,
             served_at: 0,
-            warning: None,
+            log: Log::default(),
             wait: None,
         };
         if let Some(group) = task.group(Kind::Tasks) {
@@ -409,7 +391,7 @@ impl Ownership {
         let tasks = &mut self.tasks;
         match event {
             TaskEvent::Polled(timers) => tasks.polled(now, number, timers)?,
-            TaskEvent::Warned(text) => tasks.running.get_mut(&number)?.warning = Some((now, text)),
+            TaskEvent::Logged(line) => tasks.running.get_mut(&number)?.log.add(now, line),
             TaskEvent::TimedOut { since } => {
                 tasks.update_children(number, since, |it| it.has_timed_out = true);
             }
@@ -446,11 +428,14 @@ impl Ownership {
         let (TaskChange::Failed(message) | TaskChange::Panicked(message)) = end else {
             return Some(());
         };
-        let problem = match task.warning {
-            _ if tasks.is_stopping => return None,
-            _ if is_panic => Problem::SwallowedPanic,
-            Some((time, text)) if is_logged(&message, &text, time == now) => Problem::LoggedError,
-            Some(_) | None => Problem::SwallowedError,
+        let problem = if tasks.is_stopping {
+            return None;
+        } else if is_panic {
+            Problem::SwallowedPanic
+        } else if task.log.covers(now, &message) {
+            Problem::LoggedError
+        } else {
+            Problem::SwallowedError
         };
         let source = task.spawn.source;
         let unread = Unread {
@@ -491,6 +476,22 @@ impl Ownership {
             }
         }
         Some(())
+    }
+
+    /// Returns `true` if a running task has logged this error.
+    pub(crate) fn has_logged(&self, now: u64, number: u64, message: &str) -> bool {
+        (self.tasks.running.get(&number)).is_some_and(|it| it.log.covers(now, message))
+    }
+
+    /// Records that a task's error was written to a log just after its end.
+    pub(crate) fn on_late_log(&mut self, number: u64, site: Site) {
+        let key = (Problem::SwallowedError, site);
+        if let Some(unread) = self.tasks.unread.get_mut(&number) {
+            unread.problem = Problem::LoggedError;
+        } else if let Some(mut finding) = self.found.remove(&key).filter(|it| it.count > 1) {
+            finding.count -= 1;
+            self.found.insert(key, finding);
+        }
     }
 
     /// Reports the errors that not even the shutdown of their programs has read.

@@ -61,10 +61,10 @@ fn problems(findings: impl IntoIterator<Item = Finding>) -> Vec<Problem> {
 
 #[test]
 fn error_is_swallowed_unless_it_is_joined_or_logged() {
-    use TaskEvent::{Detached, Ended, Joined, Warned};
+    use TaskEvent::{Detached, Ended, Joined, Logged};
     let failed = || Ended(TaskChange::Failed("refused".into()));
     let panicked = Ended(TaskChange::Panicked("refused".into()));
-    let logged = || Warned("it was refused".into());
+    let logged = || Logged(LogLine::warning("it was refused"));
     let cases = [
         (vec![Detached, failed()], Some(Problem::SwallowedError)),
         (vec![failed(), Detached], Some(Problem::SwallowedError)),
@@ -72,7 +72,7 @@ fn error_is_swallowed_unless_it_is_joined_or_logged() {
         (vec![failed(), Joined, Detached], None),
         (vec![logged(), failed()], Some(Problem::LoggedError)),
         (
-            vec![Warned("slow".into()), failed()],
+            vec![Logged(LogLine::warning("slow")), failed()],
             Some(Problem::SwallowedError),
         ),
         (vec![logged(), panicked], Some(Problem::SwallowedPanic)),

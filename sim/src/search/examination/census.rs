@@ -24,9 +24,9 @@ const CHECKED_PROCESS_SEEDS_MAX: usize = 3;
 /// The factor by which a census run may exceed the timeout of a run.
 const TIMEOUT_FACTOR: u32 = 5;
 
-const PROCESS_GAPS: &str = "not checked: leaks within a client process, a single stuck task or \
-                            thread, data files that are open once, and the tasks of a process \
-                            that does not use `steadfast-tokio`";
+const PROCESS_GAPS: &str = "not checked: leaks within a client process or after the faults of \
+                            most seeds, a single stuck task or thread, data files that are open \
+                            once, and the tasks of a process that does not use `steadfast-tokio`";
 
 /// Returns the watchdog of a census run.
 #[must_use]
@@ -94,7 +94,7 @@ impl Examiner<'_> {
                 }
             }
         }
-        if self.policy.checks_tasks {
+        if self.policy.denies_findings() {
             result.is_inconclusive = gaps.contains_key(&false);
             result.warnings.extend(gaps.into_values());
         } else {
@@ -222,13 +222,17 @@ impl Examiner<'_> {
         }
         faulty.compact_sort_by_key(|(seed, (_, excess))| (Reverse(*excess), *seed));
         // A count that faults always raise, such as that of a pool, must not take all the runs.
-        let (mut sites, mut seeds) = (SortedSet::new(), SortedSet::new());
+        let (mut levels, mut seeds) = (SortedSet::new(), SortedSet::new());
         faulty.retain(|(seed, (group, excess))| {
             *excess > 0
                 && !self.policy.allows(&group.site)
-                && sites.insert(group.site.clone())
+                && levels.insert((group.site.clone(), *excess))
                 && seeds.insert(*seed)
         });
+        let mut sites = SortedSet::new();
+        let further =
+            Vec::from_iter(faulty.extract_if(.., |(_, (it, _))| !sites.insert(it.site.clone())));
+        faulty.extend(further);
         faulty.truncate(if self.policy.checks_tasks {
             CHECKED_PROCESS_SEEDS_MAX
         } else {

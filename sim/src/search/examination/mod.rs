@@ -57,7 +57,7 @@ impl Examiner<'_> {
         }
         let findings = first_findings(self.policy, |_| true)?;
         let is_undecided = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
-        result.is_inconclusive |= self.policy.checks_tasks && is_undecided;
+        result.is_inconclusive |= self.policy.denies_findings() && is_undecided;
         result.warnings.extend(warnings(self.policy)?);
         Ok(result)
     }
@@ -107,7 +107,7 @@ pub fn examine(
 /// Returns whether leaks, orphans and swallowed errors fail the runs of a scenario.
 #[must_use]
 pub fn checks_tasks(scenario: &dyn Scenario) -> bool {
-    scenario.policy().is_some_and(|it| it.checks_tasks)
+    scenario.policy().is_some_and(|it| it.denies_findings())
 }
 
 /// Returns the observations in the order of their arrival.

@@ -21,6 +21,7 @@ use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, RunReport, StallBound};
 use crate::report::headline;
 use crate::run::isolation::IsolationError;
+use crate::run::runtime::ownership::census_run::is_census;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_reaching};
 
 /// The number of random neighbours if the capsule has no [`FailureRate`].
@@ -68,6 +69,7 @@ pub fn replay_stored(
     watchdog: Watchdog,
 ) -> Result<Replayed, IsolationError> {
     let watchdog = watchdog.with_model(stored.model());
+    check_as_recorded(scenario, stored);
     let mut plan = stored.plan.clone();
     let (mut first, mut held) = run_reaching(scenario, &plan, watchdog)?;
     if extend(scenario, &mut plan, &first.run.report.outcome) {
@@ -99,7 +101,10 @@ pub fn replay_stored(
         )));
     }
     let reports = vec![first.run.report];
-    let Some(capsule) = stored.failure() else {
+    // A census run already repeats its workload, and with processes also its faults.
+    let has_processes = scenario.policy().is_some_and(|it| it.has_processes);
+    let is_repeated = is_census(&plan) && (plan.episodes.is_empty() || has_processes);
+    let Some(capsule) = stored.failure().filter(|_| !is_repeated) else {
         return Ok(Replayed::Passed {
             reports,
             note: None,
@@ -128,6 +133,14 @@ pub fn replay_stored(
     match search.find_failure()? {
         Some((planned, variant)) => failed(planned, Some(variant)),
         None => Ok(search.into_pass(&name)),
+    }
+}
+
+/// Makes the following runs fail on orphans and swallowed errors if the stored one has, even without
+/// `check_tasks`.
+pub fn check_as_recorded(scenario: &dyn Scenario, stored: &StoredRun) {
+    if let Some(policy) = scenario.policy() {
+        policy.set_kept(stored.failure().map(|it| &*it.outcome));
     }
 }
 

@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
-use steadfast_sim::__private::{checks_tasks, examine};
 use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
@@ -23,7 +23,7 @@ use crate::interruption::Interruption;
 use crate::options::Format;
 use crate::output::progress::Progress;
 use crate::output::table::pluralize;
-use crate::output::{Output, note, warn};
+use crate::output::{Output, note};
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{Batch, BatchBuilder, Findings, Results, Totals};
@@ -105,7 +105,7 @@ pub(super) fn run_seeds(
         junit.truncate()?;
     }
     let interruption = Interruption::install()?;
-    sweep.needs_census = !arguments.no_census && test_file.is_some_and(|it| checks_tasks(&**it));
+    sweep.pending = test_file.map(|file| test::unexamined(&**file, arguments));
     let resumed = sweep.results.done;
     let mut error = sweep.run(&scenarios, &interruption, output);
     if let Some(file) = test_file.filter(|_| error.is_none()) {
@@ -170,8 +170,8 @@ struct SeedSweep<'a> {
     failures: FailureHandler<'a>,
     reachability: Reachability,
     operations: Option<OperationLog>,
-    /// Whether the sweep has no verdict until its leaks have been counted.
-    needs_census: bool,
+    /// The findings of a test file until its leaks have been counted.
+    pending: Option<Findings>,
     /// Time since the last batch.
     since: Stopwatch,
 }
@@ -212,7 +212,7 @@ impl<'a> SeedSweep<'a> {
             failures,
             reachability: Reachability::collect(),
             operations: arguments.has_test_file().then(OperationLog::collect),
-            needs_census: false,
+            pending: None,
             since: Stopwatch::start(),
         })
     }
@@ -295,27 +295,20 @@ impl<'a> SeedSweep<'a> {
     ) -> Result<(), CommandError> {
         let has_passed = self.results.groups.len() == 0 && !interruption.is_requested();
         let first = self.results.planned().after(None).next();
-        let mut seed = first.filter(|_| has_passed).map(|run| run.seed);
-        if seed.take_if(|_| self.arguments.no_census).is_some() {
-            note("not checked: leaks and orphans, because of --no-census");
-        }
+        let seed = first
+            .filter(|_| has_passed && !self.arguments.no_census)
+            .map(|run| run.seed);
         let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
         let resumed = Vec::from_iter(resumed.map(|run| run.seed));
         let (watchdog, since) = (self.arguments.watchdog.build(), Stopwatch::start());
         let is_interrupted = || interruption.is_requested();
         let mut examined = examine(file, seed, &resumed, watchdog, &is_interrupted);
-        if seed.take_if(|_| is_interrupted()).is_some() {
+        if examined.is_err() && is_interrupted() {
             examined = examine(file, None, &[], watchdog, &is_interrupted);
         }
         let examined = examined.map_err(|error| {
             CommandError::internal("cannot count the leaks", &io::Error::other(error))
         })?;
-        for warning in &examined.warnings {
-            warn(warning);
-        }
-        for text in &examined.notes {
-            note(text);
-        }
         if let Some(planned) = examined.leak {
             let is_from_seed = false;
             let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
@@ -327,11 +320,19 @@ impl<'a> SeedSweep<'a> {
             self.builder.add_census(&result, failed);
         }
         let mut batch = self.builder.take_batch(since.elapsed());
-        batch.findings = Some(Findings {
-            is_undecided: examined.is_inconclusive || self.needs_census && is_interrupted(),
+        let mut findings = Findings {
+            is_undecided: examined.is_inconclusive,
             warnings: examined.warnings,
-        });
-        self.add_batch(batch)
+            notes: examined.notes,
+        };
+        if self.results.groups.len() == 0 && (seed.is_none() || is_interrupted()) {
+            findings.is_undecided = self.results.findings.is_undecided;
+            findings.notes = self.pending.take().unwrap_or_default().notes;
+        }
+        batch.findings = Some(findings);
+        let added = self.add_batch(batch);
+        self.results.findings.print();
+        added
     }
 
     /// Returns `true` if no more runs should be started.
@@ -387,10 +388,7 @@ impl<'a> SeedSweep<'a> {
         // A batch has the assertions that are new, or have held for the first time.
         let new = results.filter(|(name, has_held)| known.get(name) < Some(has_held));
         batch.assertions = new.collect();
-        batch.findings = self.needs_census.then(|| Findings {
-            is_undecided: true,
-            ..Findings::default()
-        });
+        batch.findings.clone_from(&self.pending);
         self.since = Stopwatch::start();
         self.add_batch(batch)
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use clap::Arg;
 use steadfast_host::__private::{OVERLAPPED, describe_untested};
-use steadfast_sim::__private::kind_of;
+use steadfast_sim::__private::{checks_tasks, kind_of};
+use steadfast_sim::Scenario;
 
 use super::arguments::RunArguments;
 use super::seeds::run_seeds;
@@ -13,7 +14,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::{Output, warn};
 use crate::sweep::EMPTY_SHARD;
-use crate::sweep::results::Totals;
+use crate::sweep::results::{Findings, Totals};
 use crate::test_file::{describe_undecided, is_optional, is_test_file, is_undecided};
 
 /// The default for test files, whose runs take seconds.
@@ -101,6 +102,20 @@ pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
     let mut error = CommandError::usage(message, hint);
     error.code = ExitCode::Unknown;
     Some(error)
+}
+
+/// Returns the findings of a sweep whose census has not run.
+pub(super) fn unexamined(file: &dyn Scenario, arguments: &RunArguments) -> Findings {
+    let reason = if arguments.no_census {
+        "of --no-census"
+    } else {
+        "the sweep has ended early"
+    };
+    Findings {
+        is_undecided: checks_tasks(file) && !arguments.no_census,
+        warnings: Vec::new(),
+        notes: vec![format!("not checked: leaks and orphans, because {reason}")],
+    }
 }
 
 /// Returns a message and a hint if the runs, which have all passed, have tested nothing.

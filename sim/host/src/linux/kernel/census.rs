@@ -162,7 +162,7 @@ pub(super) fn receive_report(
     let mut tasks = kernel.record.tasks.borrow_mut();
     let tasks = tasks.get_or_insert_with(|| ProcessTasks::new(&kernel.runtime));
     let bytes = memory.read(address, (len as usize).min(REPORT_MAX)).ok();
-    let result = bytes.and_then(|it| tasks.receive(&it));
+    let result = bytes.and_then(|it| tasks.receive(thread.id, &it));
     (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
 }
 
@@ -180,10 +180,11 @@ pub(super) fn on_call(call: Call<'_>, request: SystemCall) {
     }
 }
 
-/// Remembers output with which a task may log its error.
+/// Passes on a line with which a task may log its error.
 pub(super) fn on_output(call: Call<'_>, bytes: &[u8]) {
     if let Some(tasks) = &mut *call.kernel.record.tasks.borrow_mut() {
-        tasks.on_output(bytes);
+        let read = |address| call.memory.words(address).ok().map(|[word]| word);
+        tasks.on_line(call.thread.id, &String::from_utf8_lossy(bytes), read);
     }
 }
 

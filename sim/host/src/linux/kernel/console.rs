@@ -96,7 +96,6 @@ impl Console {
         if enforce_limits(kernel, stream, bytes).is_break() {
             return;
         }
-        census::on_output(call, bytes);
         let reader = kernel.program.process.reader.as_ref();
         if let Some(reader) = reader {
             let mut tail = self.tails[stream as usize].borrow_mut();
@@ -121,6 +120,7 @@ impl Console {
             lines.locate(call.thread.id, origin);
         }
         for line in lines.write(call.thread.id, bytes, &evidence(reader, stream)) {
+            census::on_output(call, &line.bytes);
             self.record(kernel, reader, stream, &line);
         }
     }

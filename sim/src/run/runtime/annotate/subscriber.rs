@@ -163,7 +163,11 @@ impl Subscriber for LogSubscriber {
         if level(metadata) >= Level::Warn {
             on_warning(
                 &runtime,
-                fields.0.iter().map(|(_, value)| &**value).collect(),
+                &fields
+                    .0
+                    .iter()
+                    .map(|(_, value)| &**value)
+                    .collect::<String>(),
             );
         }
         let log = Log {

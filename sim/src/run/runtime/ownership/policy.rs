@@ -52,6 +52,8 @@ pub struct Policy {
     pub(crate) allowed: Vec<&'static str>,
     /// Each returns the message of the error in one type of `Result`.
     pub(crate) describers: Vec<fn(&dyn Any) -> Option<String>>,
+    /// Set while a capsule is replayed that has failed because of `checks_tasks`.
+    pub(crate) replays_finding: AtomicBool,
     /// Set for the replays that examine suspects.
     pub(crate) is_confirming: AtomicBool,
     /// Set once a run has left an error unread. Reading logs displaces the program's subscriber.
@@ -63,7 +65,18 @@ pub struct Policy {
 impl Policy {
     /// Returns `true` if a run waits for its suspects to finish.
     pub(crate) fn lingers(&self) -> bool {
-        self.checks_tasks || self.is_confirming.load(Ordering::Relaxed)
+        self.denies_findings() || self.is_confirming.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn denies_findings(&self) -> bool {
+        self.checks_tasks || self.replays_finding.load(Ordering::Relaxed)
+    }
+
+    /// Prepares the runs of a kept failure with this [`Outcome::key`], or else those of the seeds.
+    pub(crate) fn set_kept(&self, key: Option<&str>) {
+        let invariants = [program::NO_ORPHANED_TASK, program::NO_SWALLOWED_ERROR];
+        let is_finding = key.is_some_and(|key| invariants.iter().any(|it| key.ends_with(it)));
+        self.replays_finding.store(is_finding, Ordering::Relaxed);
     }
 
     pub(crate) fn allows(&self, site: &Site) -> bool {
@@ -81,7 +94,7 @@ impl Policy {
         if problem == Problem::Undecodable {
             return (nodes > 1).then_some(program::DECODABLE);
         }
-        let is_denied = self.checks_tasks || problem == Problem::Panic && self.denies_panics;
+        let is_denied = self.denies_findings() || problem == Problem::Panic && self.denies_panics;
         checked_invariant(problem).filter(|_| is_denied)
     }
 }
@@ -140,6 +153,7 @@ pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
         let mut state = shared.lock();
         if let Some(invariant) = policy.invariant(problem, state.ids().count())
             && !state.journal.is_closed()
+            && (problem.is_leak() || !state.journal.ownership.is_repeating())
         {
             let (text, site) = (finding.to_string(), &finding.site.place);
             let detail = Violation::format_finding(&text, site, policy.syntax);

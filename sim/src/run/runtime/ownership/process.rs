@@ -3,6 +3,7 @@
 //! The process sends each event as a system call that Linux does not have. The kernel of a process
 //! host passes it to [`ProcessTasks`] without ending the thread's turn, so the run stays the same.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
@@ -12,7 +13,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::tracked::with_state;
 use super::{Site, current_task, new_task, on_spawn, on_task};
-use crate::check::ownership::{Member, TaskEvent, is_logged};
+use crate::check::ownership::{LogLine, Member, TaskEvent};
 use crate::plan::SimulationModel;
 use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::TaskChange;
@@ -23,12 +24,42 @@ pub const TASK_REPORT: i64 = 10_004;
 /// The maximum number of tasks that the runtimes of a process can report.
 const TASKS_MAX: usize = 1 << 24;
 
-/// The number and the size of the latest writes in which the error of a task is looked for.
-const WRITES_MAX: usize = 256;
-const WRITE_MAX: usize = 4_096;
+/// The number of errors that await their line, and of lines that await their error.
+const UNMATCHED_MAX: usize = 256;
 
-/// The time before the end of a task, in nanoseconds, in which it may have logged its error.
-const LOGGING_TIME: u64 = 1_000_000;
+/// The time between the end of a task and the line of a logging thread, in nanoseconds.
+const LOGGING_TIME: u64 = 1_000_000_000;
+
+thread_local! {
+    /// The number of the task that the thread polls. The simulator reads it at each line of output.
+    static POLLED: Cell<u64> = const { Cell::new(NO_TASK) };
+    static IS_ANNOUNCED: Cell<bool> = const { Cell::new(false) };
+}
+
+const NO_TASK: u64 = u64::MAX;
+
+/// A guard during which the output of the thread belongs to a task. Holds the outer task.
+pub(super) struct Polling(u64);
+
+impl Polling {
+    pub(super) fn new(task: u64) -> Self {
+        announce_thread();
+        Self(POLLED.replace(task))
+    }
+}
+
+impl Drop for Polling {
+    fn drop(&mut self) {
+        POLLED.set(self.0);
+    }
+}
+
+fn announce_thread() {
+    if !IS_ANNOUNCED.replace(true) {
+        let address = POLLED.with(|it| it.as_ptr().expose_provenance());
+        send(&Message::Thread(address as u64));
+    }
+}
 
 /// The simulator's response to the first message, unless this is an ordinary process.
 static WANTS_POLLS: LazyLock<Option<bool>> = LazyLock::new(|| send(&Message::Alive(0)));
@@ -43,6 +74,8 @@ enum Message {
     Event(u64, TaskEvent),
     /// The number of all tasks of a runtime has changed by this much.
     Alive(isize),
+    /// The calling thread runs tasks, and has its [`POLLED`] at this address.
+    Thread(u64),
 }
 
 /// Returns whether the simulator needs to know of polls, or `None` outside a process host.
@@ -72,6 +105,7 @@ const fn system_call(_bytes: &[u8]) -> i64 {
 pub(super) fn send_spawn(site: impl FnOnce() -> Site) -> Option<(u64, bool)> {
     static SPAWNED: AtomicU64 = AtomicU64::new(0);
     let wants_polls = (*WANTS_POLLS)?;
+    announce_thread();
     let task = SPAWNED.fetch_add(1, Ordering::Relaxed);
     let (site, parent) = (site(), current_task());
     send(&Message::Spawned { task, site, parent });
@@ -103,15 +137,42 @@ impl Drop for RuntimeTasks {
     }
 }
 
+#[derive(Debug)]
+struct TaskError {
+    number: u64,
+    site: Site,
+    message: String,
+}
+
+/// The items of the last [`LOGGING_TIME`], with their times.
+#[derive(Debug)]
+struct Unmatched<T>(VecDeque<(u64, T)>);
+
+impl<T> Unmatched<T> {
+    fn add(&mut self, now: u64, item: T) {
+        self.0.truncate(UNMATCHED_MAX - 1);
+        self.0.push_front((now, item));
+    }
+
+    fn take(&mut self, now: u64, matches: impl Fn(&T) -> bool) -> Option<T> {
+        self.0.retain(|(time, _)| now < time + LOGGING_TIME);
+        let position = self.0.iter().position(|(_, it)| matches(it))?;
+        Some(self.0.remove(position)?.1)
+    }
+}
+
 /// The receiver of the reports of one process. Dropping it ends the tasks.
 #[derive(Debug)]
 pub struct ProcessTasks {
     runtime: SimRuntime,
-    /// The checker's numbers of the running tasks, with their spawn times, and of those whose handles exist.
-    running: SortedMap<u64, (u64, u64)>,
+    /// The checker's numbers of the running tasks, and of those whose handles exist.
+    running: SortedMap<u64, u64>,
     handles: SortedMap<u64, u64>,
-    /// The latest writes to standard output and error, with their times.
-    output: VecDeque<(u64, String)>,
+    /// The address of [`POLLED`] in each thread that runs tasks.
+    threads: SortedMap<i32, u64>,
+    /// Any other thread may write the log. Each of its lines accounts for one error.
+    lines: Unmatched<LogLine>,
+    errors: Unmatched<TaskError>,
     /// The printed panics that no reported task accounts for, with their times.
     pub panics: Vec<(u64, String)>,
     alive: usize,
@@ -127,30 +188,61 @@ impl ProcessTasks {
             runtime: runtime.clone(),
             running: SortedMap::new(),
             handles: SortedMap::new(),
-            output: VecDeque::new(),
+            threads: SortedMap::new(),
+            lines: Unmatched(VecDeque::new()),
+            errors: Unmatched(VecDeque::new()),
             panics: Vec::new(),
             alive: 0,
             libraries: Vec::new(),
         }
     }
 
-    /// Remembers output with which a task may log its error.
-    pub fn on_output(&mut self, bytes: &[u8]) {
-        if self.output.len() == WRITES_MAX {
-            self.output.pop_front();
-        }
-        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(WRITE_MAX)]);
-        self.output
-            .push_back((self.runtime.0.shared.now(), text.to_lowercase()));
+    /// Attributes a line of a thread's output to a task. `read` returns a word of the process.
+    pub fn on_line(&mut self, thread: i32, text: &str, read: impl FnOnce(u64) -> Option<u64>) {
+        let Some(line) = LogLine::printed(text) else {
+            return;
+        };
+        with_state(&self.runtime.0, |state, now| {
+            if let Some(address) = self.threads.get(&thread) {
+                if let Some(number) = read(*address).and_then(|task| self.running.get(&task)) {
+                    on_task(state, now, *number, TaskEvent::Logged(line));
+                }
+            } else if let Some(error) = self.errors.take(now, |it| line.covers(&it.message, true)) {
+                state
+                    .journal
+                    .ownership
+                    .on_late_log(error.number, error.site);
+            } else {
+                self.lines.add(now, line);
+            }
+        });
     }
 
-    fn output_since(&self, time: u64) -> String {
-        let writes = self.output.iter().filter(|(at, _)| *at >= time);
-        writes.map(|(_, text)| &**text).collect()
+    /// Looks for the error of a task among the lines of the threads that run no tasks.
+    fn on_error(&mut self, state: &mut State, now: u64, number: u64, message: &str) {
+        let ownership = &state.journal.ownership;
+        let site = ownership
+            .tasks
+            .get(Some(number))
+            .and_then(|it| it.site.clone());
+        let Some(site) = site.filter(|_| !ownership.has_logged(now, number, message)) else {
+            return;
+        };
+        match self.lines.take(now, |it| it.covers(message, true)) {
+            Some(line) => on_task(state, now, number, TaskEvent::Logged(line)),
+            None => self.errors.add(
+                now,
+                TaskError {
+                    number,
+                    site,
+                    message: message.to_owned(),
+                },
+            ),
+        }
     }
 
     /// Processes a message, and returns the result of its call.
-    pub fn receive(&mut self, bytes: &[u8]) -> Option<i64> {
+    pub fn receive(&mut self, thread: i32, bytes: &[u8]) -> Option<i64> {
         let message = postcard::from_bytes(bytes).ok()?;
         let instance = self.runtime.0.clone();
         // Stored capsules keep their results. The failure makes the process send nothing more.
@@ -161,13 +253,14 @@ impl ProcessTasks {
             match message {
                 Message::Spawned { task, site, parent } => {
                     let mut spawn = new_task(state, instance.node, Some(site));
-                    spawn.parent = parent.and_then(|it| Some(self.running.get(&it)?.0));
+                    spawn.parent = parent.and_then(|it| self.running.get(&it).copied());
                     spawn.is_in_process = true;
                     let number = on_spawn(state, now, spawn);
-                    self.running.insert(task, (number, now));
+                    self.running.insert(task, number);
                     self.handles.insert(task, number);
                 }
                 Message::Event(task, event) => self.on_event(state, now, task, event),
+                Message::Thread(address) => self.threads.extend([(thread, address)]),
                 Message::Alive(change) => self.alive = self.alive.saturating_add_signed(change),
             }
             let others = self.alive.saturating_sub(self.running.len());
@@ -178,24 +271,14 @@ impl ProcessTasks {
     }
 
     fn on_event(&mut self, state: &mut State, now: u64, task: u64, mut event: TaskEvent) {
-        let Some(&number) = self
-            .running
-            .get(&task)
-            .map(|it| &it.0)
-            .or(self.handles.get(&task))
-        else {
+        let Some(&number) = self.running.get(&task).or(self.handles.get(&task)) else {
             return;
         };
         if let TaskEvent::Ended(end) = &mut event
-            && let Some((_, spawned_at)) = self.running.remove(&task)
+            && self.running.remove(&task).is_some()
         {
             if let TaskChange::Failed(message) = end {
-                let last = self.output_since(spawned_at.max(now.saturating_sub(LOGGING_TIME)));
-                let has_warned = last.contains("error") || last.contains("warn");
-                let printed = self.output_since(spawned_at);
-                if is_logged(message, &printed, has_warned) {
-                    on_task(state, now, number, TaskEvent::Warned(printed));
-                }
+                self.on_error(state, now, number, message);
             } else if matches!(end, TaskChange::Panicked(_)) {
                 self.panics.pop();
                 if state.ignores_lost_panics {
@@ -207,6 +290,9 @@ impl ProcessTasks {
             TaskEvent::Joined | TaskEvent::Detached | TaskEvent::Abandoned
         ) {
             self.handles.remove(&task);
+            if matches!(event, TaskEvent::Joined) {
+                self.errors.take(now, |it| it.number == number);
+            }
         }
         on_task(state, now, number, event);
     }
@@ -227,7 +313,7 @@ impl ProcessTasks {
 impl Drop for ProcessTasks {
     fn drop(&mut self) {
         with_state(&self.runtime.0, |state, now| {
-            for (number, _) in self.running.values() {
+            for number in self.running.values() {
                 on_task(state, now, *number, TaskEvent::Ended(TaskChange::Dropped));
             }
             // As on a node, only the final stop keeps the errors that the program has yet to read.

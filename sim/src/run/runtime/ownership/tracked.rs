@@ -12,10 +12,10 @@ use pin_project_lite::pin_project;
 use steadfast::__private::audit::{error_in, message_in};
 use steadfast::Label;
 
-use super::process::{send_event, send_spawn};
+use super::process::{Polling, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};
 use super::{new_task, on_spawn, on_task};
-use crate::check::ownership::{EndpointId, Site, TaskEvent, Timers};
+use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
 use crate::run::panic::{payload_text, portable_path};
 use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
 use crate::run::runtime::task::{WakerId, io_waits};
@@ -49,9 +49,13 @@ pub fn on_pending_timer(remaining: impl FnOnce() -> Duration) {
 }
 
 /// Notes that the running code has logged a warning or an error.
-pub(crate) fn on_warning(runtime: &SimRuntime, text: String) {
+pub(crate) fn on_warning(runtime: &SimRuntime, text: &str) {
     if let Some(number) = current_task() {
-        send(Some(&runtime.0), number, TaskEvent::Warned(text));
+        send(
+            Some(&runtime.0),
+            number,
+            TaskEvent::Logged(LogLine::warning(text)),
+        );
     }
 }
 
@@ -169,7 +173,11 @@ impl Running {
     /// Returns the message of the error in `output`, or else `fallback` with the way to get it.
     fn describe(&self, output: &dyn Any, fallback: String) -> String {
         let Some(instance) = &self.instance else {
-            return fallback;
+            return message_in(output).unwrap_or_else(|| {
+                format!(
+                    "{fallback}; a process shows the message of a `Box<dyn Error + Send + Sync>`"
+                )
+            });
         };
         let mut describers = instance.shared.policy.iter().flat_map(|it| &it.describers);
         let message = describers.find_map(|it| it(output));
@@ -197,6 +205,7 @@ impl Running {
             outer_last_used: LAST_USED.replace(self.last_used),
             last_used: &mut self.last_used,
         };
+        let _polling = self.instance.is_none().then(|| Polling::new(number));
         let _subscriber = enter_subscriber();
         if let Some(NodeInstance { shared, .. }) = self.instance.as_deref() {
             let now = shared.now();
