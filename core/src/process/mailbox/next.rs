@@ -6,8 +6,18 @@ use super::address::Address;
 use super::queue::{DiscardCallback, FullPolicy};
 use super::receiver::Mailbox;
 use crate::event::{Event, ProcessEvent};
+use crate::failure::Severity;
+use crate::label::Label;
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
+use crate::runtime::audit::Concern;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "`{0}` stopped without handling {1} messages that it had accepted: trap exits, and empty the \
+     mailbox after `close`"
+)]
+struct Unhandled(Label, usize);
 
 /// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,9 +38,21 @@ impl<R: Runtime> Context<R> {
     /// # Panics
     ///
     /// Panics if `capacity` is zero.
+    ///
+    /// If it is dropped with messages while its system stops, those are reported as an incident.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        Mailbox::open(capacity, policy, Some(self.discard_callback()))
+        let (address, mut mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
+        let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
+        mailbox.on_unhandled.0 = Some(Box::new(move |count| {
+            if node.stopping().is_of_system() {
+                let failure = node.failure(Unhandled(path, count));
+                failure
+                    .about([Concern::Process(process)])
+                    .report(Severity::Warning);
+            }
+        }));
+        (address, mailbox)
     }
 
     /// Waits for the next signal or message.

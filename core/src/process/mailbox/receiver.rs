@@ -1,10 +1,13 @@
 //! The receiving half of a mailbox.
 
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::task::{Context, Poll};
 
 use super::address::Address;
 use super::queue::{DiscardCallback, FullPolicy, Queue};
+
+pub(super) type UnhandledCallback = Box<dyn FnOnce(usize) + Send + Sync>;
 
 /// Receives the messages of one mailbox.
 ///
@@ -44,6 +47,8 @@ use super::queue::{DiscardCallback, FullPolicy, Queue};
 pub struct Mailbox<M> {
     queue: Queue<M>,
     burst: u32,
+    /// Receives the number of messages that are dropped with the mailbox, if there are any.
+    pub(super) on_unhandled: AssertUnwindSafe<Option<UnhandledCallback>>,
 }
 
 /// Creates a mailbox that holds up to `capacity` messages, and its first address.
@@ -73,8 +78,17 @@ impl<M> Mailbox<M> {
         (Address::new(queue.clone()), Self::new(queue))
     }
 
+    /// Leaves the report of unhandled messages to the caller.
+    pub(crate) fn suppress_report(&mut self) {
+        self.on_unhandled.0 = None;
+    }
+
     pub(super) const fn new(queue: Queue<M>) -> Self {
-        Self { queue, burst: 0 }
+        Self {
+            queue,
+            burst: 0,
+            on_unhandled: AssertUnwindSafe(None),
+        }
     }
 
     /// Waits for the next message. Returns `None` once the queue is empty and the mailbox
@@ -173,6 +187,11 @@ impl<M> Mailbox<M> {
 
 impl<M> Drop for Mailbox<M> {
     fn drop(&mut self) {
+        if let Some(report) = self.on_unhandled.0.take()
+            && let count @ 1.. = self.len()
+        {
+            report(count);
+        }
         self.queue.release();
     }
 }

@@ -8,6 +8,7 @@ use futures_util::future::{join, try_join};
 use steadfast::__private::system::run_on;
 use steadfast::actor::ActorResult;
 use steadfast::coordination::Election;
+use steadfast::process::FullPolicy;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemError};
@@ -177,6 +178,26 @@ fn candidates_with_long_sessions_stop_cleanly_one_by_one() {
             assert!(system.stop().await, "{system:?}");
             world.sleep(SECOND).await;
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn messages_that_a_stop_drops_with_the_mailbox_of_a_worker_are_reported() {
+    let test = nodes("unhandled", 1).system(|builder| {
+        builder.worker("agent", |context: Context| async move {
+            let (address, _mailbox) = context.mailbox(4, FullPolicy::Wait);
+            address.try_send(1).unwrap();
+            address.try_send(2).unwrap();
+            pending::<()>().await;
+        })
+    });
+    test.run(async |world| {
+        assert!(world.system(NodeId(1)).await.stop().await);
+        assert!(is_reported(
+            &world,
+            "agent` stopped without handling 2 messages"
+        ));
         Ok(())
     });
 }
