@@ -221,6 +221,8 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "rounds",
     "moves",
     "contacts",
+    "closing",
+    "last_voter",
     "mode",
     "slot",
     "view",

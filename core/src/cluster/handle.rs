@@ -147,11 +147,12 @@ impl Cluster {
         spec: &ClusterSpec,
         registry: Option<Registry>,
         coordinator: Option<Coordinator>,
+        limits: supervisor::Limits,
     ) -> Self {
         let types = spec.child_types.iter();
         let child_types = SortedMap::from_iter(types.map(|it| (it.name().clone(), it.clone())));
         let names = child_types.keys().cloned().collect();
-        let directory = |coordinator| Directory::new(coordinator, names);
+        let directory = |coordinator| Directory::new(coordinator, names, limits);
         let hub = Hub::new(node.clone());
         let liveness = Arc::new(ClusterLiveness(Box::new(Probe(hub.clone()))));
         node.set_extension(Arc::<ClusterLiveness>::downgrade(&liveness));

@@ -89,8 +89,8 @@ pub(crate) use supervisor::Voter;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Body, Deployment, Directory, Ending, Fence, Origin, Remains, Report, STATE_LEN_MAX,
-    STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
+    Activity, Body, Deployment, Directory, Ending, Fence, Limits, Origin, Remains, Report,
+    STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

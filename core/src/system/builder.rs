@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,7 +18,7 @@ use super::handle::System;
 use super::lifecycle::{self, Parts};
 use super::{etcd, store_checks};
 use crate::actor::{ActorType, AddActorType, ClusterActor};
-use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
+use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Limits, Message, Task};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, Node};
 use crate::registry::RegistryConfig;
@@ -480,7 +481,12 @@ impl SystemBuilder {
         let cluster = self.messaging.as_ref().map(|spec| {
             let registry = components.registry.clone();
             let coordinator = components.coordinator.clone();
-            Cluster::new(node, spec, registry, coordinator)
+            let election = match &self.config.store {
+                Some(StoreSettings::Raft { election, .. }) => *election,
+                Some(_) | None => Duration::ZERO,
+            };
+            let limits = Limits::new(self.config.stop_limit, election);
+            Cluster::new(node, spec, registry, coordinator, limits)
         });
         let config = self.config.clone();
         Ok(System::new(node.clone(), config, components, cluster))

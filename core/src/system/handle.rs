@@ -82,6 +82,10 @@ impl crate::cluster::Voter for RaftStore {
     fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
         Box::pin(self.has_lasting_quorum(limit))
     }
+
+    fn has_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(self.has_quorum(limit))
+    }
 }
 
 /// A running node with its configured components. Cheap to clone.

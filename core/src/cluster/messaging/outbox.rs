@@ -606,6 +606,15 @@ impl Outbox {
         entries.any(|entry| entry.caller.is_none())
     }
 
+    /// Returns `true` if a node other than `own` has just rejected such a message for a moving child.
+    pub(crate) fn awaits_handover(&self, own: NodeId, now: Timestamp) -> bool {
+        self.0.lock().queues.values().any(|queue| {
+            queue.node != own
+                && queue.rejected_at.is_some_and(|time| now < time + LINGER)
+                && queue.entries().any(|entry| entry.caller.is_none())
+        })
+    }
+
     /// Returns `true` if a message without a caller was dropped at or after `time`.
     pub(crate) fn has_lost_since(&self, time: Timestamp) -> bool {
         self.0.lock().lost_at >= Some(time)

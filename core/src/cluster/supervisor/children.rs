@@ -267,9 +267,13 @@ impl<'a> Children<'a> {
         stored: &StoredRecord,
     ) -> Option<Input> {
         if mode.round().is_some() {
-            let closing = &mut self.parent.settings.directory.view.lock().closing;
-            closing.wanted.remove(key);
-            closing.has_restarted = true;
+            self.parent
+                .settings
+                .directory
+                .view
+                .lock()
+                .closing
+                .on_start(key);
         }
         let entry = self.entries.get_mut(key)?;
         match Instance::start(&self.parent, child_type, key, stored, entry.messages.take()) {

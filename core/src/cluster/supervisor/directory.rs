@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use super::closing::Limits;
 use super::record;
 use super::view::{ChildLocation, ClusterChild, PendingChanges, REQUESTS_MAX, View};
 use crate::cluster::error::Rejection;
@@ -37,7 +38,10 @@ pub(super) struct Hosting<'a>(&'a Directory);
 
 impl Drop for Hosting<'_> {
     fn drop(&mut self) {
-        self.0.change(|view| view.changed = None);
+        self.0.change(|view| {
+            view.changed = None;
+            view.closing.set_host(false);
+        });
     }
 }
 
@@ -46,6 +50,7 @@ pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     /// The types that this node can run.
     pub(super) type_names: SortedSet<Label>,
+    pub(super) limits: Limits,
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
     pub(super) changed: Notify,
@@ -58,12 +63,17 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    pub(crate) fn new(coordinator: Coordinator, type_names: SortedSet<Label>) -> Arc<Self> {
+    pub(crate) fn new(
+        coordinator: Coordinator,
+        type_names: SortedSet<Label>,
+        limits: Limits,
+    ) -> Arc<Self> {
         let runtime = coordinator.node().runtime();
         let loads_max = runtime.threshold("cluster.directory.loads", LOADS_MAX);
         Arc::new(Self {
             coordinator,
             type_names,
+            limits,
             view: Mutex::default(),
             changed: Notify::default(),
             requested: Notify::default(),
@@ -114,8 +124,7 @@ impl Directory {
     pub(super) fn begin_hosting(&self, joined_at: Revision) -> Hosting<'_> {
         self.change(|view| {
             view.records.expect(joined_at);
-            // A host that joins while its node stops takes the current round again.
-            view.closing.completed = 0;
+            view.closing.set_host(true);
             view.changed = Some(PendingChanges {
                 hosts: true,
                 ..PendingChanges::default()

@@ -84,9 +84,15 @@ impl Requests<'_> {
         let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
         let is_awaited = |record: &Record| record.extension.left.contains(&node);
         // A child whose type was removed must not block every later drain. Missing offers alone do
-        // not show that, because a host that restarts, lags or is suspended has none.
+        // not show that, because a host that stops, lags or is suspended has none.
+        let is_serving = hosts.records().all(|host| !host.child_types.is_empty());
+        let earlier = if is_serving {
+            drained_at
+        } else {
+            drained_since
+        };
         let is_retired = |key: &Key, stored: &StoredRecord| {
-            stored.modified < drained_since
+            stored.modified < earlier
                 && !view.is_suspended
                 && hosts.able(&key.scope, &[]).next().is_none()
         };

@@ -260,7 +260,7 @@ impl<'a> Host<'a> {
         let followed_at = self.settings.directory.view.lock().followed_at();
         let facts = Facts {
             now,
-            stop_limit: self.settings.stop_limit,
+            stop_limit: (self.settings.stop_limit).max(self.settings.directory.limits.failover),
             withdrawn_at: children.writes.withdrawn_at(),
             known_at: self.known_at,
             followed_at,
@@ -277,7 +277,7 @@ impl<'a> Host<'a> {
         }
         if let (None, Some(number)) = (completed, self.mode.completed_round()) {
             let directory = &self.settings.directory;
-            directory.change(|view| view.closing.completed = number);
+            directory.change(|view| view.closing.complete(number));
         }
         deadline
     }
@@ -401,11 +401,10 @@ impl<'a> Host<'a> {
             }
         }
         self.record.extension.is_starting = !view.has_started;
-        let number = view.closing.round;
-        let is_new_round = number > view.closing.completed && self.mode.round() != Some(number);
+        let due_round = view.closing.due_round();
         let behind_since = view.behind_since;
         drop(view);
-        if is_new_round {
+        if let Some(number) = due_round.filter(|_| due_round != self.mode.round()) {
             let is_complete = false;
             self.leave(
                 Cause::Round {

@@ -14,12 +14,13 @@
 //! | `placement.rs`, `plan.rs` | the policy: a child's node, and its next record |
 //! | `activity.rs`, `exit.rs` | what a body reports to its host, and what its exit has lost |
 //! | `handover.rs`, `rounds.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the order and pace of many, and the links to other hosts |
+//! | `closing.rs`, `last_voter.rs` | the state machines of the handovers before a node stops, and before the store loses its quorum |
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
 //! | `view.rs` | a node's knowledge of the store |
 //! | | |
 //! | `directory.rs` | that view, as the node's processes share it |
 //! | `activation.rs`, `refresh.rs` | the creation of actors, and the reads that replace a lagging watch |
-//! | `closing.rs`, `suspension.rs` | the handovers before a node stops, and before the store loses its quorum |
+//! | `shutdown.rs`, `suspension.rs` | the drivers of `closing.rs` and `last_voter.rs` |
 //! | `follow.rs` | the process that updates the view |
 //! | `states.rs`, `child.rs` | the states and the types of children |
 //! | `requests.rs`, `drain.rs`, `repair.rs` | starting, stopping and moving a child, draining a node, and repairing an actor |
@@ -35,6 +36,7 @@ mod activation;
 mod activity;
 mod child;
 mod children;
+mod closing;
 mod contacts;
 mod directory;
 mod drain;
@@ -43,6 +45,7 @@ mod follow;
 mod handover;
 mod host;
 mod instances;
+mod last_voter;
 mod mode;
 mod moves;
 mod placement;
@@ -65,6 +68,7 @@ mod writes;
 pub(crate) use activity::{Activity, Origin, Remains, Report};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
+pub(crate) use closing::Limits;
 pub(crate) use directory::{Directory, batch_len_max};
 pub(crate) use exit::Ending;
 pub(super) use follow::run_directory;

@@ -1,47 +1,44 @@
-//! The handover of a stopping node's children, while its other processes still run.
-//!
-//! Children depend on workers, local actors and each other, and these depend on children, so no
-//! fixed order suits all of them. A *round* hands over the instances that run at its beginning. If a
-//! process of this node then sends to a child that no other node can run, the host starts it again,
-//! until the next round.
-//!
-//! A suspended host takes the same rounds, but starts only the children that other children need.
+//! The driver of the rounds in `closing.rs`, while the node's other processes still run.
 
-use std::time::Duration;
-
+use super::closing::{Casts, Closing};
 use super::directory::Directory;
 use super::record;
-use super::view::{Closing, View};
 use crate::cluster::messaging::Hub;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, Identity as _};
 use crate::store::{Compare, Operation, Reserve, Revision, Transaction};
 
-/// The number of consecutive rounds after which children that keep each other busy are left to the
-/// exit of the host.
-const ROUNDS_MAX: usize = 8;
-/// The time within which waiting senders reach a child that has started.
-const DELIVERY_TIME: Duration = Duration::from_millis(100);
-
 impl Directory {
     /// Runs the first round, or waits for the current one.
     pub(in crate::cluster) async fn close(&self) {
-        if self.view.lock().closing.round == 0 {
-            self.begin_round();
+        if self.view.lock().closing.began_at().is_none() {
+            let now = self.runtime().now();
+            self.change(|view| view.closing.begin(now));
         }
-        self.end_of_round().await;
+        self.until(|view| view.closing.due_round().is_none()).await;
     }
 
-    /// Runs rounds until no child is started again.
+    /// Runs the further rounds.
     pub(in crate::cluster) async fn close_again(&self, hub: &Hub) {
-        for _ in 0..ROUNDS_MAX {
-            let has_restarted = self.view.lock().closing.has_restarted;
-            if !has_restarted && !hub.outbox.holds_casts() {
-                return;
-            }
-            self.runtime().sleep(DELIVERY_TIME).await;
-            self.begin_round();
-            self.end_of_round().await;
+        let runtime = self.runtime();
+        for pauses in 0..u32::MAX {
+            self.close().await;
+            let now = runtime.now();
+            let casts = if !hub.outbox.holds_casts() {
+                Casts::None
+            } else if hub.outbox.awaits_handover(runtime.node(), now) {
+                Casts::AwaitHandover
+            } else {
+                Casts::Queued
+            };
+            let pause = self
+                .view
+                .lock()
+                .closing
+                .pause(now, casts, self.limits, pauses);
+            let Some(pause) = pause else { return };
+            runtime.sleep(pause).await;
+            self.change(|view| view.closing.next_round());
         }
     }
 
@@ -51,7 +48,6 @@ impl Directory {
         let runtime = self.runtime();
         runtime.attest_mode(format_args!("the host finds the cluster suspended"));
         if !self.is_stopping() {
-            self.close().await;
             self.close_again(hub).await;
         }
     }
@@ -70,7 +66,7 @@ impl Directory {
 
     /// Returns `true` if the outbox has dropped a message since the first round began, or may yet.
     pub(super) fn loses_casts(&self, hub: &Hub) -> bool {
-        let began_at = self.view.lock().closing.began_at;
+        let began_at = self.view.lock().closing.began_at();
         hub.outbox.holds_casts() || began_at.is_some_and(|time| hub.outbox.has_lost_since(time))
     }
 
@@ -98,21 +94,5 @@ impl Directory {
                 None => (Revision::NONE, "".into()),
             };
         }
-    }
-
-    fn begin_round(&self) {
-        let now = self.runtime().now();
-        self.change(|view| {
-            view.closing.began_at.get_or_insert(now);
-            view.closing.round += 1;
-            view.closing.has_restarted = false;
-        });
-    }
-
-    /// Returns when the round is complete, or the host has given up its lease.
-    async fn end_of_round(&self) {
-        let is_over =
-            |view: &View| view.changed.is_none() || view.closing.completed == view.closing.round;
-        self.until(is_over).await;
     }
 }

@@ -18,16 +18,19 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::closing::WAIT_MAX;
 use super::directory::Directory;
+use super::last_voter::{End, LastVoter, Quorum};
 use super::record::{self, LOST, SUSPENDED};
+use super::view::View;
 use crate::failure::Severity;
 use crate::process::Loss;
 use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
 use crate::store::{
-    Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction,
+    Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction,
 };
-use crate::sync::first;
+use crate::sync::{first, join};
 use crate::types::Key;
 
 /// The time for which the hosts stay suspended if no voter finds that the quorum remains.
@@ -37,10 +40,6 @@ const PROBE_LIMIT: Duration = Duration::from_secs(2);
 /// The time for a step that no child depends on. Without a quorum, it only delays the stop.
 const BRIEF: Duration = Duration::from_millis(250);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(750);
-/// The time after which a voter stops even if other hosts still hold their leases.
-const WAIT_MAX: Duration = Duration::from_secs(600);
-/// The time for which its view may stall meanwhile.
-const OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 /// This node's member of a store whose voters are the cluster's nodes. A voter that does not respond
 /// within the timeout counts as stopped.
@@ -50,6 +49,9 @@ pub(crate) trait Voter: Send + Sync {
 
     /// Returns `true` if this node votes, and a majority of the voters are not about to stop.
     fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool>;
+
+    /// Returns `true` if a majority of the voters respond, including those that are about to stop.
+    fn has_quorum(&self, limit: Duration) -> BoxFuture<'_, bool>;
 }
 
 pub(crate) type SharedVoter = Arc<dyn Voter>;
@@ -175,7 +177,40 @@ struct Waited {
     has_quorum: bool,
 }
 
-/// Waits for as long as another host has its lease and needs this voter. Each bounds its own handover.
+/// Writes the key, and returns its revision. After an error, the next write takes a new lease.
+async fn write(store: &Store, lease: &mut Option<LeaseId>) -> Result<Revision, SuspensionError> {
+    let id = match lease.take() {
+        Some(id) => store
+            .keep_alive(id)
+            .await
+            .map(|_| id)
+            .map_err(store_error)?,
+        None => store.grant(TTL).await.map_err(store_error)?.lease,
+    };
+    let put = Transaction::of([Operation::put_leased(SUSPENDED, "", id)]);
+    let done = store
+        .transact_with_reserve(Reserve::Records, put)
+        .await
+        .map_err(store_error)?;
+    *lease = Some(id);
+    Ok(done.revision)
+}
+
+/// Updates `quorum` as the voters respond. Returns only if it lasts.
+async fn probe(voter: &dyn Voter, quorum: &mut Quorum) {
+    let responds = async {
+        if voter.has_quorum(RENEWAL_INTERVAL).await {
+            *quorum = Quorum::Departing;
+        }
+    };
+    let ((), lasts) = join(responds, voter.has_lasting_quorum(RENEWAL_INTERVAL)).await;
+    if !lasts {
+        pending::<()>().await;
+    }
+    *quorum = Quorum::Lasting;
+}
+
+/// Suspends the other hosts, and waits for them. `limit` is the timeout of the first write.
 async fn suspend(
     directory: &Directory,
     voter: &dyn Voter,
@@ -183,52 +218,43 @@ async fn suspend(
 ) -> Result<Waited, SuspensionError> {
     let runtime = directory.runtime();
     let store = directory.store().within(limit);
-    let lease = store.grant(TTL).await.map_err(store_error)?.lease;
-    let write = || {
-        let put = Transaction::of([Operation::put_leased(SUSPENDED, "", lease)]);
-        store.transact_with_reserve(Reserve::Records, put)
-    };
-    let put = write().await.map_err(store_error)?;
-    let started_at = runtime.now();
-    let mut advanced_at = started_at;
-    let mut seen = Revision::NONE;
     let own = runtime.node();
-    // A host that has joined just before the write is in the view by then.
-    let gone = || {
-        directory.until(|view| {
-            view.watched_at() >= put.revision && view.hosts.nodes().all(|node| node == own)
-        })
-    };
-    let mut has_quorum = false;
-    loop {
-        let probe = async {
-            has_quorum = voter.has_lasting_quorum(RENEWAL_INTERVAL).await;
-            if !has_quorum {
-                pending::<()>().await;
-            }
-        };
-        if timeout(runtime, RENEWAL_INTERVAL, first(gone(), probe))
+    let has_others = |view: &View| view.hosts.nodes().any(|node| node != own);
+    let watched_at = directory.view.lock().watched_at();
+    let mut wait = LastVoter::new(directory.limits, runtime.now(), watched_at);
+    let mut lease = None;
+    let mut written = write(&store, &mut lease).await;
+    // A write that has failed may have taken effect all the same.
+    let suspended_at = written.as_ref().copied().unwrap_or(watched_at);
+    let has_quorum = loop {
+        wait.written_at = wait.written_at.or(written.as_ref().copied().ok());
+        let vacated = directory.until(|view| wait.is_vacated(view.watched_at(), has_others(view)));
+        let mut quorum = Quorum::Lost;
+        let probing = first(vacated, probe(voter, &mut quorum));
+        timeout(runtime, RENEWAL_INTERVAL, probing)
             .await
-            .is_ok()
-        {
-            break;
+            .unwrap_or(());
+        let now = runtime.now();
+        let end = {
+            let view = directory.view.lock();
+            wait.step(now, view.watched_at(), has_others(&view), quorum)
+        };
+        match (end, written) {
+            (Some(End::Vacated | End::Stalled(_)), Err(error)) if wait.written_at.is_none() => {
+                return Err(error);
+            }
+            (Some(End::Vacated), _) => break false,
+            (Some(End::QuorumStays), _) => break true,
+            (Some(End::Stalled(time)), _) => {
+                runtime.reached("steadfast.cluster.stalled_suspension_ends");
+                return Err(SuspensionError::Stalled(time));
+            }
+            (Some(End::TimedOut), _) => return Err(SuspensionError::TimedOut(WAIT_MAX)),
+            // Only a write that reaches the view shows that this node will see the hosts leave: one
+            // of two voters renews leases alone. If these keep failing, the view stalls.
+            (None, _) => written = write(&store.within(TTL), &mut lease).await,
         }
-        let revision = directory.view.lock().watched_at();
-        if revision != seen {
-            seen = revision;
-            advanced_at = runtime.now();
-        } else if runtime.now() >= advanced_at + OUTAGE_MAX {
-            runtime.reached("steadfast.cluster.stalled_suspension_ends");
-            return Err(SuspensionError::Stalled(OUTAGE_MAX));
-        }
-        // Only a write that reaches the view shows that this node will see the hosts leave: one of
-        // two voters renews leases alone. If these keep failing, the view stalls.
-        drop(store.keep_alive(lease).await);
-        drop(write().await);
-        if runtime.now() >= started_at + WAIT_MAX {
-            return Err(SuspensionError::TimedOut(WAIT_MAX));
-        }
-    }
+    };
     let marks = async {
         let marks = Read::new(KeyRange::prefix(LOST));
         // Hosts that stay may have written marks that this replica lacks.
@@ -243,7 +269,7 @@ async fn suspend(
         store.read(marks.consistency(Consistency::Local)).await
     };
     let marks = marks.await.map_err(store_error)?.entries;
-    let marks = marks.iter().filter(|mark| mark.mod_revision > put.revision);
+    let marks = marks.iter().filter(|mark| mark.mod_revision > suspended_at);
     let marked = marks
         .map(|mark| record::parse_child_key(&mark.value))
         .collect();

@@ -98,7 +98,7 @@ async fn join(
             let session = directory.coordinator.session(options).await?;
             let mut host = host.clone();
             host.extension.is_starting = !directory.view.lock().has_started;
-            if directory.view.lock().closing.round > 0 {
+            if directory.view.lock().closing.began_at().is_some() {
                 host.child_types.clear();
             }
             // The voter that has written that key may no longer wait for hosts.

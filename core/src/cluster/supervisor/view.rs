@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::closing::Closing;
 use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::records::Records;
@@ -53,21 +54,6 @@ pub(super) struct PendingChanges {
     pub(super) waker: Option<Waker>,
 }
 
-/// The rounds of a stop or a suspension; see `closing.rs`.
-#[derive(Default)]
-pub(super) struct Closing {
-    /// The time at which the first round began.
-    pub(super) began_at: Option<Timestamp>,
-    /// The current round, or zero before the first.
-    pub(super) round: u32,
-    /// The last round that the host has completed.
-    pub(super) completed: u32,
-    /// The children that senders on this node wait for, and that no other node can run.
-    pub(super) wanted: SortedSet<Key>,
-    /// Whether the host has started one of them in the current round.
-    pub(super) has_restarted: bool,
-}
-
 /// The newest knowledge about one child, at one instant.
 pub(super) struct Snapshot {
     pub(super) stored: Option<StoredRecord>,
@@ -76,7 +62,7 @@ pub(super) struct Snapshot {
     pub(super) hosts_at: Revision,
     /// The number of children in the cluster.
     pub(super) children: usize,
-    /// See [`Closing::wanted`].
+    /// Whether a sender on this closing node waits for it.
     pub(super) is_wanted: bool,
 }
 
@@ -132,7 +118,7 @@ impl View {
             hosts: hosts.clone(),
             hosts_at,
             children: self.records.watched.len(),
-            is_wanted: self.closing.wanted.contains(key),
+            is_wanted: self.closing.is_wanted(key),
         }
     }
 
@@ -191,15 +177,14 @@ impl View {
     pub(super) fn want(&mut self, key: &Key) -> bool {
         let stored = self.records.get(key);
         let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
-        let is_wanted = self.changed.is_some()
-            && self.closing.round > 0
+        let is_wanted = self.closing.takes_requests()
             && self
                 .newest_hosts()
                 .1
                 .candidates(&key.scope, refused)
                 .is_empty();
         if is_wanted {
-            self.closing.wanted.insert(key.clone());
+            self.closing.want(key.clone());
             self.review(key);
         }
         is_wanted

@@ -7,6 +7,7 @@ mod planned_stops;
 mod requests;
 mod starts;
 mod suspensions;
+mod whole_cluster;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

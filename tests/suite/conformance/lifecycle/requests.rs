@@ -10,11 +10,13 @@ use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor
 use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
+use steadfast_sim::fault::Target;
 
+use super::whole_cluster::Relay;
 use super::{Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes};
 use crate::conformance::actor_states::{deploy, release, with_deployments};
 use crate::conformance::actors::Account;
-use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
+use crate::conformance::cluster_moves::{CRASH, LIMIT, on_note, shared, systems, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 const QUITTERS: &str = "quitters";
@@ -493,5 +495,51 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
         cluster.drain(NodeId(1), LIMIT).await?;
         assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 0 });
         Ok(())
+    });
+}
+
+#[test]
+fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhere() {
+    counters("earlier_failure", 2).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[2], Start::Fails);
+        let drained = cluster.drain(NodeId(1), LIMIT * 3).await;
+        assert_matches!(drained, Err(ChildError::NoOtherNode { .. }));
+        assert_eq!(counter.call(Job::Add).await?, Status { node: 1, count: 2 });
+        counter.call(Job::Fail).await.unwrap_err();
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 1, count: 1 });
+        starts.script(&[2], Start::Succeeds);
+        cluster.drain(NodeId(1), LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 1 });
+        Ok(())
+    });
+}
+
+#[test]
+fn second_drain_does_not_wait_for_an_actor_whose_type_was_removed() {
+    let crash = on_note(1, CRASH, Target::All, SECOND);
+    let test = nodes("removed_type", 2).faults(move |_| vec![crash.clone()]);
+    let test = test.system(|builder| match shared::<Starts>().script_of(2) {
+        Start::Succeeds => builder.actors::<Counter>(),
+        Start::SucceedsAfter(_) | Start::Fails | Start::FailsAfter(_) => builder.actors::<Relay>(),
+    });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        counter_on(&all[0], "a", 1).await?;
+        world
+            .shared_state::<Starts>()
+            .script(&[2], Start::SucceedsAfter(LIMIT));
+        all[0]
+            .cluster()?
+            .drain(NodeId(1), 3 * SECOND)
+            .await
+            .unwrap_err();
+        world.note("fault");
+        world.sleep(20 * SECOND).await;
+        let restarted = world.system(NodeId(1)).await;
+        Ok(restarted.cluster()?.drain(NodeId(1), LIMIT).await?)
     });
 }

@@ -96,21 +96,10 @@ impl Slot {
     ) -> Conditions<'a> {
         let instance = self.instance();
         let exited = self.exit();
-        let is_misplaced = !candidates.is_empty() && !candidates.contains(&env.node) && {
-            // Each drain tries the nodes again on which the child has failed to start.
-            let assigned_at = instance.map_or(stored.modified, |instance| instance.token);
-            let is_retried = env.hosts.drained_at(env.node) > Some(assigned_at);
-            let extension = &stored.record.extension;
-            let avoided = if is_retried {
-                &[]
-            } else {
-                &extension.avoided[..]
-            };
-            let preferred = env
-                .hosts
-                .preferred(&env.key.scope, &extension.refused, avoided);
-            !preferred.contains(&env.node)
-        };
+        let assigned_at = instance.map_or(stored.modified, |instance| instance.token);
+        let is_misplaced = !candidates.is_empty()
+            && !candidates.contains(&env.node)
+            && env.is_misplaced(&stored.record, assigned_at);
         let running = Run {
             has_run: env.has_started(),
             ..Run::default()

@@ -177,11 +177,29 @@ impl Env<'_> {
     fn is_last_resort(&self) -> bool {
         self.mode.cause().is_none()
             && self.hosts.drained_at(self.node).is_some()
-            && self.stored.is_some_and(|stored| {
-                let refused = &stored.record.extension.refused;
-                let candidates = self.hosts.candidates(&self.key.scope, refused);
-                candidates.contains(&self.node)
-            })
+            && self
+                .stored
+                .is_some_and(|stored| !self.is_misplaced(&stored.record, stored.modified))
+    }
+
+    /// Returns `true` if a child that was assigned to this node at that revision must leave it.
+    fn is_misplaced(&self, record: &Record, assigned_at: Revision) -> bool {
+        let (scope, extension) = (&self.key.scope, &record.extension);
+        // Each drain tries the nodes again on which the child has failed to start.
+        let is_retried = self.hosts.drained_at(self.node) > Some(assigned_at);
+        let avoided = if is_retried {
+            &[]
+        } else {
+            &extension.avoided[..]
+        };
+        !self
+            .hosts
+            .candidates(scope, &extension.refused)
+            .contains(&self.node)
+            && !self
+                .hosts
+                .preferred(scope, &extension.refused, avoided)
+                .contains(&self.node)
     }
 
     fn reason(&self) -> Reason {

@@ -1,13 +1,16 @@
-//! An exhaustive search of one child on the host A, with the real slot, mode, plan and records.
+//! An exhaustive search of one child on the host A, with the real slot, mode, closing, plan and
+//! records.
 //!
 //! The host B, senders, operators and the store are the environment. Every order of their steps is
-//! searched, with a bounded number of faults and requests besides the stop of A. Time stands still,
-//! so no result depends on a timeout. Batches of several children are not modelled.
+//! searched, with a bounded number of faults and requests besides the stop or suspension of A.
+//! Time stands still, so no result depends on a timeout.
+//! Batches of several children are not modelled.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::super::activity::{Origin, Remains, Report};
+use super::super::closing::{Casts, Closing, Limits};
 use super::super::exit::Ending;
 use super::super::mode::Facts;
 use super::super::placement::StoredHost;
@@ -50,6 +53,10 @@ enum Without {
     Fetch,
     /// The newest knowledge wins, whatever its source.
     Newest,
+    /// The rounds go on while a message is queued.
+    Queued,
+    /// The rounds go on while a child that has started again runs.
+    Restarts,
 }
 
 /// The keys of the hosts.
@@ -78,6 +85,7 @@ enum Process {
 #[derive(Clone, Hash)]
 struct Host {
     mode: Mode,
+    closing: Closing,
     slot: Slot,
     is_due: bool,
     process: Option<Process>,
@@ -87,6 +95,8 @@ struct Host {
     withdrawn_at: Option<Revision>,
     has_scanned: bool,
     has_sender: bool,
+    /// Whether a message has been queued since before the end of the rounds.
+    has_cast: bool,
     in_flight: Vec<Write>,
     has_counted_loss: bool,
 }
@@ -159,6 +169,21 @@ fn exit(reports: &[Report], reason: ExitReason, ending: Option<Ending>) -> Exit 
     }
 }
 
+impl Host {
+    fn leave(&mut self, cause: Cause) {
+        self.is_due |= self.mode.leave(cause, NOW) && !self.slot.is_vacant();
+    }
+
+    fn take_round(&mut self) {
+        if let Some(number) = self.closing.due_round() {
+            self.leave(Cause::Round {
+                number,
+                is_complete: false,
+            });
+        }
+    }
+}
+
 impl World {
     fn commit(&mut self, change: impl FnOnce(&mut Keys)) {
         self.store.revision = self.store.revision.next();
@@ -217,7 +242,10 @@ impl World {
         let is_abandoned = matches!(a.mode, Mode::Abandoned(_));
         let is_owner = self.owner() == Some(A);
         let is_live = a.process.is_some_and(|process| process != Process::Killed);
+        let has_closed = matches!(a.mode.cause(), Some(Cause::Exit | Cause::Suspension));
         let checks = [
+            (has_closed && a.has_cast, "the rounds abandon a message"),
+            (has_closed && is_live, "an instance outlives the rounds"),
             (is_live && self.b_runs, "two instances run"),
             (
                 a.process == Some(Process::Killed) && !is_abandoned,
@@ -314,6 +342,10 @@ impl Model {
             match effect {
                 Effect::Start => {
                     (a.process, a.has_messages, a.has_sender) = (Some(Process::Runs), false, false);
+                    a.has_cast = false;
+                    if a.mode.round().is_some() && !self.ignores(Without::Restarts) {
+                        a.closing.on_start(&self.key);
+                    }
                 }
                 Effect::Request { .. } => a.process = Some(Process::HandsOver),
                 Effect::Kill => a.process = Some(Process::Killed),
@@ -390,7 +422,7 @@ impl Model {
             }),
         }
         if b.is_some() && world.owner().is_none() {
-            let kind = if record.is_some() {
+            let kind = if record.is_some() || world.a.has_cast {
                 Turn::Fair
             } else {
                 Turn::Event
@@ -417,6 +449,12 @@ impl Model {
         if !world.a.has_sender {
             add("a process on A sends to it", Turn::Event, &|it| {
                 (it.world.a.has_sender, it.world.a.is_due) = (true, true);
+                it.world.a.has_cast = it.world.a.mode.round().is_some();
+            });
+        }
+        if world.a.has_cast && (world.b_runs || world.a.process == Some(Process::Runs)) {
+            add("it accepts the message", Turn::Fair, &|it| {
+                (it.world.a.has_sender, it.world.a.has_cast) = (false, false);
             });
         }
         if world.watch.is_some() {
@@ -462,8 +500,9 @@ impl Model {
             });
         }
         let known = from.records.get(&self.key);
+        let has_stale_hosts = world.a.has_cast && Self::newest_offers(from).1 != world.store.offers;
         let is_asked = world.a.has_sender
-            && known != world.store.record.as_ref()
+            && (known != world.store.record.as_ref() || has_stale_hosts)
             && !self.ignores(Without::Fetch);
         if world.watch.is_none()
             && (is_asked || Self::newest_offers(from).0 < from.records.expected)
@@ -548,14 +587,6 @@ impl Model {
 
     fn host_actions(&self, from: &Node, add: &mut Add<'_>) {
         let a = &from.world.a;
-        let leave = |it: &mut Node, cause| {
-            let a = &mut it.world.a;
-            a.is_due |= a.mode.leave(cause, NOW) && !a.slot.is_vacant();
-        };
-        let round = |number| Cause::Round {
-            number,
-            is_complete: false,
-        };
         if a.is_due {
             add("A steps the slot", Turn::Fair, &|it| {
                 self.step(it, Input::Review);
@@ -566,13 +597,18 @@ impl Model {
             self.step(it, Input::Review);
         });
         if let None | Some(Cause::Lag) = a.mode.cause() {
-            add("A's node stops", Turn::Free, &|it| leave(it, round(1)));
+            add("A's node stops or is suspended", Turn::Free, &|it| {
+                it.world.a.closing.begin(NOW);
+                it.world.a.take_round();
+            });
         }
         match a.mode.cause() {
             // The counterexamples of the other rules need no lag, which enlarges their searches.
             None if self.without.is_some_and(|rule| rule != Without::FreshScan) => return,
             None if from.world.store.offers.a_accepts => {
-                return add("A's view lags", Turn::Event, &|it| leave(it, Cause::Lag));
+                return add("A's view lags", Turn::Event, &|it| {
+                    it.world.a.leave(Cause::Lag)
+                });
             }
             None => {
                 return add("A offers its child types again", Turn::Fair, &|it| {
@@ -580,22 +616,49 @@ impl Model {
                     it.records.expect(it.world.store.revision);
                 });
             }
-            Some(&Cause::Round {
-                number,
-                is_complete: true,
-            }) => {
-                add("A receives its exit signal", Turn::Fair, &|it| {
-                    leave(it, Cause::Exit);
-                });
-                if number == 1 && a.process.is_some() {
-                    add("another round begins", Turn::Free, &|it| {
-                        leave(it, round(2));
-                    });
-                }
-            }
+            Some(Cause::Round {
+                is_complete: true, ..
+            }) => self.closing_actions(a, add),
+            Some(Cause::Suspension) => add("A's suspended node stops", Turn::Free, &|it| {
+                it.world.a.leave(Cause::Exit)
+            }),
             Some(_) => {}
         }
         self.leaving_actions(from, add);
+    }
+
+    fn closing_actions(&self, a: &Host, add: &mut Add<'_>) {
+        let is_queued = a.has_cast && !self.ignores(Without::Queued);
+        let casts = if is_queued {
+            Casts::Queued
+        } else {
+            Casts::None
+        };
+        let limits = Limits::new(Duration::ZERO, Duration::ZERO);
+        if a.closing
+            .clone()
+            .pause(NOW, casts, limits, u32::MAX)
+            .is_none()
+        {
+            add("A receives its exit signal", Turn::Fair, &|it| {
+                it.world.a.leave(Cause::Exit)
+            });
+            // The counterexamples of the rules need no suspension, which enlarges their searches.
+            if self.without.is_none() {
+                add("A's suspended host leaves", Turn::Fair, &|it| {
+                    it.world.a.leave(Cause::Suspension)
+                });
+            }
+            return;
+        }
+        let mut next = a.clone();
+        next.closing.next_round();
+        next.take_round();
+        if next.mode != a.mode {
+            add("another round begins", Turn::Fair, &|it| {
+                it.world.a = next.clone()
+            });
+        }
     }
 
     fn leaving_actions(&self, from: &Node, add: &mut Add<'_>) {
@@ -645,6 +708,9 @@ impl Model {
             add("A steps its mode", Turn::Fair, &|it| {
                 let a = &mut it.world.a;
                 a.mode = mode.clone();
+                if let Some(round) = mode.completed_round() {
+                    a.closing.complete(round);
+                }
                 if mode == Mode::Serving {
                     a.withdrawn_at = None;
                     a.has_scanned &= self.ignores(Without::FreshScan);
@@ -695,7 +761,10 @@ fn initial(b: Option<LeaseId>, events: u8) -> Node {
     let offers = Offers { a_accepts: true, b };
     let mut records = Records::default();
     records.advance(revision);
+    let mut closing = Closing::default();
+    closing.set_host(true);
     let a = Host {
+        closing,
         mode: Mode::Serving,
         slot: Slot::VACANT,
         is_due: false,
@@ -705,6 +774,7 @@ fn initial(b: Option<LeaseId>, events: u8) -> Node {
         withdrawn_at: None,
         has_scanned: false,
         has_sender: false,
+        has_cast: false,
         in_flight: Vec::new(),
         has_counted_loss: false,
     };
@@ -811,6 +881,8 @@ fn search_finds_a_counterexample_without_each_rule() {
         ),
         (Without::Rescan, 2, "a clean host leaves a child behind"),
         (Without::FreshScan, 2, "a clean host leaves a child behind"),
+        (Without::Queued, 1, "the rounds abandon a message"),
+        (Without::Restarts, 1, "an instance outlives the rounds"),
         (Without::Fetch, 3, "a sender never finds the child"),
         (Without::Newest, 3, "a healthy instance is killed"),
     ] {

@@ -9,7 +9,7 @@ use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
 use crate::runtime::{AnyRuntime, NodeId, Runtime, timeout};
 use crate::store::raft::client::leader_calls;
-use crate::store::raft::election::lasting_quorum;
+use crate::store::raft::election::{has_quorum, lasting_quorum};
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::{ChangeMembersError, join};
 use crate::store::raft::options::RaftOptions;
@@ -165,6 +165,14 @@ impl<R: Runtime> RaftStore<R> {
             return false;
         };
         lasting_quorum(&replica, limit).await.is_some()
+    }
+
+    /// Returns `true` if this node votes, and the voters that respond within `limit` are a quorum.
+    pub(crate) async fn has_quorum(&self, limit: Duration) -> bool {
+        let Ok(replica) = self.engine().replica() else {
+            return false;
+        };
+        has_quorum(&replica, limit).await
     }
 
     /// Returns the number of bytes received of the snapshot that this node is receiving.

@@ -19,6 +19,21 @@ const PHASE_MAX: Duration = Duration::from_secs(1);
 /// Returns a quorum of voters that respond within `limit` and have not departed, if this node votes
 /// and there is one.
 pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option<BTreeSet<u32>> {
+    let counts_departed = false;
+    find_quorum(replica, limit, counts_departed).await
+}
+
+/// Like [`lasting_quorum`], and also counts the voters that have departed, but still run.
+pub(crate) async fn has_quorum(replica: &Replica, limit: Duration) -> bool {
+    let counts_departed = true;
+    find_quorum(replica, limit, counts_departed).await.is_some()
+}
+
+async fn find_quorum(
+    replica: &Replica,
+    limit: Duration,
+    counts_departed: bool,
+) -> Option<BTreeSet<u32>> {
     if !replica.is_voter(replica.id()) {
         return None;
     }
@@ -37,7 +52,7 @@ pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option
             .map_err(|error| replica.node.failure(error).into_error())
         {
             Ok(Response::InitialVoters(_)) => return Some(voter),
-            Ok(_) | Err(RequestError::Declined { .. }) => return None,
+            Ok(_) | Err(RequestError::Declined { .. }) => return counts_departed.then_some(voter),
             Err(_) if retry_at == deadline => return None,
             Err(_) => runtime.sleep_until(retry_at).await,
         }
@@ -49,7 +64,7 @@ pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option
         }
     }
     let mut staying = BTreeSet::new();
-    staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
+    staying.extend((counts_departed || !replica.shared.lock().is_departing).then(|| replica.id()));
     while !is_majority(members.get_joint_config(), &staying) {
         staying.extend(probes.next().await?);
     }
