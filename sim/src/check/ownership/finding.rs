@@ -41,6 +41,8 @@ pub(crate) enum Problem {
     PossibleOrphan,
     /// A task has logged the error that was never read. This only clears its site, and is not shown.
     LoggedError,
+    /// Its task has written a line that may or may not be about that error.
+    PossiblyLoggedError,
     /// A process runs tasks of tokio without reporting them.
     UnexaminedTasks,
     /// A client has failed while a disk did. It may only have rejected a correct error response.
@@ -140,6 +142,9 @@ impl Finding {
             Problem::OrphanedActor => format!("orphan: {actors} never stopped"),
             Problem::SwallowedError | Problem::LoggedError => {
                 format!("swallowed error: {tasks} returned an error that was never read")
+            }
+            Problem::PossiblyLoggedError => {
+                format!("cannot determine whether {tasks} logged an error that was never read")
             }
             Problem::DroppedReply => format!(
                 "swallowed error: the actor `{place}` replied with an error to {} without a caller",

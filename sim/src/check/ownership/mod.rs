@@ -36,6 +36,7 @@ pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
 pub(crate) use growth::{CensusRun, WAIT_MAX};
 pub(crate) use leaks::Survey;
 pub(crate) use log::LogLine;
+pub use log::Sink;
 pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};
 pub(crate) use site::Site;
 pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers};

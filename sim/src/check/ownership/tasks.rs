@@ -7,7 +7,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use super::log::{Log, LogLine};
+use super::log::{Log, LogLine, Logged};
 use super::{Group, Kind, Ownership, Problem, Site, Wait};
 use crate::trace::annotation::{Source, TaskChange};
 
@@ -428,14 +428,12 @@ impl Ownership {
         let (TaskChange::Failed(message) | TaskChange::Panicked(message)) = end else {
             return Some(());
         };
-        let problem = if tasks.is_stopping {
-            return None;
-        } else if is_panic {
-            Problem::SwallowedPanic
-        } else if task.log.covers(now, &message) {
-            Problem::LoggedError
-        } else {
-            Problem::SwallowedError
+        let problem = match task.log.covers(now, &message) {
+            _ if tasks.is_stopping => return None,
+            _ if is_panic => Problem::SwallowedPanic,
+            Logged::Yes => Problem::LoggedError,
+            Logged::Possibly => Problem::PossiblyLoggedError,
+            Logged::No => Problem::SwallowedError,
         };
         let source = task.spawn.source;
         let unread = Unread {
@@ -478,9 +476,10 @@ impl Ownership {
         Some(())
     }
 
-    /// Returns `true` if a running task has logged this error.
-    pub(crate) fn has_logged(&self, now: u64, number: u64, message: &str) -> bool {
-        (self.tasks.running.get(&number)).is_some_and(|it| it.log.covers(now, message))
+    /// Returns `true` if a running task may have logged this error.
+    pub(crate) fn may_have_logged(&self, now: u64, number: u64, message: &str) -> bool {
+        (self.tasks.running.get(&number))
+            .is_some_and(|it| it.log.covers(now, message) != Logged::No)
     }
 
     /// Records that a task's error was written to a log just after its end.

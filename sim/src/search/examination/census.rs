@@ -24,9 +24,9 @@ const CHECKED_PROCESS_SEEDS_MAX: usize = 3;
 /// The factor by which a census run may exceed the timeout of a run.
 const TIMEOUT_FACTOR: u32 = 5;
 
-const PROCESS_GAPS: &str = "not checked: leaks within a client process or after the faults of \
-                            most seeds, a single stuck task or thread, data files that are open \
-                            once, and the tasks of a process that does not use `steadfast-tokio`";
+const PROCESS_GAPS: &str = "not checked: leaks within a client process, after a restart or after \
+                            the faults of most seeds; a single stuck task or thread; data files \
+                            that are open once; the tasks of a process without `steadfast-tokio`";
 
 /// Returns the watchdog of a census run.
 #[must_use]

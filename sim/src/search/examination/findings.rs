@@ -156,7 +156,11 @@ pub(crate) fn first_findings(
         }
     }
     let logged = found.extract_if(.., |(_, it)| it.problem == Problem::LoggedError);
-    let logged = SortedSet::from_iter(logged.map(|(_, it)| it.site));
+    let mut logged = SortedSet::from_iter(logged.map(|(_, it)| it.site));
+    let possibly = found
+        .iter()
+        .filter(|(_, it)| it.problem == Problem::PossiblyLoggedError);
+    logged.extend(possibly.map(|(_, it)| it.site.clone()));
     found.extend(unread.into_iter().filter(|it| !logged.contains(&it.1.site)));
     found.retain(|(seed, _)| is_selected(*seed));
     found.compact_sort_by_key(|(seed, it)| (it.problem, it.site.clone(), *seed));

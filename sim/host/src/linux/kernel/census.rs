@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::__private::host::{
-    Holding, Member, ProcessProblem, ProcessTasks, Resource, is_alive, node, on_disk_error,
+    Holding, Member, ProcessProblem, ProcessTasks, Resource, Sink, is_alive, node, on_disk_error,
     report_process, run_time, unmonitored,
 };
 use steadfast_sim::SimRuntime;
@@ -22,9 +22,13 @@ use super::thread::{THREADS_MAX, Thread};
 use super::{Exit, Kernel};
 use crate::platform::memory::Memory;
 use crate::platform::tracer::SystemCall;
+use crate::workload::Stream;
 
 /// The maximum size of a task's report.
 const REPORT_MAX: usize = 1 << 20;
+
+/// The number of bytes of a write to a file in which a log is looked for.
+const LOG_WRITE_MAX: usize = 8_192;
 
 /// The number of bytes of a child's command line that describe it.
 const COMMAND_MAX: usize = 100;
@@ -166,12 +170,14 @@ pub(super) fn receive_report(
     (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
 }
 
-/// Notes the files that a call accesses at an offset, and the panics that its process has survived.
+/// Notes the files that a call accesses at an offset or logs to, and the panics that its process has
+/// survived.
 pub(super) fn on_call(call: Call<'_>, request: SystemCall) {
     let succeeds = request.number == libc::SYS_exit_group && request.arguments[0] == 0;
     report_panics(call.kernel, if succeeds { 0 } else { SURVIVAL_TIME });
     let descriptor = match request.number {
         libc::SYS_pread64 | libc::SYS_preadv => request.arguments[0],
+        libc::SYS_write => return on_write(call, request.arguments),
         libc::SYS_mmap => request.arguments[4],
         _ => return,
     };
@@ -181,10 +187,33 @@ pub(super) fn on_call(call: Call<'_>, request: SystemCall) {
 }
 
 /// Passes on a line with which a task may log its error.
-pub(super) fn on_output(call: Call<'_>, bytes: &[u8]) {
+pub(super) fn on_output(call: Call<'_>, stream: Stream, bytes: &[u8]) {
+    let sink = if stream == Stream::Errors {
+        Sink::Errors
+    } else {
+        Sink::Output
+    };
+    pass_lines(call, sink, bytes);
+}
+
+/// Does the same for a write to a file.
+fn on_write(call: Call<'_>, [descriptor, address, len, ..]: [u64; 6]) {
+    if call.kernel.record.tasks.borrow().is_some()
+        && call
+            .handle(descriptor as i32)
+            .is_ok_and(|it| it.on_disk().is_some())
+        && let Ok(bytes) = call.memory.read(address, (len as usize).min(LOG_WRITE_MAX))
+    {
+        pass_lines(call, Sink::File, &bytes);
+    }
+}
+
+fn pass_lines(call: Call<'_>, sink: Sink, bytes: &[u8]) {
     if let Some(tasks) = &mut *call.kernel.record.tasks.borrow_mut() {
         let read = |address| call.memory.words(address).ok().map(|[word]| word);
-        tasks.on_line(call.thread.id, &String::from_utf8_lossy(bytes), read);
+        for line in String::from_utf8_lossy(bytes).lines() {
+            tasks.on_line(call.thread.id, line, sink, read);
+        }
     }
 }
 

@@ -120,7 +120,7 @@ impl Console {
             lines.locate(call.thread.id, origin);
         }
         for line in lines.write(call.thread.id, bytes, &evidence(reader, stream)) {
-            census::on_output(call, &line.bytes);
+            census::on_output(call, stream, &line.bytes);
             self.record(kernel, reader, stream, &line);
         }
     }

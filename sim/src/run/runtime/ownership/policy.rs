@@ -115,6 +115,7 @@ pub(crate) const fn checked_invariant(problem: Problem) -> Option<&'static str> 
         Problem::Undecodable
         | Problem::PossibleOrphan
         | Problem::LoggedError
+        | Problem::PossiblyLoggedError
         | Problem::UnexaminedTasks
         | Problem::FailedOperation
         | Problem::FailedProcess

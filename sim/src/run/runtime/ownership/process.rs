@@ -13,7 +13,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::tracked::with_state;
 use super::{Site, current_task, new_task, on_spawn, on_task};
-use crate::check::ownership::{LogLine, Member, TaskEvent};
+use crate::check::ownership::{LogLine, Member, Sink, TaskEvent};
 use crate::plan::SimulationModel;
 use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::TaskChange;
@@ -198,8 +198,14 @@ impl ProcessTasks {
     }
 
     /// Attributes a line of a thread's output to a task. `read` returns a word of the process.
-    pub fn on_line(&mut self, thread: i32, text: &str, read: impl FnOnce(u64) -> Option<u64>) {
-        let Some(line) = LogLine::printed(text) else {
+    pub fn on_line(
+        &mut self,
+        thread: i32,
+        text: &str,
+        sink: Sink,
+        read: impl FnOnce(u64) -> Option<u64>,
+    ) {
+        let Some(line) = LogLine::written(text, sink) else {
             return;
         };
         with_state(&self.runtime.0, |state, now| {
@@ -207,7 +213,7 @@ impl ProcessTasks {
                 if let Some(number) = read(*address).and_then(|task| self.running.get(&task)) {
                     on_task(state, now, *number, TaskEvent::Logged(line));
                 }
-            } else if let Some(error) = self.errors.take(now, |it| line.covers(&it.message, true)) {
+            } else if let Some(error) = self.errors.take(now, |it| line.accounts_for(&it.message)) {
                 state
                     .journal
                     .ownership
@@ -225,10 +231,10 @@ impl ProcessTasks {
             .tasks
             .get(Some(number))
             .and_then(|it| it.site.clone());
-        let Some(site) = site.filter(|_| !ownership.has_logged(now, number, message)) else {
+        let Some(site) = site.filter(|_| !ownership.may_have_logged(now, number, message)) else {
             return;
         };
-        match self.lines.take(now, |it| it.covers(message, true)) {
+        match self.lines.take(now, |it| it.accounts_for(message)) {
             Some(line) => on_task(state, now, number, TaskEvent::Logged(line)),
             None => self.errors.add(
                 now,

@@ -171,7 +171,7 @@ impl Running {
     }
 
     /// Returns the message of the error in `output`, or else `fallback` with the way to get it.
-    fn describe(&self, output: &dyn Any, fallback: String) -> String {
+    fn describe(&self, output: &dyn Any, fallback: &str) -> String {
         let Some(instance) = &self.instance else {
             return message_in(output).unwrap_or_else(|| {
                 format!(
@@ -261,7 +261,7 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
         });
         if let Poll::Ready(output) = &polled {
-            let error = error_in(output).map(|text| running.describe(output, text));
+            let error = error_in(output).map(|text| running.describe(output, &text));
             let error = error.or_else(|| (running.inner_error)(output));
             running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;

@@ -25,7 +25,7 @@ enum Shape {
     Split,
     /// The same for the busiest server, which is probably the leader.
     SplitLeader,
-    /// The same, and the clients then lose the new leader, so that they return to the old one.
+    /// The same, and the clients then lose the next busiest, so that they may return to the first.
     StaleLeader,
     /// The same for a random server, in the middle of its work, and sometimes in one direction.
     Flapping,
@@ -37,7 +37,7 @@ enum Shape {
     Pause,
     /// Each server in turn goes down in the middle of its work.
     Failover,
-    /// The machine of each client in turn crashes in the middle of its work, while the servers stay up.
+    /// The machine of each client in turn crashes. If it is idle, its servers get no reset.
     ClientCrash,
     /// All servers lose power, and the busiest returns last, so the disks of its followers decide.
     PowerFailure,

@@ -87,7 +87,7 @@ impl<'a> Round<'a> {
             }
             Shape::Failover => vec![self.amid_work(node, on_node(ExtendedFault::Kill.into()))],
             Shape::ClientCrash => {
-                vec![self.amid_work(node, self.episode(CRASH, Target::Node(node), 0.0))]
+                vec![self.episode(CRASH, Target::Node(node), 0.0)]
             }
             Shape::AllDisks => self.everywhere(self.disk_failure(), HALF),
             Shape::PowerFailure => {
