@@ -82,7 +82,9 @@ impl Saver {
         actor_type: &'static str,
         database: Option<Arc<dyn Database>>,
     ) -> (Arc<Self>, ChildSpec) {
-        let mailbox = Arc::new(DurableMailbox::new(QUEUED_MAX, FullPolicy::Wait));
+        // The actor of a dropped save reports it.
+        let mailbox =
+            Arc::new(DurableMailbox::new(QUEUED_MAX, FullPolicy::Wait).on_undelivered(drop));
         let saver = Arc::new(Self {
             actor_type: actor_type.into(),
             database,

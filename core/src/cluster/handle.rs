@@ -460,9 +460,8 @@ impl Cluster {
     /// - The child is given up.
     /// - It could not start on the drained node either.
     /// - It left before the node was drained, and no node accepts its type.
-    ///
-    /// If you remove a type from a drained node whose children of that type have not started
-    /// elsewhere, undrain the node before the next drain.
+    /// - It left before this call, no node accepts its type, and the drained node is running again.
+    ///   If that has no child type at all, make the call on it, or undrain it first.
     ///
     /// # Lost work
     ///

@@ -344,6 +344,10 @@ impl Queue {
             let is_earlier = |other: &Entry| other.number < entry.number;
             let position = self.unsent.partition_point(is_earlier);
             self.unsent.insert(position, entry);
+            // Its timer sends it again before it reviews the queue.
+            if self.in_flight.is_empty() {
+                self.review(turn);
+            }
             return false;
         }
         self.accepted();

@@ -7,7 +7,7 @@ use super::record::{self, Record, StoredRecord};
 use super::requests::Requests;
 use super::view::ChildLocation;
 use crate::cluster::error::ChildError;
-use crate::runtime::{Clock as _, NodeId};
+use crate::runtime::{Clock as _, Identity as _, NodeId};
 use crate::store::{Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction};
 use crate::types::Key;
 
@@ -84,8 +84,11 @@ impl Requests<'_> {
         let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
         let is_awaited = |record: &Record| record.extension.left.contains(&node);
         // A child whose type was removed must not block every later drain. Missing offers alone do
-        // not show that, because a host that stops, lags or is suspended has none.
-        let is_serving = hosts.records().all(|host| !host.child_types.is_empty());
+        // not show that, because a host that restarts, lags or is suspended has none.
+        let has_no_types =
+            self.directory.type_names.is_empty() && self.directory.runtime().node() == node;
+        let is_serving = (has_no_types || hosts.lease_of(node).is_some())
+            && hosts.records().all(|host| !host.child_types.is_empty());
         let earlier = if is_serving {
             drained_at
         } else {

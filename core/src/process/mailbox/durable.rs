@@ -76,7 +76,13 @@ impl<M> DurableMailbox<M> {
     pub fn lend<R: Runtime>(&self, context: &Context<R>) -> Result<Mailbox<M>, LendError> {
         let queue = &self.address.0;
         queue.lend(Some(context.discard_callback()))?;
-        Ok(Mailbox::new(queue.clone()))
+        let mut mailbox = Mailbox::new(queue.clone());
+        if !queue.has_hook() {
+            // Until the trees stop, the next instance receives the messages.
+            let report = context.unhandled_callback(|stop| stop.is_of_system() && stop.is_final());
+            mailbox.on_unhandled.0 = Some(report);
+        }
+        Ok(mailbox)
     }
 }
 

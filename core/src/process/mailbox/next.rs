@@ -4,10 +4,11 @@ use std::task::Poll;
 
 use super::address::Address;
 use super::queue::{DiscardCallback, FullPolicy};
-use super::receiver::Mailbox;
+use super::receiver::{Mailbox, UnhandledCallback};
 use crate::event::{Event, ProcessEvent};
 use crate::failure::Severity;
 use crate::label::Label;
+use crate::process::stop::Stop;
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
 use crate::runtime::audit::Concern;
@@ -43,15 +44,7 @@ impl<R: Runtime> Context<R> {
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
         let (address, mut mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
-        let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
-        mailbox.on_unhandled.0 = Some(Box::new(move |count| {
-            if node.stopping().is_of_system() {
-                let failure = node.failure(Unhandled(path, count));
-                failure
-                    .about([Concern::Process(process)])
-                    .report(Severity::Warning);
-            }
-        }));
+        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_of_system));
         (address, mailbox)
     }
 
@@ -88,6 +81,19 @@ impl<R: Runtime> Context<R> {
                 process,
                 discarded,
             }));
+        })
+    }
+
+    /// Returns a callback that reports messages if the node's stop then meets `condition`.
+    pub(super) fn unhandled_callback(&self, condition: fn(&Stop) -> bool) -> UnhandledCallback {
+        let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
+        Box::new(move |count| {
+            if condition(node.stopping()) {
+                let failure = node.failure(Unhandled(path, count));
+                failure
+                    .about([Concern::Process(process)])
+                    .report(Severity::Warning);
+            }
         })
     }
 }

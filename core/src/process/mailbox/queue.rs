@@ -636,6 +636,13 @@ impl<M> Queue<M> {
         };
     }
 
+    pub(super) fn has_hook(&self) -> bool {
+        matches!(
+            self.0.lock().ownership,
+            Ownership::Durable { hook: Some(_), .. }
+        )
+    }
+
     /// Lends the queue to a receiver.
     pub(super) fn lend(&self, on_discard: Option<DiscardCallback>) -> Result<(), LendError> {
         let mut state = self.0.lock();

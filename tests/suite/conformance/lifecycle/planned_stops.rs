@@ -8,7 +8,7 @@ use futures_util::future::{join, try_join};
 use steadfast::__private::system::run_on;
 use steadfast::actor::ActorResult;
 use steadfast::coordination::Election;
-use steadfast::process::FullPolicy;
+use steadfast::process::{DurableMailbox, FullPolicy};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemError};
@@ -189,11 +189,15 @@ fn messages_that_a_stop_drops_with_the_mailbox_of_a_worker_are_reported() {
             let (address, _mailbox) = context.mailbox(4, FullPolicy::Wait);
             address.try_send(1).unwrap();
             address.try_send(2).unwrap();
+            let durable = DurableMailbox::new(4, FullPolicy::Wait);
+            let _lent = durable.lend(&context).unwrap();
+            durable.address().try_send(3).unwrap();
             pending::<()>().await;
         })
     });
     test.run(async |world| {
         assert!(world.system(NodeId(1)).await.stop().await);
+        assert!(is_reported(&world, "without handling 1 message"));
         assert!(is_reported(
             &world,
             "agent` stopped without handling 2 messages"

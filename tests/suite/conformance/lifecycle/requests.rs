@@ -10,13 +10,11 @@ use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor
 use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::Target;
 
-use super::whole_cluster::Relay;
 use super::{Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes};
 use crate::conformance::actor_states::{deploy, release, with_deployments};
 use crate::conformance::actors::Account;
-use crate::conformance::cluster_moves::{CRASH, LIMIT, on_note, shared, systems, this_node};
+use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 const QUITTERS: &str = "quitters";
@@ -68,7 +66,7 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
 }
 
 #[test]
-fn drain_waits_for_a_child_without_a_host_unless_it_left_before_an_undrain() {
+fn drain_waits_for_a_child_without_a_host_until_its_node_serves_without_the_type() {
     let test = with_deployments(nodes("retired_type", 3), &[1]).system(|builder| {
         let builder = builder.actors::<Account>();
         if this_node() == 1 && release() == 0 {
@@ -89,6 +87,7 @@ fn drain_waits_for_a_child_without_a_host_unless_it_left_before_an_undrain() {
         };
         let (_, drained) = Box::pin(join(deploy(&world, 1, 1), while_down)).await;
         assert_matches!(drained, Err(ChildError::TimedOut(_)));
+        cluster.drain(NodeId(1), LIMIT).await?;
         cluster.undrain(NodeId(1), LIMIT).await?;
         Ok(cluster.drain(NodeId(1), LIMIT).await?)
     });
@@ -515,31 +514,5 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhe
         cluster.drain(NodeId(1), LIMIT).await?;
         assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 1 });
         Ok(())
-    });
-}
-
-#[test]
-fn second_drain_does_not_wait_for_an_actor_whose_type_was_removed() {
-    let crash = on_note(1, CRASH, Target::All, SECOND);
-    let test = nodes("removed_type", 2).faults(move |_| vec![crash.clone()]);
-    let test = test.system(|builder| match shared::<Starts>().script_of(2) {
-        Start::Succeeds => builder.actors::<Counter>(),
-        Start::SucceedsAfter(_) | Start::Fails | Start::FailsAfter(_) => builder.actors::<Relay>(),
-    });
-    test.run(async |world| {
-        let all = systems(&world).await;
-        counter_on(&all[0], "a", 1).await?;
-        world
-            .shared_state::<Starts>()
-            .script(&[2], Start::SucceedsAfter(LIMIT));
-        all[0]
-            .cluster()?
-            .drain(NodeId(1), 3 * SECOND)
-            .await
-            .unwrap_err();
-        world.note("fault");
-        world.sleep(20 * SECOND).await;
-        let restarted = world.system(NodeId(1)).await;
-        Ok(restarted.cluster()?.drain(NodeId(1), LIMIT).await?)
     });
 }

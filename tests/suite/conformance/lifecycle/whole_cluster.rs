@@ -183,3 +183,32 @@ fn stop_ends_an_endless_conversation_soon_after_the_stop_limit() {
         Ok(())
     });
 }
+
+#[test]
+fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadlock() {
+    relays(3, ROWS[0]).seeds(0..1).run(async |world| {
+        let all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
+        for (key, node, other) in [("0", 1, 1), ("1", 2, 0)] {
+            let relay = all[0].actor::<Relay>(key)?;
+            relay.call(None).await?;
+            all[0]
+                .cluster()?
+                .move_child(Relay::NAME, key, NodeId(node), STOP_LIMIT)
+                .await?;
+            relay
+                .send(Some(Hop {
+                    work: 3 * SECOND,
+                    route: vec![other],
+                }))
+                .await?;
+        }
+        assert_eq!(
+            join_all(all.iter().map(steadfast::System::stop)).await,
+            [true; 3]
+        );
+        world.sleep_until(RESTART_AT + 2 * SECOND).await;
+        let relay = world.system(NodeId(1)).await.actor::<Relay>("0")?;
+        assert_eq!(relay.call(None).await?, 2);
+        Ok(())
+    });
+}

@@ -607,7 +607,7 @@ impl Model {
             None if self.without.is_some_and(|rule| rule != Without::FreshScan) => return,
             None if from.world.store.offers.a_accepts => {
                 return add("A's view lags", Turn::Event, &|it| {
-                    it.world.a.leave(Cause::Lag)
+                    it.world.a.leave(Cause::Lag);
                 });
             }
             None => {
@@ -620,7 +620,7 @@ impl Model {
                 is_complete: true, ..
             }) => self.closing_actions(a, add),
             Some(Cause::Suspension) => add("A's suspended node stops", Turn::Free, &|it| {
-                it.world.a.leave(Cause::Exit)
+                it.world.a.leave(Cause::Exit);
             }),
             Some(_) => {}
         }
@@ -641,12 +641,12 @@ impl Model {
             .is_none()
         {
             add("A receives its exit signal", Turn::Fair, &|it| {
-                it.world.a.leave(Cause::Exit)
+                it.world.a.leave(Cause::Exit);
             });
             // The counterexamples of the rules need no suspension, which enlarges their searches.
             if self.without.is_none() {
                 add("A's suspended host leaves", Turn::Fair, &|it| {
-                    it.world.a.leave(Cause::Suspension)
+                    it.world.a.leave(Cause::Suspension);
                 });
             }
             return;
@@ -656,7 +656,7 @@ impl Model {
         next.take_round();
         if next.mode != a.mode {
             add("another round begins", Turn::Fair, &|it| {
-                it.world.a = next.clone()
+                it.world.a = next.clone();
             });
         }
     }
