@@ -66,6 +66,8 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         cluster::scenarios::remote_messaging::scenario(),
         cluster::scenarios::supervisor::scenario(),
         system::scenario(),
+        system::tuned::stops::scenario(),
+        system::tuned::waits::scenario(),
         runtime::scenarios::contract::scenario(),
         store::scenarios::contract::scenario(),
     ]);

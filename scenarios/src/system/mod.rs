@@ -24,6 +24,7 @@
 //! | `disturbances.rs`, `misbehaviour.rs` | those causes: faults and programs |
 //! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
 //! | `model/` | the separate scenario `system_model` |
+//! | `tuned/` | the separate scenarios `system_stops` and `system_waits` |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
 //! reason why there is none. It has no type information, so write `Type::method(value)`, not
@@ -69,6 +70,7 @@ mod sources;
 mod stops;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tuned;
 mod variations;
 mod views;
 

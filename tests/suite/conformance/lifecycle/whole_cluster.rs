@@ -1,4 +1,4 @@
-//! A stop of all nodes loses nothing, with any recommended timeouts and while actors converse.
+//! Stops of all nodes while actors converse. The scenario `system_stops` draws such cases at random.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,14 +16,8 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 const RESTART_AT: Duration = Duration::from_secs(200);
 
-/// The round-trip time, the election timeout and the session TTL of each row of "Tuning timeouts".
-const ROWS: [[u32; 3]; 5] = [
-    [10, 200, 10_000],
-    [10, 200, 3_000],
-    [40, 400, 10_000],
-    [100, 1_000, 15_000],
-    [200, 2_000, 30_000],
-];
+/// The round-trip time, the election timeout and the session TTL, in milliseconds.
+const DEFAULTS: [u32; 3] = [10, 200, 10_000];
 
 /// Counts its messages without a checkpoint.
 #[derive(Default, Serialize, Deserialize)]
@@ -142,24 +136,6 @@ async fn assert_lossless(
 }
 
 #[test]
-fn stop_of_all_nodes_loses_nothing_with_each_recommended_timeout() {
-    for (index, row) in (0..).zip(ROWS) {
-        for nodes in [3, 5] {
-            let first = 1_000 * (10 * index + u64::from(nodes));
-            relays(nodes, row)
-                .seeds(steadfast_tests::seeds(first..first + 3))
-                .run(async |world| {
-                    let key = Key::new(world.plan().seed, "conversation");
-                    let hops = [1, 2, 4, 17, 24][key.below(5) as usize];
-                    let actors = [2, 3, 24][key.with(1).below(3) as usize].min(hops);
-                    let work = STOP_LIMIT.mul_f64(0.95 * key.with(2).unit()) / hops as u32;
-                    assert_lossless(world, (actors, hops, work)).await
-                });
-        }
-    }
-}
-
-#[test]
 fn last_voter_waits_for_an_election_if_the_leader_stops_without_a_successor() {
     let test = relays(3, [10, 2_000, 30_000]).seeds(79..80);
     test.run(|world| assert_lossless(world, (1, 1, 9 * SECOND)));
@@ -167,13 +143,13 @@ fn last_voter_waits_for_an_election_if_the_leader_stops_without_a_successor() {
 
 #[test]
 fn stop_of_one_node_completes_a_conversation_just_below_the_stop_limit() {
-    let test = relays(1, ROWS[0]).seeds(0..1);
+    let test = relays(1, DEFAULTS).seeds(0..1);
     test.run(|world| assert_lossless(world, (2, 198, 50 * MILLISECOND)));
 }
 
 #[test]
 fn stop_ends_an_endless_conversation_soon_after_the_stop_limit() {
-    relays(1, ROWS[0]).seeds(0..1).run(async |world| {
+    relays(1, DEFAULTS).seeds(0..1).run(async |world| {
         let (is_clean, time) = stop_in_conversation(&world, (2, 999, SECOND / 5)).await?;
         assert!(
             !is_clean && (STOP_LIMIT..3 * STOP_LIMIT).contains(&time),

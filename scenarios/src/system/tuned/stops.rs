@@ -1,0 +1,208 @@
+//! The scenario `system_stops`: all nodes stop while actors have work near a limit, and start again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use steadfast::System;
+use steadfast::runtime::NodeId;
+use steadfast_sim::fault::Target;
+use steadfast_sim::{Operation, Plan, Scenario, World};
+
+use super::cluster::{Settings, around, builder, cue, outage, systems};
+use super::relay::{Hop, MAILBOX_CAPACITY, Relay};
+use crate::common::model::{Checked, LONG, ms, standard_except};
+use crate::common::{PlanAction as _, Rng, actions};
+use crate::store::workload::CRASH;
+
+const STATE_LEN_MAX: usize = 128 << 10;
+/// More than the encoding adds to the padding of a state.
+const OVERHEAD_MAX: usize = 64;
+const ACTIVATION_ROUND_TRIPS: u32 = 4;
+/// The number of handovers that a step of a stop may begin after its time limit.
+const LATE_HANDOVERS: u32 = 8;
+const DOWNTIME: Duration = ms(100);
+
+actions! {
+    enum Load {
+        /// A follower is busy for longer than an election, and the leader stops just before the others.
+        Race = "race",
+        Handler = "handler",
+        Conversation = "conversation",
+        Endless = "endless",
+        Backlog = "backlog",
+        LargeState = "large_state",
+    }
+}
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let description =
+        "a stop of all nodes loses no work within the limits, with any recommended timeouts";
+    builder(
+        "system_stops",
+        description,
+        &[1, 1, 2, 3, 3, 3, 3, 3, 4, 5],
+        plan,
+    )
+    // It does not observe `System::stop`, so it expects children to run during a long stop.
+    .checkers(|| standard_except(&["cluster_children"]))
+    .drive(drive)
+    .build()
+}
+
+fn plan(plan: &mut Plan, rng: &mut Rng) {
+    use Load::{Backlog, Conversation, Endless, Handler, LargeState};
+    let loads = [
+        Handler,
+        Conversation,
+        Conversation,
+        Conversation,
+        Conversation,
+        Endless,
+        Backlog,
+        LargeState,
+    ];
+    // Races between the voters matter most if elections are slow, and such runs have few heartbeats.
+    let Settings {
+        election,
+        stop_limit,
+        ..
+    } = Settings::of(plan);
+    let nodes = plan.topology.nodes;
+    let races = election.as_secs().pow(2) * u64::from(nodes > 2 && stop_limit > election * 2);
+    plan.operations = rng.operations(races + 1, ms(1_000), nodes, &[Load::Race], 1 << 40);
+    plan.operations[races as usize].action = rng.one_of(&loads).name().into();
+    let restart = |operation| cue(plan, operation).starts_on(CRASH, Target::All, DOWNTIME);
+    plan.episodes = plan.operations.iter().map(restart).collect();
+}
+
+/// Returns the time that a conversation spends in the network and in activations even without a stop.
+fn transit(hop: Hop, plan: &Plan) -> Duration {
+    let round_trips = hop.remaining + (hop.actors - 1) * ACTIVATION_ROUND_TRIPS;
+    Settings::of(plan).round_trip * round_trips * u32::from(plan.topology.nodes > 1)
+}
+
+impl Load {
+    /// Returns a message, and the number of its copies.
+    fn draw(self, plan: &Plan, rng: &mut Rng) -> (Hop, u32) {
+        let Settings {
+            election,
+            stop_limit,
+            ..
+        } = Settings::of(plan);
+        let mut hop = Hop::single(around(rng, stop_limit));
+        let mut copies = 1;
+        match self {
+            Self::Race => hop.work = election * 3,
+            Self::Handler => {}
+            Self::Conversation => {
+                let hops = rng.one_of(&[2, 4, 17, 24, 48, 48]);
+                hop.remaining = hops - 1;
+                hop.actors = rng.one_of(&[2, 3, 20]).min(hops);
+                hop.work = hop.work.saturating_sub(transit(hop, plan)) / hops;
+            }
+            Self::Endless => (hop.work, hop.remaining, hop.actors) = (stop_limit / 5, 1 << 20, 2),
+            Self::Backlog => {
+                hop.work /= 3;
+                // The first copy leaves the mailbox at once.
+                copies = MAILBOX_CAPACITY + rng.one_of(&[0, 1, 2]);
+            }
+            Self::LargeState => {
+                hop.work /= 10;
+                let margin = rng.between(0, OVERHEAD_MAX as u64) as usize;
+                hop.padding = STATE_LEN_MAX - rng.one_of(&[margin, OVERHEAD_MAX]);
+            }
+        }
+        (hop, copies)
+    }
+}
+
+/// Returns `true` if all stops are clean.
+async fn stop_all(world: &World, all: &[System], first: Option<NodeId>, rng: &mut Rng) -> bool {
+    // The voters' probes race with each other and with the leader's transfer within a few round trips.
+    let round_trip = Settings::of(world.plan()).round_trip;
+    let spread = match first {
+        Some(_) => round_trip * 2,
+        None => rng.one_of(&[round_trip, round_trip * 4, ms(500), ms(5_000)]),
+    };
+    let stops = all.iter().map(|system| {
+        let percent = if Some(system.config().id) == first {
+            0
+        } else {
+            rng.between(0, 100)
+        };
+        let delay = spread * percent as u32 / 100;
+        async move {
+            world.sleep(delay).await;
+            system.stop().await
+        }
+    });
+    !join_all(stops).await.contains(&false)
+}
+
+async fn drive(world: World) -> Checked {
+    let plan = world.plan();
+    let mut counts = Vec::new();
+    for operation in &plan.operations {
+        // Shrinking may have removed the restart.
+        if outage(plan, operation).is_some() {
+            round(&world, operation, &mut counts).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Stops and restarts all nodes, and updates the stored `counts` of the actors.
+async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> Checked {
+    let plan = world.plan();
+    let settings = Settings::of(plan);
+    let mut rng = Rng::new(operation.value, "arguments");
+    let load = Load::from_name(&operation.action).ok_or("unknown action")?;
+    let (hop, copies) = load.draw(plan, &mut rng);
+    let all = systems(world).await?;
+    let leader = all[0].raft()?.status().and_then(|it| it.leader);
+    let first = leader.filter(|_| load == Load::Race && all.len() > 1);
+    let others = Vec::from_iter(all.iter().filter(|it| Some(it.config().id) != first));
+    let (sender, host) = (rng.one_of(&others), rng.one_of(&others).config().id);
+    let relay = Relay::place(sender, &hop.receiver(), host).await?;
+    for _ in 0..copies {
+        relay.send(Some(hop)).await?;
+    }
+    let case = format!("{copies} of {hop:?} with {settings:?}");
+    world.note(format!("all nodes stop during {case}"));
+    // The step that delivers queued messages runs twice, and a conversation can visit each node in turn.
+    let step =
+        settings.stop_limit + settings.failover() + hop.work * hop.remaining.min(LATE_HANDOVERS);
+    let per_node = step * 2 + ms(20_000);
+    let limit = hop.work * copies + per_node * plan.topology.nodes;
+    let stopped = world
+        .within(limit, stop_all(world, &all, first, &mut rng))
+        .await;
+    let is_clean = stopped.ok_or_else(|| format!("a stop exceeds its limits: {case}"))?;
+
+    cue(plan, operation).fire(world);
+    world.sleep(DOWNTIME).await;
+    let reader = &systems(world).await?[0];
+    let reads = (0..counts.len().max(hop.actors as usize)).map(|key| async move {
+        let relay = reader.actor::<Relay>(key.to_string())?;
+        Checked::Ok(relay.within(LONG / 5).call(None).await?)
+    });
+    let before: u32 = counts.iter().sum();
+    *counts = try_join_all(reads).await?;
+    let stored = counts.iter().sum::<u32>().checked_sub(before);
+    let stored = stored.ok_or_else(|| format!("a stop loses a stored state: {case}"))?;
+    let hops = hop.remaining + 1;
+    let sent = hops * copies;
+    let is_within_limits = hop.work * hops + transit(hop, plan) < settings.stop_limit
+        && hop.padding + OVERHEAD_MAX <= STATE_LEN_MAX;
+    let problem = if stored > sent {
+        "a stop repeats a message"
+    } else if is_clean && stored < sent {
+        "a clean stop loses work"
+    } else if !is_clean && is_within_limits {
+        "a stop within the limits is unclean"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{problem}: {stored} of {sent} changes are stored after {case}").into())
+}
