@@ -32,6 +32,29 @@ fn each_replica_is_separated_from_its_peers_but_not_from_the_clients() {
 }
 
 #[test]
+fn pass_names_the_planned_faults_that_had_no_effect() {
+    let file = r#"
+hosts.db.command = "sleep inf"
+workload.check = "true"
+faults.schedule = [
+  { kind = "kill", host = "db", at = "1s", for = "1s" },
+  { kind = "partition", host = "db", at = "3s", for = "1s" },
+]"#;
+    let steadfast = Steadfast::new();
+    assert_result(
+        &test_in(&steadfast, file),
+        0,
+        &["without effect: partition"],
+    );
+    let json = steadfast.run("test t.toml --seeds 0 --format json");
+    assert_result(
+        &json,
+        0,
+        &["no `partition` fault had an effect", "not checked"],
+    );
+}
+
+#[test]
 fn host_that_exits_after_a_failed_write_or_sync_crashes_and_starts_again() {
     let file = "hosts.db.command = 'while :; do echo a >>/data/a; sync /data/a; sleep 0.5; done'\nworkload.check = 'true'";
     let (output, trace) = run(file, 9);

@@ -65,7 +65,7 @@ pub(super) fn merge(
         .as_ref()
         .and_then(|named| require_assertions(&mut totals, named, &catalogue.builtins));
     let error = if has_test_file {
-        inconclusive(&totals).or(missed)
+        inconclusive(&mut totals).or(missed)
     } else {
         missed
     };

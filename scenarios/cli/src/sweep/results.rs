@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts, RunCounts};
+use steadfast_sim::__private::kind_of;
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{
     FaultFigures, Figures, ScenarioFigures, SeedResult, Seeds, SweepDigest,
@@ -360,6 +361,15 @@ impl Totals {
         figures.scenarios.clone_from(&self.scenarios);
         figures.total()
     }
+}
+
+/// Returns the number of effective episodes for each kind of fault, as a test file names it.
+pub(crate) fn effects_by_kind(faults: &BTreeMap<String, FaultFigures>) -> BTreeMap<&str, u64> {
+    let mut effects = BTreeMap::new();
+    for (fault, figures) in faults {
+        *effects.entry(kind_of(fault)).or_default() += figures.effective;
+    }
+    effects
 }
 
 /// Adds `figures` to the totals of the matching scenarios.

@@ -12,7 +12,7 @@ use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
 use super::failure_groups::{FailureGroup, GROUPS_MAX};
-use super::results::Totals;
+use super::results::{Totals, effects_by_kind};
 use super::shard::Shard;
 use crate::catalogue::{Builtins, Catalogue};
 use crate::exit_code::ExitCode;
@@ -414,8 +414,9 @@ impl Summary {
             && self.scenarios.iter().any(|it| is_test_file(&it.name))
         {
             output.line(describe_left_out(self.faults.keys()));
-            let unused = self.faults.iter().filter(|(_, it)| it.effective == 0);
-            let unused = Vec::from_iter(unused.map(|(name, _)| &**name));
+            let effects = effects_by_kind(&self.faults).into_iter();
+            let unused =
+                Vec::from_iter(effects.filter_map(|(kind, count)| (count == 0).then_some(kind)));
             if !unused.is_empty() {
                 output.line(format!("faults without effect: {}", unused.join(", ")));
             }

@@ -133,7 +133,7 @@ pub(super) fn run_seeds(
     let planned = (!is_complete).then(|| sweep.results.planned().count());
     let mut totals = Totals::of(vec![sweep.results]);
     if error.is_none() && !interruption.is_requested() {
-        let inconclusive = test_file.and_then(|_| test::inconclusive(&totals));
+        let inconclusive = test_file.and_then(|_| test::inconclusive(&mut totals));
         let missed = arguments
             .require_assertions
             .as_ref()

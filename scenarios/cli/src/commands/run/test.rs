@@ -1,10 +1,8 @@
 //! `steadfast test`: a sweep of a test file.
 
-use std::collections::BTreeMap;
-
 use clap::Arg;
 use steadfast_host::__private::{OVERLAPPED, describe_untested};
-use steadfast_sim::__private::{checks_tasks, kind_of};
+use steadfast_sim::__private::checks_tasks;
 use steadfast_sim::Scenario;
 
 use super::arguments::RunArguments;
@@ -14,7 +12,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::{Output, warn};
 use crate::sweep::EMPTY_SHARD;
-use crate::sweep::results::{Findings, Totals};
+use crate::sweep::results::{Findings, Totals, effects_by_kind};
 use crate::test_file::{describe_undecided, is_optional, is_test_file, is_undecided};
 
 /// The default for test files, whose runs take seconds.
@@ -90,7 +88,7 @@ pub(super) fn run(
 
 /// Returns the reason why a sweep has no verdict although no run found a bug, if there is one. Warns
 /// about faults that had no effect, or none on the clients.
-pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
+pub(crate) fn inconclusive(totals: &mut Totals) -> Option<CommandError> {
     let (message, hint) = if totals.groups.len() == 0 {
         untested(totals).or(totals.findings.is_undecided.then_some(UNDECIDED_LEAKS))?
     } else if (totals.groups.iter()).all(|group| is_undecided(&group.scenario, &group.outcome)) {
@@ -119,14 +117,15 @@ pub(super) fn unexamined(file: &dyn Scenario, arguments: &RunArguments) -> Findi
 }
 
 /// Returns a message and a hint if the runs, which have all passed, have tested nothing.
-fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
+fn untested(totals: &mut Totals) -> Option<(&'static str, &'static str)> {
     if totals.sum().runs == 0 {
         return Some(EMPTY_SHARD);
     }
-    let mut effects = BTreeMap::<&str, u64>::new();
-    for (fault, figures) in &totals.faults {
-        *effects.entry(kind_of(fault)).or_default() += figures.effective;
-    }
+    let mut report = |text: &str| {
+        warn(text);
+        totals.findings.warnings.push(text.to_owned());
+    };
+    let effects = effects_by_kind(&totals.faults);
     let unused = effects.iter().filter(|(_, count)| **count == 0);
     // Where crashes find no unsynced data, a torn write has nothing to change.
     let has_crashed = effects.get("crash").is_some_and(|count| *count > 0);
@@ -134,10 +133,10 @@ fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
         kind == "torn_tail" && has_crashed || is_optional(kind, |it| effects.contains_key(it))
     };
     for (kind, _) in unused.clone().filter(|(kind, _)| !is_expected(kind)) {
-        warn(&format!("no `{kind}` fault had an effect"));
+        report(&format!("no `{kind}` fault had an effect"));
     }
     if totals.assertions.get(OVERLAPPED) == Some(&false) {
-        warn(
+        report(
             "the clients always ended before a fault had an effect: pace them to last for `duration`",
         );
     }
