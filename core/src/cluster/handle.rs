@@ -26,6 +26,7 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
 use crate::registry::{ClusterLiveness, Registration, Registry, RegistryError};
 use crate::runtime::NodeId;
+use crate::runtime::audit::ExtendedEvidence;
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use crate::types::Key;
 
@@ -616,6 +617,11 @@ impl Cluster {
     /// Hands over the children of this stopping node.
     pub(crate) async fn close(&self) {
         if let Some(directory) = &self.0.directory {
+            if let Some(host) = self.0.hub.outbox.host() {
+                directory
+                    .runtime()
+                    .attest_extended(|| ExtendedEvidence::HostStops(host));
+            }
             directory.close().await;
         }
     }

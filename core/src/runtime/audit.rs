@@ -41,6 +41,8 @@ pub enum Evidence {
 pub enum ExtendedEvidence {
     /// A subject of the next incident.
     About(Concern),
+    /// The host with this process takes no more cluster children, because its node stops.
+    HostStops(ProcessId),
     /// A node has accounted for work that it had accepted, and neither done nor passed on.
     Lost {
         /// The node.

@@ -11,7 +11,7 @@ use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use super::cluster::{Settings, around, builder, cue, outage, systems};
 use super::relay::{Hop, MAILBOX_CAPACITY, Relay};
-use crate::common::model::{Checked, LONG, ms, standard_except};
+use crate::common::model::{Checked, LONG, ms};
 use crate::common::{PlanAction as _, Rng, actions};
 use crate::store::workload::CRASH;
 
@@ -44,8 +44,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         &[1, 1, 2, 3, 3, 3, 3, 3, 4, 5],
         plan,
     )
-    // It does not observe `System::stop`, so it expects children to run during a long stop.
-    .checkers(|| standard_except(&["cluster_children"]))
     .drive(drive)
     .build()
 }

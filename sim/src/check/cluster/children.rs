@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
+use steadfast::__private::audit::{
+    ClusterEvidence, CoordinationEvidence, Evidence, ExtendedEvidence,
+};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
@@ -284,6 +286,13 @@ impl Checker for ClusterChildren {
         remove_terminated(&mut self.parents, record);
         if !self.stored.is_empty() {
             self.inspect(now, findings);
+        }
+    }
+
+    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
+        // The trace does not show a stop that the program itself requests.
+        if let ExtendedEvidence::HostStops(host) = evidence {
+            self.hosts.remove(host);
         }
     }
 

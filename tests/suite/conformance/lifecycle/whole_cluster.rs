@@ -21,13 +21,13 @@ const DEFAULTS: [u32; 3] = [10, 200, 10_000];
 
 /// Counts its messages without a checkpoint.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Relay {
+struct Relay {
     count: u64,
 }
 
 /// A message that takes `work`, and then goes to the last actor of `route`.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Hop {
+struct Hop {
     work: Duration,
     route: Vec<u64>,
 }
@@ -162,7 +162,7 @@ fn stop_ends_an_endless_conversation_soon_after_the_stop_limit() {
 
 #[test]
 fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadlock() {
-    relays(3, ROWS[0]).seeds(0..1).run(async |world| {
+    relays(3, DEFAULTS).seeds(0..1).run(async |world| {
         let all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
         for (key, node, other) in [("0", 1, 1), ("1", 2, 0)] {
             let relay = all[0].actor::<Relay>(key)?;
