@@ -152,6 +152,7 @@ impl Party {
                 let _guard = self.block(guard).await.downgrade().await?;
                 self.rest().await?;
             }
+            // Discarded: this is a guard, whose drop releases it.
             Wait::Write => drop(self.block(lock.read(LONG).await?).await),
             Wait::Semaphore => {
                 let other = self.session().await?;
@@ -165,6 +166,7 @@ impl Party {
                 let leadership = Election::new(session, name).campaign("", LONG).await?;
                 self.block(leadership).await.resign().await?;
             }
+            // Discarded: this is a guard, whose drop releases it.
             Wait::Barrier => drop(self.block(Barrier::new(session, name).hold().await?).await),
             Wait::Enter => {
                 let barrier = DoubleBarrier::new(session, name, 2);
@@ -191,6 +193,7 @@ impl Party {
                 let row = Registration::new(SCOPE, name, own);
                 registry.register(self.block(row).await).await?;
             }
+            // Discarded: this is a guard, whose drop releases it.
             Wait::NameLock => drop(self.block(registry.lock(SCOPE, name, LONG).await?).await),
             Wait::Monitor => self.block(system.node()).await.kill(own),
             Wait::Call | Wait::Drain => self.occupy_actor(own).await?,

@@ -245,7 +245,7 @@ mod tests {
     use super::super::kinds::{KINDS, Kind};
     use super::*;
 
-    /// Returns the random crashes of three hosts, for each of 100 seeds.
+    /// Returns the random crashes of three hosts, for each of 100 seeds without a shape.
     fn crashes(seconds: u64, targets: &[NodeId]) -> Vec<Vec<Episode>> {
         let random = RandomFaults {
             kinds: vec![Random::Basic(FaultKind::Crash)],
@@ -255,7 +255,7 @@ mod tests {
         };
         let draw = |seed| {
             let mut plan = Plan::new("t.toml", seed, 3);
-            random.add_to(&mut plan);
+            random.add_mix(&mut plan, seed);
             plan.episodes
         };
         (0..100).map(draw).collect()
