@@ -244,7 +244,37 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "tenure",
 ];
 
-const LAYERED_DIRECTORIES: [(&str, &[&str]); 3] = [
+/// The layers of actors, the lowest first.
+const ACTOR_LAYERS: &[&str] = &[
+    "error",
+    "evidence",
+    "overload",
+    "watch",
+    "intake",
+    "stored",
+    "checkpoint",
+    "saver",
+    "slot",
+    "storage",
+    // The public signatures of `Actor`, `ActorContext` and `ActorRef` refer to each other.
+    "definition context address envelope",
+    "remote",
+    "format",
+    "saving",
+    "request",
+    "inheritance",
+    "runner",
+    "local",
+    "spawned",
+    "instance",
+    "survey",
+    "repair",
+    "settings",
+    "model",
+];
+
+const LAYERED_DIRECTORIES: [(&str, &[&str]); 4] = [
+    ("core/src/actor/", ACTOR_LAYERS),
     ("core/src/", CORE_LAYERS),
     ("core/src/cluster/supervisor/", SUPERVISOR_LAYERS),
     ("sim/src/", SIM_LAYERS),
@@ -260,7 +290,8 @@ fn is_within(path: &str, module: &str) -> bool {
 }
 
 fn layer_of(layers: &[&str], path: &str) -> Option<usize> {
-    layers.iter().position(|layer| is_within(path, layer))
+    let has_path = |layer: &&str| layer.split(' ').any(|module| is_within(path, module));
+    layers.iter().position(has_path)
 }
 
 /// A path that a source file mentions, from the root of its crate and with `/` as the separator.

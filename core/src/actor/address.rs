@@ -1,4 +1,4 @@
-//! The address of an actor, and the messages that it carries.
+//! The address of an actor.
 
 use std::any::type_name;
 use std::fmt;
@@ -9,111 +9,23 @@ use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
 use tracing::Instrument as _;
 
-use super::definition::{Actor, ClusterActor};
-use super::evidence::{attest_fact, check_encoding, fact_of, request_failed};
+use super::definition::Actor;
+use super::envelope::{Envelope, NoResult, Response};
+use super::error::ActorError;
+use super::evidence::{attest_fact, fact_of, request_failed};
 use super::watch::Watch;
-use crate::cluster::{
-    Caller, Cluster, ClusterAddress, Encoding, Interruption, Message, ReceiverError, Rejection,
-    RemoteError, Timer, remote_reply, wire,
-};
-use crate::failure::Severity;
-use crate::label::Label;
-use crate::process::{Address, ExitReason, Loss, Node, ProcessId, Reply};
-use crate::runtime::audit::{ActorFact, Concern, Owner};
+use crate::cluster::{Caller, Interruption, ReceiverError, Rejection, RemoteError, Timer};
+use crate::process::{Address, Node, ProcessId, Reply};
+use crate::runtime::audit::{ActorFact, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::telemetry::CallOutcome;
 use crate::telemetry::spans::{self, CallTrace};
-use crate::types::Key;
 
-/// An error sending to an actor, which says whether the actor has handled the message.
-pub type ActorError = RemoteError;
-
-/// The contents of an actor's mailbox.
-// Sent between nodes: the order and the names of the variants are part of the protocol.
-#[derive(Serialize, Deserialize)]
-#[serde(bound = "A: ClusterActor")]
-pub(super) enum Envelope<A: Actor> {
-    Call(
-        A::Message,
-        #[serde(deserialize_with = "reply::<A, _>")] Reply<Response<A>>,
-        Caller,
-    ),
-    Send(A::Message),
-    Stop,
-}
-
-impl<A: ClusterActor> Message for Envelope<A> {
-    const NAME: &'static str = A::NAME;
-    const VERSION: u32 = A::VERSION;
-    const ENCODING: Encoding = A::ENCODING;
-
-    fn __type_name() -> &'static str {
-        type_name::<A::Message>()
-    }
-}
-
-/// Decodes the reply channel of a call. Unlike that of other messages, its type can be decoded, so
-/// each reply can be checked before it is sent.
-fn reply<'de, A: ClusterActor, D: Deserializer<'de>>(
-    input: D,
-) -> Result<Reply<Response<A>>, D::Error> {
-    remote_reply::receive(input, wire::encode_reply::<Envelope<A>, _>)
-}
-
-pub(super) type Response<A> = Result<<A as Actor>::Reply, NoResult>;
-
-/// The reason why a call that a mailbox has accepted has no reply.
-// Sent between nodes: the order and the names of the variants are part of the protocol.
-#[derive(Serialize, Deserialize)]
-pub(super) enum NoResult {
-    /// The actor failed while it handled the call.
-    Failed(Box<ExitReason>),
-    /// The actor exited before it reached the call.
-    Unhandled,
-    /// The reply would have been late. Only a caller that has sent its deadline gets this.
-    Overloaded,
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("the actor {0} exited without handling {1} messages that it had accepted")]
-struct Unhandled(Label, usize);
-
-/// Fails the calls among messages that will never be handled, and reports the others together with
-/// `more`. Returns their number.
-pub(super) fn reject<A: Actor>(
-    node: Option<&Node>,
-    actor: impl FnOnce() -> Label,
-    instance: Option<ProcessId>,
-    envelopes: impl Iterator<Item = Envelope<A>>,
-    more: usize,
-) -> usize {
-    let mut count = more;
-    for envelope in envelopes {
-        match envelope {
-            Envelope::Call(_, reply, _) => reply.answer(Err(NoResult::Unhandled)),
-            Envelope::Send(_) => count += 1,
-            Envelope::Stop => {}
-        }
-    }
-    if let Some(node) = node
-        && count > 0
-    {
-        let actor = actor();
-        let concern = instance.map_or_else(|| Concern::Unstarted(actor.clone()), Concern::Process);
-        node.lose(concern.clone(), Loss::messages(count));
-        node.failure(Unhandled(actor, count))
-            .about([concern])
-            .report(Severity::Warning);
-    }
-    count
-}
-
-/// A [`ClusterAddress`] without the bounds that it needs.
-trait Remote<A: Actor>: Send + Sync {
+/// A `ClusterAddress` without the bounds that it needs.
+pub(super) trait Remote<A: Actor>: Send + Sync {
     fn call(
         &self,
         limit: Duration,
@@ -130,51 +42,14 @@ trait Remote<A: Actor>: Send + Sync {
     fn target(&self) -> Target<'_>;
 }
 
-type Sending<'a, T> = BoxFuture<'a, Result<T, ActorError>>;
+pub(super) type Sending<'a, T> = BoxFuture<'a, Result<T, ActorError>>;
 
 /// The actor behind an address.
-struct Target<'a> {
+pub(super) struct Target<'a> {
     /// The caller's node. That of a local actor is known once it has started.
-    node: Option<&'a Node>,
-    actor_type: &'static str,
-    key: &'a str,
-}
-
-impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
-    fn call(
-        &self,
-        limit: Duration,
-        message: A::Message,
-        caller: Caller,
-    ) -> Sending<'_, Response<A>> {
-        check_encoding::<A, _>(self.runtime(), &message);
-        let sent = Some(caller.clone());
-        let envelope = |reply| Envelope::Call(message, reply, caller);
-        Box::pin(self.call_as(sent, limit, envelope, wire::decode_reply))
-    }
-
-    fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()> {
-        if let Envelope::Send(message) = &envelope {
-            check_encoding::<A, _>(self.runtime(), message);
-        }
-        Box::pin(self.send(limit, envelope))
-    }
-
-    fn now(&self) -> Timestamp {
-        self.runtime().now()
-    }
-
-    fn explain(&self, error: ActorError) -> ActorError {
-        self.explain(error)
-    }
-
-    fn target(&self) -> Target<'_> {
-        Target {
-            node: Some(self.node()),
-            actor_type: A::NAME,
-            key: &self.key().name,
-        }
-    }
+    pub(super) node: Option<&'a Node>,
+    pub(super) actor_type: &'static str,
+    pub(super) key: &'a str,
 }
 
 /// The state that a local actor shares with its addresses.
@@ -219,7 +94,7 @@ impl Drop for PendingStop<'_> {
     }
 }
 
-enum Route<A: Actor> {
+pub(super) enum Route<A: Actor> {
     Local(Address<Envelope<A>>, Arc<LocalState>),
     Cluster(Arc<dyn Remote<A>>),
 }
@@ -298,15 +173,8 @@ pub struct ActorRef<A: Actor> {
     pub(super) owner: Option<Arc<Owner>>,
 }
 
-impl<A: ClusterActor> ActorRef<A> {
-    pub(crate) fn in_cluster(cluster: &Cluster, key: Label) -> Self {
-        let address = cluster.on_demand::<Envelope<A>>(Key::new(A::NAME, key));
-        Self::new(Route::Cluster(Arc::new(address)))
-    }
-}
-
 impl<A: Actor> ActorRef<A> {
-    const fn new(route: Route<A>) -> Self {
+    pub(super) const fn new(route: Route<A>) -> Self {
         Self {
             route,
             limit: Duration::from_secs(30),

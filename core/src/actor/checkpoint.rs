@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::definition::ActorResult;
+use super::error::ActorResult;
 use crate::cluster::ChildError;
 use crate::cluster::truncated;
 use crate::label::Label;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::address::ActorRef;
 use super::definition::Actor;
+use super::evidence::Step;
 use super::storage::Storage;
 use crate::cluster::Timer;
 use crate::collections::SortedMap;
@@ -335,6 +336,12 @@ impl<A: Actor> ActorContext<A> {
             }
         }
         self.take_own_message().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Step {
+    pub(super) fn attest<A: Actor>(self, context: &ActorContext<A>) {
+        self.attest_as::<A>(context.runtime(), context.key());
     }
 }
 

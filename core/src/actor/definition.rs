@@ -1,20 +1,16 @@
 //! The traits that an actor implements.
 
-use std::error::Error;
 use std::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::address::Envelope;
 use super::context::ActorContext;
-use super::format::StoredState;
+use super::envelope::Envelope;
+use super::error::ActorResult;
+use super::stored::StoredState;
 use crate::cluster::Encoding;
 use crate::process::Address;
-
-/// The result of a handler, a hook or a worker. `?` accepts any error, including those of this
-/// library, an [`ExitReason`](crate::process::ExitReason) and [`anyhow::Error`].
-pub type ActorResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// A state that handles one message at a time.
 ///

@@ -7,11 +7,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::Level;
 
-use super::address::ActorError;
-use super::context::ActorContext;
-use super::definition::{Actor, ClusterActor};
+use super::error::ActorError;
 use crate::cluster::encoding::{Draft, SHIFTED, is_shifted};
-use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
+use crate::cluster::{MESSAGE_LEN_MAX, Message, ReceiverError, Rejection, decode, wire};
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::audit::{
@@ -59,15 +57,16 @@ pub(super) fn fact_of(error: &ActorError) -> ActorFact {
     }
 }
 
-/// Attests the encoding of a message or reply, even if it stays on its node.
-pub(super) fn check_encoding<A: ClusterActor, T: Serialize + DeserializeOwned>(
+/// Attests the encoding of a message or reply, even if it stays on its node. `M` is the type in
+/// which the messages of the actor `A` are sent.
+pub(super) fn check_encoding<A, M: Message, T: Serialize + DeserializeOwned>(
     runtime: &AnyRuntime,
     value: &T,
 ) {
     if !runtime.is_audited() {
         return;
     }
-    if const { A::ENCODING.is_named() } {
+    if const { M::ENCODING.is_named() } {
         // A skipped variant may be meant only for messages to the actor itself.
         if let Err(cause) = wire::encode_named(value, 0)
             && Draft::new(value).is_ok()
@@ -158,11 +157,7 @@ impl Step {
         self
     }
 
-    pub(super) fn attest<A: Actor>(self, context: &ActorContext<A>) {
-        self.attest_as::<A>(context.runtime(), context.key());
-    }
-
-    fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
+    pub(super) fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
         if let Some(parts) = self.0 {
             let (actor, key) = (type_name::<A>(), Label::from(key.to_owned()));
             let phrases = parts.iter().map(|(it, value)| (it.phrase(), value.clone()));

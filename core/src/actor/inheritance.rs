@@ -2,8 +2,8 @@
 
 use std::any::Any;
 
-use super::address::{Envelope, reject};
 use super::definition::Actor;
+use super::envelope::{Envelope, reject};
 use crate::cluster::Activity;
 use crate::label::Label;
 use crate::process::{Address, DeliveryError, Node, ProcessId};

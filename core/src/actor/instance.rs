@@ -10,10 +10,11 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::address::{ActorRef, Envelope};
-use super::cluster::Prepare;
+use super::address::ActorRef;
 use super::context::{ActorContext, Identity, Resumed, Save};
-use super::definition::{ActorResult, ClusterActor};
+use super::definition::ClusterActor;
+use super::envelope::Envelope;
+use super::error::{ActorResult, boxed};
 use super::evidence::{Step, attest_fact, check_encoding};
 use super::format::{self, Draft, Layout, Readers};
 use super::inheritance::inherit;
@@ -21,8 +22,9 @@ use super::intake::Intake;
 use super::request::Request;
 use super::runner::{Keeper, Runner};
 use super::saver::Saver;
+use super::saving::Write;
 use super::slot::{Slot, SlotError, Urgency};
-use super::storage::{Absence, Storage, Write, boxed};
+use super::storage::{Absence, Storage};
 use crate::cluster::encoding::Shape;
 use crate::cluster::{Activity, Body, Ending, Report, StartArgs, Timer};
 use crate::failure::Severity;
@@ -41,6 +43,8 @@ const FIRST_WAIT_MIN: Duration = Duration::from_secs(2);
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
 /// The shortest interval between two checks for idleness.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
+
+pub(super) type Prepare<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
 /// The parts that the actors of one type share on one node.
 pub(super) struct Shared<A> {
@@ -374,7 +378,7 @@ impl<A: ClusterActor> Instance<A> {
         if request.reply.has_caller()
             && let Ok(reply) = &result
         {
-            check_encoding::<A, _>(self.runner.context.runtime(), reply);
+            check_encoding::<A, Envelope<A>, _>(self.runner.context.runtime(), reply);
             let mut step = self.step().value(StepPart::Replies, reply);
             if step.is_wanted() && !self.is_stored() {
                 step = step.part(StepPart::Unsaved);

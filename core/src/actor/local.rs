@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::address::{ActorRef, Envelope, LocalState, reject};
+use super::address::{ActorRef, LocalState};
 use super::context::ActorContext;
 use super::definition::Actor;
+use super::envelope::{Envelope, reject};
 use super::evidence::Step;
 use super::runner::{Keeper, Runner};
-use super::spawned::Registration;
 use crate::cluster::Origin;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -91,7 +91,7 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
     pub(super) fn into_spec(
         self: Arc<Self>,
         id: Label,
-        registration: Option<Registration>,
+        registration: Option<impl Send + Sync + 'static>,
     ) -> (ChildSpec, ActorRef<A>) {
         let address = self.address();
         // A spawned actor's backoff is reset once it has handled a message. Otherwise, one client's
@@ -174,7 +174,7 @@ pub fn child_spec<A: Actor>(
     id: impl Into<Label>,
     new: impl Fn() -> A + Send + Sync + 'static,
 ) -> (ChildSpec, ActorRef<A>) {
-    Shared::new(new).into_spec(id.into(), None)
+    Shared::new(new).into_spec(id.into(), None::<()>)
 }
 
 /// Returns the spec of the supervisor of spawned actors, which restarts them indefinitely.

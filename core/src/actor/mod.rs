@@ -58,9 +58,10 @@
 
 mod address;
 mod checkpoint;
-mod cluster;
 mod context;
 mod definition;
+mod envelope;
+mod error;
 mod evidence;
 mod format;
 mod inheritance;
@@ -69,31 +70,36 @@ mod intake;
 mod local;
 pub(crate) mod model;
 mod overload;
+mod remote;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
 mod request;
 mod runner;
 mod saver;
+mod saving;
+mod settings;
 mod slot;
 mod spawned;
 mod storage;
+mod stored;
 mod survey;
 mod watch;
 
 #[doc(hidden)]
 pub use crate::released::actor::*;
-pub use address::{ActorError, ActorRef};
+pub use address::ActorRef;
 pub use checkpoint::{Checkpoint, CheckpointStore};
-pub use cluster::ActorType;
-pub(crate) use cluster::AddActorType;
 pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
-pub use definition::{Actor, ActorResult, ClusterActor, MailboxLimit};
-pub use format::StoredState;
+pub use definition::{Actor, ClusterActor, MailboxLimit};
+pub use error::{ActorError, ActorResult};
 #[cfg(fuzzing)]
 pub(crate) use format::{convert, edit::accept};
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
+pub use settings::ActorType;
+pub(crate) use settings::AddActorType;
 pub(crate) use spawned::Spawned;
+pub use stored::StoredState;
 pub(crate) use watch::Watch;
 pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
 #[cfg(all(unix, feature = "control"))]

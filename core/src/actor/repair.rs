@@ -11,7 +11,7 @@ use super::checkpoint::Database;
 use super::definition::ClusterActor;
 use super::format::edit::{self, Named, Replacement};
 use super::format::{self, Readers};
-use super::saver::Saver;
+use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot, Urgency};
 use super::survey::{self, Item, PAGE_LEN};
 use crate::cluster::{ChildError, Cluster, ClusterChild, Deployment, Directory, Hold};
@@ -94,7 +94,7 @@ impl Actors {
 
     /// Returns the keys of the states in the system's store.
     pub(crate) fn states(&self) -> KeyRange {
-        KeyRange::prefix(survey::prefix(&self.actor_type))
+        KeyRange::prefix(prefix(&self.actor_type))
     }
 
     /// Returns `true` if the type has ever used a database.
@@ -168,7 +168,7 @@ impl Actors {
 
     /// Returns the stored value that the actor's next instance would load.
     pub(crate) async fn read(&self, name: &str) -> Result<Option<Value>, RepairError> {
-        let key = format!("{}{name}", survey::prefix(&self.actor_type));
+        let key = format!("{}{name}", prefix(&self.actor_type));
         let entry = self.directory.store().get(key).await;
         let entry = entry.map_err(ChildError::from)?;
         let value = entry.as_ref().map_or(&[][..], |entry| &entry.value);

@@ -7,8 +7,9 @@ use std::task::{self, Poll};
 
 use tracing::Span;
 
-use super::address::{NoResult, Response};
-use super::definition::{Actor, ActorResult};
+use super::definition::Actor;
+use super::envelope::{NoResult, Response};
+use super::error::ActorResult;
 use crate::cluster::{Origin, truncated};
 use crate::process::{Context, ExitReason, Reply};
 use crate::runtime::audit::{ActorEvidence, Evidence, error_in};

@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use super::address::{Envelope, NoResult, Response, reject};
 use super::context::ActorContext;
 use super::definition::Actor;
+use super::envelope::{Envelope, NoResult, Response, reject};
 use super::evidence;
 use super::inheritance::Inheritance;
 use super::intake::{BURST_MAX, Intake, Reaction, Read};

@@ -13,7 +13,6 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
-use super::survey;
 use crate::cluster::{Fence, batch_len_max};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
@@ -35,6 +34,11 @@ const BATCH_BYTES: usize = 256 << 10;
 const SLOW: Duration = Duration::from_secs(1);
 /// The number of concurrent loads from the database, and of saves outside a batch.
 const CALLS_MAX: usize = 128;
+
+/// Returns the prefix of a type's states in the system's store.
+pub(super) fn prefix(actor_type: &str) -> String {
+    format!("steadfast-actors/{actor_type}/")
+}
 
 /// One attempt to write a key of the system's store.
 pub(super) struct Put {
@@ -101,7 +105,7 @@ impl Saver {
     }
 
     pub(super) fn store_key(&self, key: &str) -> store::Key {
-        (survey::prefix(&self.actor_type) + key).into()
+        (prefix(&self.actor_type) + key).into()
     }
 
     /// Returns the state in a row of the database, which rejects all earlier tokens from then on.

@@ -10,12 +10,13 @@ use futures_util::future::join_all;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
-use super::definition::{ActorResult, ClusterActor};
+use super::definition::ClusterActor;
+use super::error::ActorResult;
 use super::evidence::attest_fact;
 use super::format::{self, Layout, Readers};
-use super::saver::Saver;
+use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot};
-use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Survey};
+use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Visit};
 use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::runtime::audit::ActorFact;
@@ -33,29 +34,20 @@ const RESTART_LIMIT: Duration = Duration::from_secs(60);
 const MOVE_LIMIT: Duration = Duration::from_secs(10);
 const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
-    Survey {
-        #[cfg(all(unix, feature = "control"))]
-        codec: Arc::new(super::repair::Codec::new::<A>(saver.clone())),
-        visit: Arc::new(move |cluster, directory, converts| {
-            let surveyor = Surveyor {
-                cluster,
-                directory,
-                saver: saver.clone(),
-                inspect: format::inspect::<A>,
-                convert: format::convert::<A>,
-                attest_stored: |runtime, key| {
-                    attest_fact::<A>(runtime, A::NAME, || (key.clone(), ActorFact::Stored));
-                },
-            };
-            Box::pin(surveyor.run(converts))
-        }),
-    }
-}
-
-/// Returns the prefix of a type's states in the system's store.
-pub(super) fn prefix(actor_type: &str) -> String {
-    format!("steadfast-actors/{actor_type}/")
+pub(super) fn visitor<A: ClusterActor>(saver: Arc<Saver>) -> Arc<Visit> {
+    Arc::new(move |cluster, directory, converts| {
+        let surveyor = Surveyor {
+            cluster,
+            directory,
+            saver: saver.clone(),
+            inspect: format::inspect::<A>,
+            convert: format::convert::<A>,
+            attest_stored: |runtime, key| {
+                attest_fact::<A>(runtime, A::NAME, || (key.clone(), ActorFact::Stored));
+            },
+        };
+        Box::pin(surveyor.run(converts))
+    })
 }
 
 /// Returns the states that follow `after`, in the database or else in the system's store.

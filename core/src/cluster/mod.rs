@@ -90,7 +90,7 @@ pub(crate) use supervisor::Voter;
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
     Activity, Body, Deployment, Directory, Ending, Fence, Limits, Origin, Remains, Report,
-    STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
+    STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, Visit, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

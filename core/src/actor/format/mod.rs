@@ -17,12 +17,11 @@ mod generated;
 mod tests;
 
 use std::any::type_name;
-use std::fmt;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::definition::{ActorResult, ClusterActor};
+use super::definition::ClusterActor;
+use super::stored::StoredState;
 use crate::cluster::encoding::{Body, Encoded, Form};
 pub(super) use crate::cluster::encoding::{Draft, Layout, Readers};
 use crate::cluster::{STATE_LEN_MAX, catch_errors};
@@ -43,31 +42,7 @@ struct Header {
     body: Body,
 }
 
-/// A stored state of another [version](ClusterActor::STATE_VERSION), for
-/// [`ClusterActor::migrate_state`].
-#[derive(Clone, Copy)]
-pub struct StoredState<'a> {
-    version: u32,
-    encoded: Encoded<&'a [u8]>,
-}
-
 impl<'a> StoredState<'a> {
-    /// Returns the [`STATE_VERSION`](ClusterActor::STATE_VERSION) of the release that stored it.
-    #[must_use]
-    pub const fn version(&self) -> u32 {
-        self.version
-    }
-
-    /// Decodes the state as the type that it had in that release.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the state is not a `T`, or has a field that `T` lacks.
-    pub fn decode<T: Serialize + DeserializeOwned>(&self) -> ActorResult<T> {
-        let (state, _) = self.encoded.load().map_err(|problem| problem.to_string())?;
-        Ok(state)
-    }
-
     fn parse(value: &'a [u8]) -> Result<Self, Label> {
         let legacy = Header {
             state_version: 1,
@@ -102,14 +77,6 @@ impl<'a> StoredState<'a> {
             )
             .into()),
         }
-    }
-}
-
-impl fmt::Debug for StoredState<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoredState")
-            .field("version", &self.version())
-            .finish_non_exhaustive()
     }
 }
 

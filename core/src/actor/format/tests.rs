@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::net::IpAddr;
 
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
-use crate::actor::{Actor, ActorContext};
+use crate::actor::{Actor, ActorContext, ActorResult};
 use crate::cluster::{Encoding, encode_loadable, wire};
 
 pub(super) trait Data:

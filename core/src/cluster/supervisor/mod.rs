@@ -83,7 +83,7 @@ pub(super) use requests::{Requests, initial_state};
 pub use states::StateReport;
 #[cfg(test)]
 pub(crate) use states::encode_loadable;
-pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey};
+pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, Visit};
 pub(crate) use suspension::SharedVoter;
 #[cfg(feature = "raft")]
 pub(crate) use suspension::Voter;

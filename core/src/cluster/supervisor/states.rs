@@ -143,7 +143,7 @@ pub struct StateReport {
 }
 
 /// Visits the states of a type, and converts them if the flag is set.
-type Visit = dyn Fn(Cluster, Arc<Directory>, bool) -> BoxFuture<'static, Result<StateReport, ChildError>>
+pub(crate) type Visit = dyn Fn(Cluster, Arc<Directory>, bool) -> BoxFuture<'static, Result<StateReport, ChildError>>
     + Send
     + Sync;
 

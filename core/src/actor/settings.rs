@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use super::checkpoint::{CheckpointStore, Database};
 use super::definition::ClusterActor;
-use super::instance::{self, Shared};
+use super::instance::{self, Prepare, Shared};
 use super::local::BACKOFF;
 use super::saver::Saver;
 use super::survey;
-use crate::cluster::{ChildType, ClusterSpec};
-
-pub(super) type Prepare<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
+use crate::cluster::{ChildType, ClusterSpec, Survey};
 
 /// Adds a type of actors to the spec of one node.
 pub(crate) type AddActorType = Arc<dyn Fn(&mut ClusterSpec) + Send + Sync>;
@@ -88,7 +86,11 @@ impl<A: ClusterActor> ActorType<A> {
         Arc::new(move |spec| {
             let (saver, service) = Saver::new(A::NAME, self.database.clone());
             let mut children = self.children.clone();
-            children.survey = Some(survey::new::<A>(saver.clone()));
+            children.survey = Some(Survey {
+                #[cfg(all(unix, feature = "control"))]
+                codec: Arc::new(super::repair::Codec::new::<A>(saver.clone())),
+                visit: survey::visitor::<A>(saver.clone()),
+            });
             children.has_database = self.database.is_some();
             let shared = Arc::new(Shared {
                 saver,
