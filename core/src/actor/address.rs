@@ -12,9 +12,10 @@ use std::time::Duration;
 use tracing::Instrument as _;
 
 use super::definition::Actor;
-use super::envelope::{Envelope, NoResult, Response};
+use super::envelope::{Envelope, Response};
 use super::error::ActorError;
 use super::evidence::{attest_fact, fact_of, request_failed};
+use super::reply::{AnyResponse, AnyValue, Asked, NoResult, ReplyTo, downcast};
 use super::watch::Watch;
 use crate::cluster::{Caller, Interruption, ReceiverError, Rejection, RemoteError, Timer};
 use crate::process::{Address, Node, ProcessId, Reply};
@@ -33,6 +34,14 @@ pub(super) trait Remote<A: Actor>: Send + Sync {
         caller: Caller,
     ) -> Sending<'_, Response<A>>;
 
+    fn ask(
+        &self,
+        limit: Duration,
+        message: A::Message,
+        asked: Asked,
+        caller: Caller,
+    ) -> Sending<'_, AnyResponse>;
+
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()>;
 
     fn now(&self) -> Timestamp;
@@ -50,6 +59,60 @@ pub(super) struct Target<'a> {
     pub(super) node: Option<&'a Node>,
     pub(super) actor_type: &'static str,
     pub(super) key: &'a str,
+    pub(super) is_cluster_actor: bool,
+}
+
+/// A way to obtain a reply of type `T`.
+trait Exchange<A: Actor, T> {
+    fn local(
+        self,
+        message: A::Message,
+        reply: Reply<Result<T, NoResult>>,
+        caller: Caller,
+    ) -> Envelope<A>;
+
+    fn remote(
+        self,
+        to: &dyn Remote<A>,
+        limit: Duration,
+        message: A::Message,
+        caller: Caller,
+    ) -> Sending<'_, Result<T, NoResult>>;
+}
+
+/// The reply is the result of the handler.
+struct Returned;
+
+impl<A: Actor> Exchange<A, A::Reply> for Returned {
+    fn local(self, message: A::Message, reply: Reply<Response<A>>, caller: Caller) -> Envelope<A> {
+        Envelope::Call(message, reply, caller)
+    }
+
+    fn remote(
+        self,
+        to: &dyn Remote<A>,
+        limit: Duration,
+        message: A::Message,
+        caller: Caller,
+    ) -> Sending<'_, Response<A>> {
+        to.call(limit, message, caller)
+    }
+}
+
+impl<A: Actor> Exchange<A, AnyValue> for Asked {
+    fn local(self, message: A::Message, reply: Reply<AnyResponse>, caller: Caller) -> Envelope<A> {
+        Envelope::ask(message, self, reply, caller)
+    }
+
+    fn remote(
+        self,
+        to: &dyn Remote<A>,
+        limit: Duration,
+        message: A::Message,
+        caller: Caller,
+    ) -> Sending<'_, AnyResponse> {
+        to.ask(limit, message, self, caller)
+    }
 }
 
 /// The state that a local actor shares with its addresses.
@@ -96,7 +159,7 @@ impl Drop for PendingStop<'_> {
 
 pub(super) enum Route<A: Actor> {
     Local(Address<Envelope<A>>, Arc<LocalState>),
-    Cluster(Arc<dyn Remote<A>>),
+    Remote(Arc<dyn Remote<A>>),
 }
 
 /// The address of an actor, on this node or in the cluster. Cheap to clone.
@@ -210,17 +273,49 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// If the future is dropped, the message may still be handled.
     pub async fn call(&self, message: A::Message) -> Result<A::Reply, ActorError> {
+        self.observe(Returned, message).await
+    }
+
+    /// Like [`call`](Self::call), for a message that contains a [`ReplyTo`] with its own type of reply.
+    /// The actor can [reply](super::ActorContext::reply) in the same handler or in a later one.
+    ///
+    /// # Errors
+    ///
+    /// See [`call`](Self::call) and [`ReplyTo`]. A node with Steadfast 0.1.5 or earlier rejects the
+    /// message as `NotDelivered`.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the message may still be handled.
+    pub async fn ask<T: Send + 'static>(
+        &self,
+        message: impl FnOnce(ReplyTo<T>) -> A::Message,
+    ) -> Result<T, ActorError> {
+        let (reply, asked) = ReplyTo::new();
+        self.observe(asked, message(reply)).await.map(downcast)
+    }
+
+    /// Makes a request with its span and its metrics.
+    async fn observe<T>(
+        &self,
+        exchange: impl Exchange<A, T>,
+        message: A::Message,
+    ) -> Result<T, ActorError> {
         let target = self.target();
         let metrics = target.node.and_then(|node| {
             let metrics = node.reporter().actor_metrics(target.actor_type)?;
             Some((metrics, node.runtime(), node.runtime().now()))
         });
         let result = match spans::actor_call(target.actor_type, target.key, self.limit) {
-            None => self.request(message, None).await,
+            None => self.request(exchange, message, None).await,
             Some(span) => {
                 let link = |node: &Node| node.reporter().tracer.link(node.runtime(), &span);
                 let trace = target.node.map_or_else(|| CallTrace::local(&span), link);
-                Box::pin(self.request(message, Some(trace)).instrument(span)).await
+                Box::pin(
+                    self.request(exchange, message, Some(trace))
+                        .instrument(span),
+                )
+                .await
             }
         };
         if let Some((metrics, runtime, started_at)) = metrics {
@@ -236,17 +331,20 @@ impl<A: Actor> ActorRef<A> {
         result
     }
 
-    async fn request(
+    async fn request<T>(
         &self,
+        exchange: impl Exchange<A, T>,
         message: A::Message,
         trace: Option<Arc<CallTrace>>,
-    ) -> Result<A::Reply, ActorError> {
+    ) -> Result<T, ActorError> {
         let reply_by;
         let response = match &self.route {
-            Route::Cluster(remote) => {
+            Route::Remote(remote) => {
                 let caller = Caller::new(remote.now(), self.limit, trace);
                 reply_by = caller.reply_by;
-                let response = remote.call(self.limit, message, caller).await;
+                let response = exchange
+                    .remote(&**remote, self.limit, message, caller)
+                    .await;
                 response.map_err(|error| self.failure(error))?
             }
             Route::Local(address, local) => {
@@ -254,7 +352,7 @@ impl<A: Actor> ActorRef<A> {
                 let caller = timer.start(trace);
                 reply_by = caller.reply_by;
                 let (reply, mut response) = Reply::channel();
-                let envelope = Envelope::Call(message, reply, caller);
+                let envelope = exchange.local(message, reply, caller);
                 let sent = timer.send(address, envelope).await;
                 sent.map_err(|error| self.failure(error))?;
                 let response = timer.run(&mut response).await;
@@ -277,6 +375,7 @@ impl<A: Actor> ActorRef<A> {
                 self.attest(|| ActorFact::Failed(reason.to_string().into()));
                 RemoteError::Failed(ReceiverError::Exited(*reason))
             }
+            NoResult::Stopped => RemoteError::Failed(ReceiverError::Stopped),
             NoResult::Unhandled => rejected(Rejection::NoReceiver),
             NoResult::Overloaded => rejected(Rejection::Overloaded),
         })
@@ -315,7 +414,7 @@ impl<A: Actor> ActorRef<A> {
 
     async fn deliver(&self, envelope: Envelope<A>) -> Result<(), ActorError> {
         let sent = match &self.route {
-            Route::Cluster(remote) => remote.send(self.limit, envelope).await,
+            Route::Remote(remote) => remote.send(self.limit, envelope).await,
             Route::Local(address, local) => {
                 LazyTimer::new(local, self.limit)
                     .send(address, envelope)
@@ -327,11 +426,12 @@ impl<A: Actor> ActorRef<A> {
 
     fn target(&self) -> Target<'_> {
         match &self.route {
-            Route::Cluster(remote) => remote.target(),
+            Route::Remote(remote) => remote.target(),
             Route::Local(_, local) => Target {
                 node: local.node.peek(),
                 actor_type: local.actor_type,
                 key: "",
+                is_cluster_actor: false,
             },
         }
     }
@@ -339,7 +439,7 @@ impl<A: Actor> ActorRef<A> {
     /// Attests a fact, if this is a cluster actor.
     fn attest(&self, fact: impl FnOnce() -> ActorFact) {
         let target = self.target();
-        if let (Route::Cluster(_), Some(node)) = (&self.route, target.node) {
+        if let Some(node) = target.node.filter(|_| target.is_cluster_actor) {
             attest_fact::<A>(node.runtime(), target.actor_type, || {
                 (target.key.into(), fact())
             });
@@ -349,7 +449,9 @@ impl<A: Actor> ActorRef<A> {
     /// Returns an error with its real cause, and attests it.
     #[cold]
     fn failure(&self, mut error: ActorError) -> ActorError {
-        if let Route::Cluster(remote) = &self.route {
+        if let Route::Remote(remote) = &self.route
+            && remote.target().is_cluster_actor
+        {
             error = remote.explain(error);
             self.attest(|| fact_of(&error));
         }
@@ -467,7 +569,7 @@ impl<A: Actor> Clone for ActorRef<A> {
     fn clone(&self) -> Self {
         let route = match &self.route {
             Route::Local(address, local) => Route::Local(address.clone(), local.clone()),
-            Route::Cluster(remote) => Route::Cluster(remote.clone()),
+            Route::Remote(remote) => Route::Remote(remote.clone()),
         };
         Self {
             route,

@@ -1,6 +1,5 @@
 //! The context of an actor's handler and hooks.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll};
@@ -8,17 +7,15 @@ use std::time::Duration;
 
 use super::address::ActorRef;
 use super::definition::Actor;
+use super::envelope::Envelope;
 use super::evidence::Step;
+use super::reply::{NoResult, Replies, ReplyTo};
 use super::storage::Storage;
-use crate::cluster::Timer;
-use crate::collections::SortedMap;
+use super::timers::{TimerId, Timers, TooManyTimers};
 use crate::label::Label;
-use crate::process::Context;
-use crate::runtime::{Clock as _, Timestamp};
+use crate::process::{Address, Context, ExitReason, ProcessId};
+use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::types::FencingToken;
-
-/// The number of timers and messages to itself that an actor may have pending.
-const TIMERS_MAX: usize = 65_536;
 
 /// The origin of the state with which an instance starts.
 ///
@@ -41,16 +38,6 @@ pub enum Resumed {
     Checkpoint,
 }
 
-/// Identifies a timer of one instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TimerId(Timestamp, u64);
-
-/// An actor has too many pending timers and messages to itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the actor has reached its limit of {TIMERS_MAX} timers and messages to itself")]
-#[non_exhaustive]
-pub struct TooManyTimers;
-
 /// The change of the stored state that a handler has requested.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Save {
@@ -68,12 +55,11 @@ pub(super) struct Identity {
     pub(super) storage: Option<Storage>,
 }
 
-struct Timers<M> {
-    messages: SortedMap<TimerId, M>,
-    /// The messages to itself, with the times at which they were sent.
-    own: VecDeque<(Timestamp, M)>,
-    last_number: u64,
-    timer: Timer,
+/// The process of an instance.
+pub(super) struct Process<A: Actor> {
+    pub(super) context: Context,
+    pub(super) address: ActorRef<A>,
+    pub(super) mailbox: Address<Envelope<A>>,
 }
 
 /// An actor's access to its timers, its stored state and its process. It dereferences to the
@@ -133,29 +119,35 @@ struct Timers<M> {
 /// ```
 pub struct ActorContext<A: Actor> {
     /// `None` while a handler serves as the model of a test.
-    process: Option<(Context, ActorRef<A>)>,
+    process: Option<Process<A>>,
     pub(super) identity: Option<Box<Identity>>,
     timers: Option<Box<Timers<A::Message>>>,
+    pub(super) replies: Option<Box<Replies>>,
     pub(super) save: Save,
     pub(super) is_stopping: bool,
 }
 
 impl<A: Actor> ActorContext<A> {
-    pub(super) fn new(process: Option<(Context, ActorRef<A>)>, identity: Option<Identity>) -> Self {
+    pub(super) fn new(process: Option<Process<A>>, identity: Option<Identity>) -> Self {
         Self {
             process,
             identity: identity.map(Box::new),
             timers: None,
+            replies: None,
             save: Save::Nothing,
             is_stopping: false,
         }
     }
 
-    fn process(&self) -> &(Context, ActorRef<A>) {
+    fn process(&self) -> &Process<A> {
         let Some(process) = &self.process else {
             panic!("an actor that uses its process cannot be its own model: use `Clients` instead");
         };
         process
+    }
+
+    pub(super) fn own_mailbox(&self) -> &Address<Envelope<A>> {
+        &self.process().mailbox
     }
 
     pub(super) fn has_storage(&self) -> bool {
@@ -178,7 +170,7 @@ impl<A: Actor> ActorContext<A> {
     /// Returns the actor's own address. A call to it from a handler times out.
     #[must_use]
     pub fn address(&self) -> ActorRef<A> {
-        self.process().1.clone()
+        self.process().address.clone()
     }
 
     /// Returns the key of a cluster actor. It is empty for a local actor.
@@ -224,7 +216,7 @@ impl<A: Actor> ActorContext<A> {
     /// Like [`checkpoint`](Self::checkpoint), but deletes the stored state, and resets the actor to
     /// its default. It takes precedence over a checkpoint in the same handler or hook.
     ///
-    /// The actor's timers continue. This has no effect on a local actor. Note that
+    /// Its reminders are cancelled, but its timers continue. This has no effect on a local actor.
     /// [`stop_child`](crate::cluster::Cluster::stop_child) only passivates an actor, and does not
     /// delete its state.
     ///
@@ -252,18 +244,17 @@ impl<A: Actor> ActorContext<A> {
     ///
     /// # Errors
     ///
-    /// Fails if 65,536 timers and such messages are pending.
+    /// Fails if 65,536 timers, watches and such messages are pending.
     pub fn send_self(&mut self, message: A::Message) -> Result<(), TooManyTimers> {
         let now = self.now();
-        self.timers_with_room()?.own.push_back((now, message));
-        Ok(())
+        self.timers.get_or_insert_default().send(now, message)
     }
 
     /// Sends a message to this instance after a delay.
     ///
     /// A pending timer keeps a cluster actor from being passivated. It is cancelled when the
-    /// instance stops, moves or fails, so keep the deadline in the state, and set the timer again in
-    /// [`Actor::start`].
+    /// instance stops, moves or fails. For a deadline that must survive those, use
+    /// [`remind`](Self::remind).
     ///
     /// # Errors
     ///
@@ -274,68 +265,77 @@ impl<A: Actor> ActorContext<A> {
         message: A::Message,
     ) -> Result<TimerId, TooManyTimers> {
         let at = self.now() + delay.max(Duration::from_nanos(1));
-        let timers = self.timers_with_room()?;
-        timers.last_number += 1;
-        let id = TimerId(at, timers.last_number);
-        timers.messages.insert(id, message);
-        Ok(id)
+        self.timers.get_or_insert_default().send_at(at, message)
     }
 
     /// Cancels a timer, and returns its message unless that has been handled.
     pub fn cancel(&mut self, timer: TimerId) -> Option<A::Message> {
-        self.timers.as_mut()?.messages.remove(&timer)
+        self.timers.as_mut()?.cancel(timer)
+    }
+
+    pub(crate) fn add_watch(
+        &mut self,
+        process: ProcessId,
+        message: BoxFuture<'static, A::Message>,
+    ) -> Result<(), TooManyTimers> {
+        self.timers.get_or_insert_default().watch(process, message)
+    }
+
+    /// Cancels the [`watch`](Self::watch) of a process, if there is one. Its message is not handled, even
+    /// if the process has already exited.
+    pub fn unwatch(&mut self, process: ProcessId) {
+        if let Some(timers) = &mut self.timers {
+            timers.unwatch(process);
+        }
+    }
+
+    /// Replies to an [`ask`](ActorRef::ask), of this message or of an earlier one.
+    ///
+    /// The reply is sent when the handler or hook returns `Ok`, after its
+    /// [checkpoint](Self::checkpoint). If either fails, the caller gets an error instead. The reply is
+    /// dropped if the caller has stopped waiting.
+    pub fn reply<T: Send + 'static>(&mut self, to: ReplyTo<T>, value: T) {
+        self.replies.get_or_insert_default().push(to, value);
+    }
+
+    /// Sends the replies of the handler or hook that has succeeded.
+    pub(super) fn send_replies(&mut self) {
+        if let Some(replies) = &mut self.replies {
+            replies.send_ready();
+        }
+    }
+
+    /// Responds to all remaining callers of an instance that ends with this result.
+    pub(super) fn end_replies(&mut self, result: &Result<(), ExitReason>) {
+        match (&mut self.replies, result) {
+            (None, _) => {}
+            (Some(replies), Err(reason)) => replies.fail(&NoResult::failed(reason)),
+            (Some(replies), Ok(())) => {
+                replies.send_ready();
+                replies.fail(&NoResult::Stopped);
+            }
+        }
     }
 
     fn now(&self) -> Timestamp {
         let process = self.process.as_ref();
-        process.map_or(Timestamp::ZERO, |(context, _)| context.runtime().now())
-    }
-
-    fn timers_with_room(&mut self) -> Result<&mut Timers<A::Message>, TooManyTimers> {
-        let timers = self.timers.get_or_insert_with(|| {
-            Box::new(Timers {
-                messages: SortedMap::new(),
-                own: VecDeque::new(),
-                last_number: 0,
-                timer: Timer::default(),
-            })
-        });
-        if timers.messages.len() + timers.own.len() >= TIMERS_MAX {
-            return Err(TooManyTimers);
-        }
-        Ok(timers)
+        process.map_or(Timestamp::ZERO, |it| it.context.runtime().now())
     }
 
     pub(super) fn has_timers(&self) -> bool {
-        self.timers
-            .as_ref()
-            .is_some_and(|timers| !timers.messages.is_empty() || !timers.own.is_empty())
+        self.timers.as_ref().is_some_and(|timers| timers.len() > 0)
     }
 
     /// Takes the next message from [`send_self`](Self::send_self).
     pub(super) fn take_own_message(&mut self) -> Option<A::Message> {
-        let (_, message) = self.timers.as_mut()?.own.pop_front()?;
-        Some(message)
+        self.timers.as_mut()?.take_own_message()
     }
 
-    /// Takes the message to itself or of a timer that has been due for longest.
     pub(super) fn poll_timers(&mut self, task: &mut task::Context<'_>) -> Poll<A::Message> {
-        if let (Some(timers), Some((context, _))) = (&mut self.timers, &self.process)
-            && let Some(first) = timers.messages.first_entry()
-            && timers
-                .own
-                .front()
-                .is_none_or(|(sent_at, _)| first.key().0 <= *sent_at)
-        {
-            let at = first.key().0;
-            if at <= context.runtime().now() {
-                return Poll::Ready(first.remove());
-            }
-            if timers.timer.poll(context.runtime(), at, task).is_ready() {
-                task.waker().wake_by_ref();
-            }
+        match (&mut self.timers, &self.process) {
+            (Some(timers), Some(process)) => timers.poll(process.context.runtime(), task),
+            _ => Poll::Pending,
         }
-        self.take_own_message().map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -349,7 +349,7 @@ impl<A: Actor> Deref for ActorContext<A> {
     type Target = Context;
 
     fn deref(&self) -> &Context {
-        &self.process().0
+        &self.process().context
     }
 }
 

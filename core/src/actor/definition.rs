@@ -94,7 +94,8 @@ use crate::process::Address;
 pub trait Actor: Sized + Send + 'static {
     /// The type of its messages, usually an enum.
     type Message: Send + 'static;
-    /// The type of its replies.
+    /// The type of its replies to [`call`](super::ActorRef::call). Use `()` if each request has its own,
+    /// in a [`ReplyTo`](super::ReplyTo).
     type Reply: Send + 'static;
 
     /// Handles a message. The reply is dropped unless the message is a call.
@@ -335,7 +336,9 @@ impl<M> MailboxLimit<M> {
     {
         if let Some((max, size_of)) = self.bytes {
             mailbox.limit_bytes(max, move |envelope| match envelope {
-                Envelope::Call(message, ..) | Envelope::Send(message) => size_of(message),
+                Envelope::Call(message, ..)
+                | Envelope::Ask(message, ..)
+                | Envelope::Send(message) => size_of(message),
                 Envelope::Stop => 0,
             });
         }

@@ -2,13 +2,15 @@
 
 use std::any::type_name;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::definition::{Actor, ClusterActor};
+use super::reply::{AnyResponse, Asked, NoResult};
 use crate::cluster::{Caller, Encoding, Message, remote_reply, wire};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{ExitReason, Loss, Node, ProcessId, Reply};
+use crate::process::{Loss, Node, ProcessId, Reply};
 use crate::runtime::audit::Concern;
 
 /// The contents of an actor's mailbox.
@@ -18,11 +20,41 @@ use crate::runtime::audit::Concern;
 pub(super) enum Envelope<A: Actor> {
     Call(
         A::Message,
-        #[serde(deserialize_with = "reply::<A, _>")] Reply<Response<A>>,
+        #[serde(deserialize_with = "checked_reply::<Envelope<A>, _, _>")] Reply<Response<A>>,
         Caller,
     ),
     Send(A::Message),
     Stop,
+    /// A call whose message contains a [`ReplyTo`](super::ReplyTo).
+    Ask(A::Message, Asked, Caller),
+}
+
+impl<A: Actor> Envelope<A> {
+    pub(super) fn ask(
+        message: A::Message,
+        asked: Asked,
+        reply: Reply<AnyResponse>,
+        caller: Caller,
+    ) -> Self {
+        asked.connect(reply);
+        Self::Ask(message, asked, caller)
+    }
+
+    pub(super) const fn caller(&self) -> Option<&Caller> {
+        match self {
+            Self::Call(.., caller) | Self::Ask(.., caller) => Some(caller),
+            Self::Send(_) | Self::Stop => None,
+        }
+    }
+
+    /// Drops the message, and fails it if it is a call.
+    pub(super) fn fail(self, cause: NoResult) {
+        match self {
+            Self::Call(_, reply, _) => reply.answer(Err(cause)),
+            Self::Ask(_, asked, _) => asked.fail(cause),
+            Self::Send(_) | Self::Stop => {}
+        }
+    }
 }
 
 impl<A: ClusterActor> Message for Envelope<A> {
@@ -37,25 +69,16 @@ impl<A: ClusterActor> Message for Envelope<A> {
 
 /// Decodes the reply channel of a call. Unlike that of other messages, its type can be decoded, so
 /// each reply can be checked before it is sent.
-fn reply<'de, A: ClusterActor, D: Deserializer<'de>>(
-    input: D,
-) -> Result<Reply<Response<A>>, D::Error> {
-    remote_reply::receive(input, wire::encode_reply::<Envelope<A>, _>)
+pub(super) fn checked_reply<'de, M, T, D>(input: D) -> Result<Reply<T>, D::Error>
+where
+    M: Message,
+    T: Serialize + DeserializeOwned + Send + 'static,
+    D: Deserializer<'de>,
+{
+    remote_reply::receive(input, wire::encode_reply::<M, T>)
 }
 
 pub(super) type Response<A> = Result<<A as Actor>::Reply, NoResult>;
-
-/// The reason why a call that a mailbox has accepted has no reply.
-// Sent between nodes: the order and the names of the variants are part of the protocol.
-#[derive(Serialize, Deserialize)]
-pub(super) enum NoResult {
-    /// The actor failed while it handled the call.
-    Failed(Box<ExitReason>),
-    /// The actor exited before it reached the call.
-    Unhandled,
-    /// The reply would have been late. Only a caller that has sent its deadline gets this.
-    Overloaded,
-}
 
 #[derive(Debug, thiserror::Error)]
 #[error("the actor {0} exited without handling {1} messages that it had accepted")]
@@ -72,11 +95,8 @@ pub(super) fn reject<A: Actor>(
 ) -> usize {
     let mut count = more;
     for envelope in envelopes {
-        match envelope {
-            Envelope::Call(_, reply, _) => reply.answer(Err(NoResult::Unhandled)),
-            Envelope::Send(_) => count += 1,
-            Envelope::Stop => {}
-        }
+        count += usize::from(matches!(envelope, Envelope::Send(_)));
+        envelope.fail(NoResult::Unhandled);
     }
     if let Some(node) = node
         && count > 0

@@ -62,19 +62,41 @@ pub(super) fn fact_of(error: &ActorError) -> ActorFact {
 pub(super) fn check_encoding<A, M: Message, T: Serialize + DeserializeOwned>(
     runtime: &AnyRuntime,
     value: &T,
+    replies: usize,
 ) {
     if !runtime.is_audited() {
         return;
     }
     if const { M::ENCODING.is_named() } {
-        // A skipped variant may be meant only for messages to the actor itself.
-        if let Err(cause) = wire::encode_named(value, 0)
-            && Draft::new(value).is_ok()
-        {
-            unsendable::<A>(runtime, &format_args!("`{}`: {cause}", type_name::<T>()));
-        }
-        return;
+        check_named(runtime, type_name::<A>(), value, replies);
+    } else {
+        check_positional(runtime, type_name::<A>(), value);
     }
+}
+
+pub(super) fn check_named<T: Serialize + DeserializeOwned>(
+    runtime: &AnyRuntime,
+    actor: &'static str,
+    value: &T,
+    replies: usize,
+) {
+    // A skipped variant may be meant only for messages to the actor itself.
+    if let Err(cause) = wire::encode_named(value, replies)
+        && Draft::new(value).is_ok()
+    {
+        unsendable(
+            runtime,
+            actor,
+            &format_args!("`{}`: {cause}", type_name::<T>()),
+        );
+    }
+}
+
+pub(super) fn check_positional<T: Serialize + DeserializeOwned>(
+    runtime: &AnyRuntime,
+    actor: &'static str,
+    value: &T,
+) {
     let bytes = postcard::to_stdvec(value);
     if let Ok(bytes) = &bytes
         && bytes.len() > MESSAGE_LEN_MAX
@@ -83,10 +105,14 @@ pub(super) fn check_encoding<A, M: Message, T: Serialize + DeserializeOwned>(
             len: bytes.len(),
             len_max: MESSAGE_LEN_MAX,
         };
-        return unsendable::<A>(runtime, &too_large);
+        return unsendable(runtime, actor, &too_large);
     }
     if bytes.as_ref().is_ok_and(|bytes| is_shifted(value, bytes)) {
-        return unsendable::<A>(runtime, &format_args!("`{}`: {SHIFTED}", type_name::<T>()));
+        return unsendable(
+            runtime,
+            actor,
+            &format_args!("`{}`: {SHIFTED}", type_name::<T>()),
+        );
     }
     // A skipped variant may be meant only for messages to the actor itself.
     if bytes != Err(postcard::Error::SerdeSerCustom) {
@@ -95,15 +121,14 @@ pub(super) fn check_encoding<A, M: Message, T: Serialize + DeserializeOwned>(
             bytes,
             decode: |bytes| decode::<T>(bytes).map(drop),
         };
-        let actor = type_name::<A>();
         runtime.audit(&Evidence::Actor(ActorEvidence::Encoded { actor, value }));
     }
 }
 
-fn unsendable<A>(runtime: &AnyRuntime, cause: &dyn Display) {
+fn unsendable(runtime: &AnyRuntime, actor: &'static str, cause: &dyn Display) {
     runtime.attest(|| {
         Evidence::Actor(ActorEvidence::Unsendable {
-            actor: type_name::<A>(),
+            actor,
             error: cause.to_string(),
         })
     });
@@ -115,7 +140,7 @@ pub(super) fn request_failed<A>(runtime: &AnyRuntime, key: &str, error: &ActorEr
     if let ActorError::NotDelivered(Rejection::Unencodable(_))
     | ActorError::Failed(ReceiverError::InvalidResult(_)) = error
     {
-        unsendable::<A>(runtime, error);
+        unsendable(runtime, type_name::<A>(), error);
     }
     let step = Step::on(runtime);
     if step.is_wanted() {
@@ -133,7 +158,7 @@ impl Step {
         Self::on(context.runtime())
     }
 
-    fn on(runtime: &AnyRuntime) -> Self {
+    pub(super) fn on(runtime: &AnyRuntime) -> Self {
         let is_wanted =
             tracing::enabled!(target: STEPS_TARGET, Level::TRACE) && runtime.is_audited();
         Self(is_wanted.then(Vec::new))

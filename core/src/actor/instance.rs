@@ -3,22 +3,26 @@
 //! The actor's record as a cluster child exists only while it is active, and holds no state. The
 //! instance stores its state before it exits, so the next one can only start after that.
 
+use std::any::type_name;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use super::address::ActorRef;
-use super::context::{ActorContext, Identity, Resumed, Save};
+use super::context::{ActorContext, Identity, Process, Resumed, Save};
 use super::definition::ClusterActor;
 use super::envelope::Envelope;
 use super::error::{ActorResult, boxed};
 use super::evidence::{Step, attest_fact, check_encoding};
 use super::format::{self, Draft, Layout, Readers};
+use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
+use super::reminders::Reminders;
+use super::reminding::FailedAttempts;
 use super::request::Request;
 use super::runner::{Keeper, Runner};
 use super::saver::Saver;
@@ -31,18 +35,14 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
 use crate::runtime::audit::{ActorFact, StepPart};
-use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
+use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::Value;
 
 /// The time after which an actor that is still starting accepts messages, because it may be waiting
 /// for their senders.
 const HOLD_MAX: Duration = Duration::from_millis(100);
-/// The least time for which an actor waits for its first message, which may still be on its way.
-const FIRST_WAIT_MIN: Duration = Duration::from_secs(2);
 /// The time that a database has to show that it is available, before an optional move.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
-/// The shortest interval between two checks for idleness.
-const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 pub(super) type Prepare<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
@@ -55,6 +55,7 @@ pub(super) struct Shared<A> {
     pub(super) prepare: Option<Prepare<A>>,
     /// The values of the first default state that [`is_default`](Self::is_default) created.
     pub(super) first_default: OnceLock<Option<u64>>,
+    pub(super) failed: FailedAttempts,
 }
 
 impl<A: ClusterActor> Shared<A> {
@@ -97,6 +98,7 @@ struct NotStored(Label);
 /// The next thing that an instance must do.
 enum Input<A: ClusterActor> {
     Request(Request<A>),
+    Reminder,
     CheckIdleness,
     PrepareMove,
     Finish,
@@ -115,10 +117,11 @@ pub(super) fn start<A: ClusterActor>(
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);
-    let absence = if args.fence.is_of_restart() {
-        Absence::Unknown
-    } else {
+    let is_first = !args.fence.is_of_restart();
+    let absence = if is_first {
         Absence::New
+    } else {
+        Absence::Unknown
     };
     let slot = Slot::new(
         shared.saver.clone(),
@@ -127,10 +130,11 @@ pub(super) fn start<A: ClusterActor>(
         args.token,
         args.fence,
     );
-    let process = (
+    let process = Process {
         context,
-        ActorRef::in_cluster(&args.cluster, args.name.clone()),
-    );
+        address: ActorRef::in_cluster(&args.cluster, args.name.clone()),
+        mailbox: address.clone(),
+    };
     let is_default = {
         let shared = shared.clone();
         Box::new(move |state| shared.is_default(state))
@@ -153,16 +157,16 @@ pub(super) fn start<A: ClusterActor>(
     let loading = Box::pin(Instance::load(
         shared.clone(),
         runner,
-        address.clone(),
         args.activity,
         args.was_interrupted,
     ));
     let body = async move {
         match loading.await? {
-            Ok(mut instance) => instance
-                .run()
-                .await
-                .map(|()| Ending::Returned(Ok(Value::from(Vec::new())))),
+            Ok(mut instance) => {
+                let result = instance.run(is_first).await;
+                instance.runner.context.end_replies(&result);
+                result.map(|()| Ending::Returned(Ok(Value::from(Vec::new()))))
+            }
             Err(problem) => Ok(Ending::Undecodable(problem)),
         }
     };
@@ -175,12 +179,33 @@ fn attest<A: ClusterActor>(context: &ActorContext<A>, fact: ActorFact) {
     }
 }
 
+/// Takes the reminders from a loaded value, and postpones the one at which the last instance failed.
+async fn load_reminders(
+    storage: &mut Storage,
+    value: Option<Value>,
+    failed: &FailedAttempts,
+) -> Result<(), SlotError> {
+    storage.slot.correct_alarm().await?;
+    let (mut reminders, state) = Reminders::split(value.as_deref().unwrap_or_default());
+    if let Some(attempt) = failed.take(&storage.slot.actor().name)
+        && reminders.postpone(&attempt, storage.slot.directory().runtime().unix_time())
+    {
+        let value = reminders.join(state.to_vec().into());
+        // If this fails, a later instance retries the reminder sooner.
+        drop(Box::pin(storage.slot.save(Some(value), Urgency::Optional)).await);
+    }
+    storage.reminders = reminders;
+    Ok(())
+}
+
 struct Instance<A: ClusterActor> {
     shared: Arc<Shared<A>>,
     actor: A,
     runner: Runner<A>,
-    own: Address<Envelope<A>>,
     is_ready_to_move: bool,
+    /// Whether the last input was a reminder. They take turns with messages, so that neither starves.
+    was_reminded: bool,
+    reminder_timer: Timer,
     activity: Arc<Activity>,
 }
 
@@ -189,12 +214,11 @@ impl<A: ClusterActor> Instance<A> {
     async fn load(
         shared: Arc<Shared<A>>,
         mut runner: Runner<A>,
-        own: Address<Envelope<A>>,
         activity: Arc<Activity>,
         was_interrupted: bool,
     ) -> Result<Result<Box<Self>, Label>, ExitReason> {
         let name = format!("{}/{}", A::NAME, runner.context.key());
-        runner.watch(name.into(), own.clone()).await;
+        runner.watch(name.into()).await;
         let storage = runner.context.storage();
         let value = match storage.slot.load().await {
             Ok(value) => value,
@@ -225,11 +249,14 @@ impl<A: ClusterActor> Instance<A> {
                 .report(Severity::Warning);
         }
         runner.context.set_resumed(resumed);
+        let loaded = load_reminders(runner.context.storage(), value, &shared.failed).await;
+        loaded.map_err(|error| ExitReason::error(&error))?;
         Ok(Ok(Box::new(Self {
             shared,
             actor,
             runner,
-            own,
+            was_reminded: false,
+            reminder_timer: Timer::default(),
             is_ready_to_move: false,
             activity,
         })))
@@ -286,67 +313,99 @@ impl<A: ClusterActor> Instance<A> {
             self.activity.report(Report::Changed);
         }
         self.save_as_requested().await?;
+        self.storage().reminders.end_step();
+        self.runner.context.send_replies();
         self.activity.report(Report::Started);
         attest(&self.runner.context, ActorFact::Started);
         self.runner.mailbox.hold(false);
         Ok(())
     }
 
-    async fn run(&mut self) -> Result<(), ExitReason> {
+    async fn run(&mut self, is_first: bool) -> Result<(), ExitReason> {
         // Such an instance may outlive the processes that its handler depends on.
         let is_late = self.runner.context.node().stopping().limit().is_some();
         Box::pin(self.start()).await?;
         self.runner.context.require_finish();
         let runtime = self.runner.context.runtime().clone();
-        let interval = (self.shared.idle_limit / 2).max(CHECK_INTERVAL_MIN);
+        let mut idleness = Idleness::new(runtime.now(), self.shared.idle_limit, is_first);
         let mut timer = Timer::default();
-        let mut check_at = runtime.now() + interval;
-        // The number of checks since the last message, which spares each message a timer.
-        let mut idle_checks = 0;
-        let mut awaited_until = runtime.now() + FIRST_WAIT_MIN;
         loop {
-            let input = poll_fn(|task| {
-                let may_move = self.activity.may_decline();
-                if !may_move {
-                    self.is_ready_to_move = false;
-                }
-                if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
-                    return Poll::Ready(Ok(Input::PrepareMove));
-                }
-                match self.runner.poll_next(task) {
-                    Poll::Pending => timer
-                        .poll(&runtime, check_at, task)
-                        .map(|()| Ok(Input::CheckIdleness)),
-                    Poll::Ready(next) => Poll::Ready(
-                        next.map(|request| request.map_or(Input::Finish, Input::Request)),
-                    ),
-                }
+            let input = poll_fn(|task| match self.poll_input(task) {
+                Poll::Pending => timer
+                    .poll(&runtime, idleness.check_at, task)
+                    .map(|()| Ok(Input::CheckIdleness)),
+                input @ Poll::Ready(_) => input,
             });
             match input.await? {
                 Input::Request(request) => {
-                    idle_checks = 0;
-                    awaited_until = Timestamp::ZERO;
+                    idleness.on_message();
                     self.handle(request).await?;
                     if is_late {
                         Box::pin(self.save_between_messages()).await;
                     }
                 }
+                Input::Reminder => {
+                    Box::pin(self.handle_reminder()).await?;
+                    idleness.after_reminder(runtime.now());
+                }
                 Input::CheckIdleness => {
-                    idle_checks = 3.min(idle_checks + 1);
-                    let is_new = runtime.now() < awaited_until;
-                    if idle_checks == 3 && is_new {
-                        runtime.reached("steadfast.actor.first_message_is_awaited");
+                    match idleness.check(runtime.now(), self.has_work()) {
+                        Verdict::Busy => {}
+                        Verdict::AwaitsFirstMessage => {
+                            runtime.reached("steadfast.actor.first_message_is_awaited");
+                        }
+                        Verdict::Idle => Box::pin(self.passivate()).await,
                     }
-                    let is_awaited = is_new || self.runner.context.has_timers();
-                    if idle_checks == 3 && !is_awaited {
-                        idle_checks = 0;
-                        Box::pin(self.passivate()).await;
-                    }
-                    check_at = runtime.now() + interval;
+                    idleness.schedule_check(runtime.now());
                 }
                 Input::PrepareMove => Box::pin(self.prepare_move()).await,
                 Input::Finish => return Box::pin(self.finish()).await,
             }
+        }
+    }
+
+    fn poll_input(&mut self, task: &mut task::Context<'_>) -> Poll<Result<Input<A>, ExitReason>> {
+        let may_move = self.activity.may_decline();
+        if !may_move {
+            self.is_ready_to_move = false;
+        }
+        if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
+            return Poll::Ready(Ok(Input::PrepareMove));
+        }
+        if std::mem::take(&mut self.was_reminded) {
+            // The next reminder gets its turn if there is no message.
+            task.waker().wake_by_ref();
+        } else if self
+            .runner
+            .context
+            .poll_reminder(&mut self.reminder_timer, task)
+            .is_ready()
+            && self.runner.admit_reminder(task)?
+        {
+            self.was_reminded = true;
+            return Poll::Ready(Ok(Input::Reminder));
+        }
+        let next = self.runner.poll_next(task);
+        next.map_ok(|request| request.map_or(Input::Finish, Input::Request))
+    }
+
+    /// Returns `true` if a passivation would drop a timer or a caller, or would not last.
+    fn has_work(&mut self) -> bool {
+        let context = &mut self.runner.context;
+        context.has_timers()
+            || context
+                .replies
+                .as_ref()
+                .is_some_and(|it| it.has_waiting_caller())
+            || context
+                .next_reminder()
+                .is_some_and(|wait| wait <= self.shared.idle_limit)
+    }
+
+    async fn handle_reminder(&mut self) -> Result<(), ExitReason> {
+        match self.runner.context.fire_reminder() {
+            Some(message) => self.handle(Request::own(message)).await,
+            None => Ok(self.save_as_requested().await?),
         }
     }
 
@@ -365,27 +424,44 @@ impl<A: ClusterActor> Instance<A> {
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
         if result.is_ok() {
+            self.storage().reminders.consume();
             let mut save = pin!(self.save_as_requested());
             let saved = poll_fn(|task| request.reply.poll_handler(save.as_mut(), task)).await;
             result = saved.and(result);
         }
         if result.is_ok() {
+            self.storage().reminders.end_step();
             self.activity.report(Report::Handled);
             attest(&self.runner.context, ActorFact::Handled);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
-        if request.reply.has_caller()
-            && let Ok(reply) = &result
+        if let Ok(reply) = &result
+            && self.runner.context.runtime().is_audited()
         {
-            check_encoding::<A, Envelope<A>, _>(self.runner.context.runtime(), reply);
-            let mut step = self.step().value(StepPart::Replies, reply);
+            self.attest_replies(request.reply.takes_result().then_some(reply));
+        }
+        request.reply.respond(&mut self.runner.context, result)
+    }
+
+    /// Attests the typed replies of a handler, and its result if that is a reply too.
+    fn attest_replies(&mut self, result: Option<&A::Reply>) {
+        let context = &self.runner.context;
+        let typed = context
+            .replies
+            .iter()
+            .flat_map(|it| it.inspect(context.runtime(), type_name::<A>(), A::ENCODING));
+        let mut steps = Vec::from_iter(typed);
+        if let Some(reply) = result {
+            check_encoding::<A, Envelope<A>, _>(context.runtime(), reply, 0);
+            steps.push(self.step().value(StepPart::Replies, reply));
+        }
+        for mut step in steps {
             if step.is_wanted() && !self.is_stored() {
                 step = step.part(StepPart::Unsaved);
             }
             step.attest(&self.runner.context);
         }
-        request.reply.respond(&self.runner.context, result)
     }
 
     fn step(&self) -> Step {
@@ -398,10 +474,9 @@ impl<A: ClusterActor> Instance<A> {
         self.storage().saved = self.fingerprint();
     }
 
-    fn fingerprint(&self) -> Option<u128> {
-        Draft::new(&self.actor)
-            .ok()
-            .map(|draft| draft.fingerprint())
+    fn fingerprint(&mut self) -> Option<u128> {
+        let draft = Draft::new(&self.actor).ok()?;
+        Some(self.storage().fingerprint(&draft))
     }
 
     fn shape(&self) -> Shape {
@@ -409,8 +484,9 @@ impl<A: ClusterActor> Instance<A> {
         shape.unwrap_or_default()
     }
 
-    fn can_be_stored(&self) -> bool {
-        format::encode(&self.actor, Readers::All).is_ok()
+    fn can_be_stored(&mut self) -> bool {
+        let reminders = &self.runner.context.storage().reminders;
+        format::encode_with(&self.actor, reminders, Readers::All).is_ok()
     }
 
     fn is_stored(&mut self) -> bool {
@@ -426,7 +502,7 @@ impl<A: ClusterActor> Instance<A> {
         self.is_ready_to_move = is_saved
             && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);
         if !self.is_ready_to_move && self.activity.decline() {
-            self.own.hand_over_when_idle(false);
+            self.runner.context.own_mailbox().hand_over_when_idle(false);
         }
     }
 
@@ -461,10 +537,8 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
         let draft = format::draft(&self.actor);
-        if !self
-            .storage()
-            .is_stored(draft.as_ref().ok().map(Draft::fingerprint))
-        {
+        let storage = self.storage();
+        if !storage.is_stored(draft.as_ref().ok().map(|it| storage.fingerprint(it))) {
             return self.save(Some(draft), urgency).await;
         }
         self.activity.report(Report::Saved);
@@ -497,7 +571,7 @@ impl<A: ClusterActor> Instance<A> {
             .sometimes("steadfast.actor.is_passivated", saved.is_ok());
         match saved {
             // A message that has arrived meanwhile may set a timer.
-            Ok(()) => self.own.close_if_empty(),
+            Ok(()) => self.runner.context.own_mailbox().close_if_empty(),
             Err(error) => {
                 let error =
                     NotPassivated(context.path().clone(), ExitReason::from(error).to_string());
@@ -545,9 +619,20 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn save_for_handover(&mut self) -> ActorResult {
         self.save_if_changed(Urgency::Final).await?;
-        if self.own.status().is_handed_over {
+        if self.runner.context.own_mailbox().status().is_handed_over {
             self.activity.count_final_save();
         }
         Ok(())
+    }
+}
+
+impl<A: ClusterActor> Drop for Instance<A> {
+    fn drop(&mut self) {
+        let storage = self.runner.context.storage();
+        if let Some(attempt) = storage.reminders.end_step() {
+            self.shared
+                .failed
+                .insert(storage.slot.actor().name, attempt);
+        }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::address::{ActorRef, LocalState};
-use super::context::ActorContext;
+use super::context::{ActorContext, Process};
 use super::definition::Actor;
 use super::envelope::{Envelope, reject};
 use super::evidence::Step;
@@ -186,7 +186,7 @@ pub(crate) fn supervisor_spec() -> DynamicSupervisorSpec {
 async fn run<A: Actor>(
     shared: Arc<Shared<A, impl Fn() -> A + Send + Sync + 'static>>,
     context: Context,
-    mut hints: Option<RestartHints>,
+    hints: Option<RestartHints>,
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
         shared.set_node(context.node());
@@ -204,7 +204,12 @@ async fn run<A: Actor>(
             );
             return Ok(ExitReason::Normal);
         }
-        let context = ActorContext::new(Some((context, shared.address())), None);
+        let process = Process {
+            context,
+            address: shared.address(),
+            mailbox: shared.mailbox.address(),
+        };
+        let context = ActorContext::new(Some(process), None);
         Runner::new(
             shared.local.actor_type,
             context,
@@ -214,11 +219,23 @@ async fn run<A: Actor>(
     };
     runner.context.require_finish();
     let path = runner.context.path().clone();
-    Box::pin(runner.watch(path, shared.mailbox.address())).await;
+    Box::pin(runner.watch(path)).await;
     let mut actor = (shared.new)();
     actor.start(&mut runner.context).await?;
     shared.instances.lock().unstarted = 0;
     drop(shared);
+    let result = serve(&mut actor, &mut runner, hints).await;
+    runner.context.end_replies(&result);
+    result.map(|()| runner.intake.exit_reason())
+}
+
+/// Handles the messages of an instance that has started, and runs its `stop` hook.
+async fn serve<A: Actor>(
+    actor: &mut A,
+    runner: &mut Runner<A>,
+    mut hints: Option<RestartHints>,
+) -> Result<(), ExitReason> {
+    runner.context.send_replies();
     loop {
         let Some(mut request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;
@@ -235,11 +252,10 @@ async fn run<A: Actor>(
             let mut handler = pin!(actor.handle(request.message, &mut runner.context));
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
-        request.reply.respond(&runner.context, result)?;
+        request.reply.respond(&mut runner.context, result)?;
         if let Some(hints) = hints.take_if(|_| request.origin != Origin::Own) {
             hints.set_served();
         }
     }
-    actor.stop(&mut runner.context).await?;
-    Ok(runner.intake.exit_reason())
+    Ok(actor.stop(&mut runner.context).await?)
 }

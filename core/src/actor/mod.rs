@@ -29,8 +29,12 @@
 //! | task | API |
 //! |---|---|
 //! | start a supervised actor on this node | [`System::spawn`](crate::System::spawn), or [`child_spec`] for your own supervisor |
+//! | give each request its own reply type, or reply later | [`ActorRef::ask`], [`ActorContext::reply`] |
+//! | call a supervised actor from other nodes | [`ActorContext::publish`], [`System::actor_named`](crate::System::actor_named) |
+//! | handle the exit of another process | [`ActorContext::watch`] |
 //! | address actors by key across a cluster | [`ClusterActor`], [`SystemBuilder::actors`](crate::SystemBuilder::actors), [`System::actor`](crate::System::actor) |
 //! | keep a change through a crash | [`ActorContext::checkpoint`], [`ActorContext::checkpoint_now`] |
+//! | keep a timer through a crash | [`ActorContext::remind`] |
 //! | change the type of a state | [`ClusterActor::migrate_state`], [`Cluster::convert_states`](crate::cluster::Cluster::convert_states) |
 //! | keep states in your own database | [`CheckpointStore`] |
 //!
@@ -44,17 +48,22 @@
 //!
 //! # Source layout
 //!
+//! Each file uses only those that are listed before it.
+//!
 //! | file | contents |
 //! |---|---|
-//! | `definition.rs`, `context.rs`, `address.rs` | the traits, a handler's context, and addresses |
-//! | `runner.rs`, `overload.rs` | the inputs of an instance, on one node or in a cluster, and the calls that it rejects |
-//! | `watch.rs` | the busiest and the stuck actors of a node |
+//! | `error.rs`, `evidence.rs` | errors, and the facts that the simulator checks and reports |
+//! | `overload.rs`, `watch.rs`, `intake.rs` | the calls that an instance rejects, the busiest and the stuck actors of a node, and the order of inputs |
+//! | `timers.rs`, `reply.rs`, `reminders.rs` | the pending timers, typed replies and reminders of an instance |
+//! | `stored.rs`, `checkpoint.rs`, `saver.rs`, `slot.rs`, `storage.rs` | a state as bytes: a user's database, the batching of saves, and the stored value of one instance |
+//! | `definition.rs`, `context.rs`, `address.rs`, `envelope.rs` | the traits, a handler's context, addresses and their messages. The signatures of these four refer to each other. |
+//! | `remote.rs` | the addresses of cluster actors and published actors |
+//! | `format/`, `saving.rs`, `reminding.rs`, `idleness.rs` | the stored format of a state, checkpoints, the firing of reminders, and the time of a passivation |
+//! | `request.rs`, `inheritance.rs`, `runner.rs` | the inputs of an instance, on one node or in a cluster |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
-//! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
-//! | `format/` | the stored format of a state |
-//! | `storage.rs`, `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
+//! | `instance.rs` | an actor as a cluster child that a message starts |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
-//! | `evidence.rs`, `model.rs` | the facts that the simulator checks and reports, and an actor as its own sequential model |
+//! | `settings.rs`, `model.rs` | the settings of a type, and an actor as its own sequential model |
 
 mod address;
 mod checkpoint;
@@ -64,15 +73,19 @@ mod envelope;
 mod error;
 mod evidence;
 mod format;
+mod idleness;
 mod inheritance;
 mod instance;
 mod intake;
 mod local;
 pub(crate) mod model;
 mod overload;
+mod reminders;
+mod reminding;
 mod remote;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
+mod reply;
 mod request;
 mod runner;
 mod saver;
@@ -83,23 +96,27 @@ mod spawned;
 mod storage;
 mod stored;
 mod survey;
+mod timers;
 mod watch;
 
 #[doc(hidden)]
 pub use crate::released::actor::*;
 pub use address::ActorRef;
 pub use checkpoint::{Checkpoint, CheckpointStore};
-pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
+pub use context::{ActorContext, Resumed};
 pub use definition::{Actor, ClusterActor, MailboxLimit};
 pub use error::{ActorError, ActorResult};
 #[cfg(fuzzing)]
 pub(crate) use format::{convert, edit::accept};
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
+pub use reminders::ReminderError;
+pub use reply::ReplyTo;
 pub use settings::ActorType;
 pub(crate) use settings::AddActorType;
 pub(crate) use spawned::Spawned;
 pub use stored::StoredState;
+pub use timers::{TimerId, TooManyTimers};
 pub(crate) use watch::Watch;
 pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
 #[cfg(all(unix, feature = "control"))]

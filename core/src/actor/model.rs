@@ -6,7 +6,9 @@ use std::task::{self, Poll, Waker};
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::ClusterActor;
 use super::format;
+use super::reply::{ReplyTo, downcast};
 use crate::label::Label;
+use crate::process::Reply;
 use crate::store::Revision;
 use crate::types::FencingToken;
 
@@ -38,6 +40,16 @@ pub fn replay<A: ClusterActor>(
     let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
+    context.send_replies();
     let state = format::encode(&actor, format::Readers::All).ok()?.to_vec();
     Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
+}
+
+/// Runs `ask` with a `ReplyTo`, and returns its output and the reply that it has sent.
+pub fn with_reply<T: 'static, R>(ask: impl FnOnce(ReplyTo<T>) -> R) -> (R, Option<T>) {
+    let (to, asked) = ReplyTo::new();
+    let (reply, mut response) = Reply::channel();
+    asked.connect(reply);
+    let output = ask(to);
+    (output, response.close().and_then(Result::ok).map(downcast))
 }

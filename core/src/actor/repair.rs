@@ -11,6 +11,7 @@ use super::checkpoint::Database;
 use super::definition::ClusterActor;
 use super::format::edit::{self, Named, Replacement};
 use super::format::{self, Readers};
+use super::reminders::Reminders;
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot, Urgency};
 use super::survey::{self, Item, PAGE_LEN};
@@ -292,8 +293,15 @@ impl Repair<'_> {
     }
 
     pub(crate) async fn save(&self, mut loaded: Loaded) -> Result<(), RepairError> {
-        let is_legacy = loaded.previous.is_none_or(|value| value.starts_with(&[1]));
+        let (reminders, previous) =
+            Reminders::split(loaded.previous.as_deref().unwrap_or_default());
+        let is_legacy = matches!(previous, [] | [1, ..]);
         let value = self.value(loaded.slot.deployment().readers(is_legacy))?;
+        // A replacement keeps the reminders, unless it is a stored value that has its own.
+        let value = value.map(|value| match Reminders::split(&value).0.pending() {
+            [] => reminders.join(value),
+            _ => value,
+        });
         let saved = loaded.slot.save(value, Urgency::Checkpoint).await;
         saved.map_err(|error| RepairError::Save(ErrorCause::new(&error)))
     }

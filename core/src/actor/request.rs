@@ -7,9 +7,11 @@ use std::task::{self, Poll};
 
 use tracing::Span;
 
+use super::context::ActorContext;
 use super::definition::Actor;
-use super::envelope::{NoResult, Response};
+use super::envelope::Response;
 use super::error::ActorResult;
+use super::reply::{Asked, NoResult};
 use crate::cluster::{Origin, truncated};
 use crate::process::{Context, ExitReason, Reply};
 use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
@@ -41,19 +43,46 @@ impl<A: Actor> Request<A> {
     }
 }
 
+/// The caller of a message.
+pub(super) enum Channel<A: Actor> {
+    Call(Reply<Response<A>>),
+    Ask(Asked),
+}
+
+impl<A: Actor> Channel<A> {
+    pub(super) fn is_awaited(&self) -> bool {
+        match self {
+            Self::Call(reply) => reply.is_awaited(),
+            Self::Ask(asked) => asked.is_awaited(),
+        }
+    }
+
+    pub(super) fn fail(self, cause: NoResult) {
+        match self {
+            Self::Call(reply) => reply.answer(Err(cause)),
+            Self::Ask(asked) => asked.fail(cause),
+        }
+    }
+}
+
 pub(super) struct Responder<A: Actor> {
-    reply: Option<Reply<Response<A>>>,
+    reply: Option<Channel<A>>,
     span: Option<Box<Span>>,
 }
 
 impl<A: Actor> Responder<A> {
-    pub(super) const fn new(reply: Reply<Response<A>>, span: Option<Box<Span>>) -> Self {
+    pub(super) const fn new(reply: Channel<A>, span: Option<Box<Span>>) -> Self {
         let reply = Some(reply);
         Self { reply, span }
     }
 
     pub(super) const fn has_caller(&self) -> bool {
         self.reply.is_some()
+    }
+
+    /// Returns `true` if the caller receives the result of the handler.
+    pub(super) const fn takes_result(&self) -> bool {
+        matches!(self.reply, Some(Channel::Call(_)))
     }
 
     /// Polls a handler in its span. If it panics, the caller receives the text.
@@ -66,37 +95,40 @@ impl<A: Actor> Responder<A> {
         catch_unwind(AssertUnwindSafe(|| handler.poll(task))).unwrap_or_else(|panic| {
             if let Some(reply) = self.reply.take() {
                 let reason = ExitReason::Panic(truncated(&panic_text(&*panic)));
-                reply.answer(Err(NoResult::Failed(Box::new(reason))));
+                reply.fail(NoResult::Failed(Box::new(reason)));
             }
             resume_unwind(panic)
         })
     }
 
-    /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
+    /// Sends the replies of a handler, and returns the reason if it has failed.
     pub(super) fn respond(
         self,
-        context: &Context,
+        context: &mut ActorContext<A>,
         result: ActorResult<A::Reply>,
     ) -> Result<(), ExitReason> {
-        match (result.map_err(ExitReason::from), self.reply) {
-            (Ok(value), Some(reply)) => reply.answer(Ok(value)),
-            (Ok(value), None) => {
-                if let Some(error) = error_in(&value) {
-                    report_dropped_error(context, type_name::<A>(), error);
-                }
-            }
-            (Err(reason), reply) => {
-                let text = reason.to_string();
-                let shown = if text.len() > 1_024 {
-                    ExitReason::failed(truncated(&text))
-                } else {
-                    reason.clone()
-                };
-                if let Some(reply) = reply {
-                    reply.answer(Err(NoResult::Failed(Box::new(shown))));
+        let value = match result.map_err(ExitReason::from) {
+            Ok(value) => value,
+            Err(reason) => {
+                if let Some(reply) = self.reply {
+                    reply.fail(NoResult::failed(&reason));
                 }
                 return Err(reason);
             }
+        };
+        context.send_replies();
+        match self.reply {
+            Some(Channel::Call(reply)) => {
+                reply.answer(Ok(value));
+                return Ok(());
+            }
+            Some(Channel::Ask(asked)) if asked.is_awaited() => {
+                context.replies.get_or_insert_default().defer(&asked);
+            }
+            Some(Channel::Ask(_)) | None => {}
+        }
+        if let Some(error) = error_in(&value) {
+            report_dropped_error(context, type_name::<A>(), error);
         }
         Ok(())
     }

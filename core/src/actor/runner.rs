@@ -7,16 +7,17 @@ use std::task::{self, Poll};
 
 use super::context::ActorContext;
 use super::definition::Actor;
-use super::envelope::{Envelope, NoResult, Response, reject};
+use super::envelope::{Envelope, reject};
 use super::evidence;
 use super::inheritance::Inheritance;
 use super::intake::{BURST_MAX, Intake, Reaction, Read};
 use super::overload::Overload;
-use super::request::{Request, Responder};
+use super::reply::NoResult;
+use super::request::{Channel, Request, Responder};
 use super::watch::Watched;
 use crate::cluster::{Activity, Caller, Remains};
 use crate::label::Label;
-use crate::process::{Address, Context, ExitReason, Mailbox, Reply};
+use crate::process::{Context, ExitReason, Mailbox};
 use crate::runtime::{Clock as _, Observer as _, Timestamp};
 use crate::supervision::RestartHints;
 
@@ -59,7 +60,8 @@ impl<A: Actor> Runner<A> {
     }
 
     /// Adds the instance to its node's status, under `name`.
-    pub(super) async fn watch(&mut self, name: Label, own: Address<Envelope<A>>) {
+    pub(super) async fn watch(&mut self, name: Label) {
+        let own = self.context.own_mailbox().clone();
         let process: &Context = &self.context;
         self.watched = Watched::new(process, self.actor_type, name, own).await;
     }
@@ -89,6 +91,21 @@ impl<A: Actor> Runner<A> {
             task.waker().wake_by_ref();
         }
         Poll::Pending
+    }
+
+    /// Begins the handler of a reminder, unless the instance is about to exit.
+    pub(super) fn admit_reminder(
+        &mut self,
+        task: &mut task::Context<'_>,
+    ) -> Result<bool, ExitReason> {
+        self.read_signals(task)?;
+        if self.intake.is_exiting() || self.context.own_mailbox().is_closed() {
+            return Ok(false);
+        }
+        if let Some(watched) = &self.watched {
+            watched.begin();
+        }
+        Ok(true)
     }
 
     /// Reads the queued signals, and returns whether there was one, or the reason to fail.
@@ -148,26 +165,28 @@ impl<A: Actor> Runner<A> {
                 }
             };
             let origin = self.intake.received();
-            let (request, deadline) = match envelope {
+            let (message, call) = match envelope {
                 Envelope::Call(message, reply, caller) => {
-                    let Some(reply) = self.admit(reply, &caller) else {
-                        continue;
-                    };
-                    let request = Request {
-                        message,
-                        reply,
-                        origin,
-                    };
-                    (request, caller.deadline)
+                    (message, Some((Channel::Call(reply), caller)))
                 }
-                Envelope::Send(message) => {
-                    (Request::without_reply(message, origin), Timestamp::MAX)
+                Envelope::Ask(message, asked, caller) => {
+                    (message, Some((Channel::Ask(asked), caller)))
                 }
+                Envelope::Send(message) => (message, None),
                 Envelope::Stop => {
                     self.context.is_stopping = true;
                     continue;
                 }
             };
+            let mut request = Request::without_reply(message, origin);
+            let mut deadline = Timestamp::MAX;
+            if let Some((reply, caller)) = call {
+                let Some(reply) = self.admit(reply, &caller) else {
+                    continue;
+                };
+                request.reply = reply;
+                deadline = caller.deadline;
+            }
             self.intake.take(origin);
             if let Some(overload) = &mut self.overload {
                 overload.taken(self.context.runtime().now(), deadline);
@@ -198,7 +217,7 @@ impl<A: Actor> Runner<A> {
     }
 
     /// Returns the responder for a call, or rejects the call if it has expired or would be late.
-    fn admit(&mut self, reply: Reply<Response<A>>, caller: &Caller) -> Option<Responder<A>> {
+    fn admit(&mut self, reply: Channel<A>, caller: &Caller) -> Option<Responder<A>> {
         // A local caller stops waiting at its deadline, which is cheaper to check than the clock.
         if matches!(self.keeper, Keeper::Host(_)) || self.overload.is_some() || !reply.is_awaited()
         {
@@ -208,7 +227,7 @@ impl<A: Actor> Runner<A> {
                 || overload.is_some_and(|it| it.rejects(now, caller, self.mailbox.is_empty()))
             {
                 self.overload.get_or_insert_default().rejected(now);
-                reply.answer(Err(NoResult::Overloaded));
+                reply.fail(NoResult::Overloaded);
                 return None;
             }
         }
@@ -232,30 +251,27 @@ impl<A: Actor> Runner<A> {
         let Some(mut forecast) = overload.forecast(now, self.mailbox.is_full()) else {
             return;
         };
-        let late = self.mailbox.extract_if(|envelope, is_last| {
-            let caller = match envelope {
-                Envelope::Call(.., caller) => Some(caller),
-                Envelope::Send(_) | Envelope::Stop => None,
-            };
-            forecast.rejects(caller, is_last)
-        });
+        let late = self
+            .mailbox
+            .extract_if(|envelope, is_last| forecast.rejects(envelope.caller(), is_last));
         overload.reviewed(now, &forecast);
         runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());
         // Otherwise, as many later messages would count as repeats of the last failure.
         self.intake.skip(late.len());
         for envelope in late {
-            if let Envelope::Call(_, reply, _) = envelope {
-                overload.rejected(now);
-                reply.answer(Err(NoResult::Overloaded));
-            }
+            overload.rejected(now);
+            envelope.fail(NoResult::Overloaded);
         }
     }
 
     /// Returns `true` if the mailbox has a call that has not expired.
     fn has_waiting_caller(&self) -> bool {
         let now = self.context.runtime().now();
-        self.mailbox
-            .any(|envelope| matches!(envelope, Envelope::Call(.., caller) if now < caller.deadline))
+        self.mailbox.any(|envelope| {
+            envelope
+                .caller()
+                .is_some_and(|caller| now < caller.deadline)
+        })
     }
 
     /// Closes the mailbox, and returns its messages.

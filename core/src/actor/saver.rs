@@ -48,6 +48,8 @@ pub(super) struct Put {
     pub(super) replaces: Revision,
     /// `None` deletes the key.
     pub(super) value: Option<Value>,
+    /// The change of the actor's alarm, in the same transaction.
+    pub(super) alarm: Option<Box<Operation>>,
     pub(super) reserve: Option<Reserve>,
 }
 
@@ -229,7 +231,7 @@ async fn drive<T>(writes: &mut FuturesUnordered<BoxFuture<'_, ()>>) -> T {
 async fn write_to_store(batch: Vec<(Put, ReplySender<Outcome>)>) {
     let (puts, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
     let Some(first) = puts.first() else { return };
-    // Each write has two comparisons.
+    // Each write has two comparisons, and at most two operations.
     let len_max = (batch_len_max(&first.store) / 2).max(1);
     let outcomes = join_all(puts.chunks(len_max).map(transact_or_split)).await;
     for (instance, outcome) in instances.into_iter().zip(outcomes.into_iter().flatten()) {
@@ -279,6 +281,7 @@ async fn transact(puts: &[&Put]) -> Vec<Outcome> {
             Some(value) => Operation::put(&put.key, value),
             None => Operation::delete(&put.key),
         });
+        transaction.success.extend(put.alarm.as_deref().cloned());
         transaction
             .failure
             .extend([&put.key, &put.fence.key].map(Operation::read));

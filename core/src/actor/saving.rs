@@ -89,7 +89,7 @@ impl<A: ClusterActor> ActorContext<A> {
     ) -> ActorResult<Write> {
         let draft = draft.map_err(boxed)?;
         let storage = self.storage();
-        let fingerprint = draft.fingerprint();
+        let fingerprint = storage.fingerprint(&draft);
         if storage.has_exactly(fingerprint, draft.values()) {
             return Ok(Write::Unchanged);
         }
@@ -100,7 +100,8 @@ impl<A: ClusterActor> ActorContext<A> {
             Readers::WithoutCompact | Readers::All => Layout::Current,
         };
         let len = draft.len_above(actor, LARGE);
-        let value = format::encode_draft(actor, &draft, len, readers).map_err(boxed)?;
+        let value =
+            format::encode_draft(actor, &draft, len, &storage.reminders, readers).map_err(boxed)?;
         // The warning is repeated only after the state has been below the threshold.
         let was_large = std::mem::replace(&mut storage.is_large, len.is_some());
         if !was_large && let Some(len) = len {
@@ -144,6 +145,7 @@ impl<A: ClusterActor> ActorContext<A> {
                 let step = Step::new(self).part(StepPart::Deleted);
                 let storage = self.storage();
                 storage.layout = None;
+                storage.reminders.clear();
                 storage.absence = Absence::Deleted;
                 let deleted = storage.save(None, None, urgency).await;
                 deleted.map(|()| Some(step))

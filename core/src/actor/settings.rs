@@ -8,6 +8,7 @@ use super::checkpoint::{CheckpointStore, Database};
 use super::definition::ClusterActor;
 use super::instance::{self, Prepare, Shared};
 use super::local::BACKOFF;
+use super::reminding::FailedAttempts;
 use super::saver::Saver;
 use super::survey;
 use crate::cluster::{ChildType, ClusterSpec, Survey};
@@ -97,6 +98,7 @@ impl<A: ClusterActor> ActorType<A> {
                 idle_limit: self.idle_limit,
                 prepare: self.prepare.clone(),
                 first_default: OnceLock::new(),
+                failed: FailedAttempts::default(),
                 has_reported_legacy: false.into(),
                 has_reported_unstored: false.into(),
             });

@@ -7,13 +7,18 @@
 //! moves the state in four steps, any of which the next load can resume: it marks the type as
 //! external, puts [`MOVING`] before the value, copies the value, and deletes the key. A node without
 //! the database refuses a marked value and, once the type is external, a missing one.
+//!
+//! The slot also keeps the actor's [`Alarm`] no later than the first reminder of any value that may be
+//! stored. In the system's store, both change in one transaction. With a database, the alarm is
+//! advanced before the row is written, and delayed or deleted afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::checkpoint::{Checkpoint, LIMIT};
+use super::reminders::Reminders;
 use super::saver::{Outcome, Put, Save, Saver};
-use crate::cluster::{Deployment, Directory, Fence};
+use crate::cluster::{Alarm, AlarmTime, Deployment, Directory, Fence};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{Clock as _, Observer as _, timeout};
@@ -21,7 +26,7 @@ use crate::store::{
     self, Entry, Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value,
 };
 use crate::sync::Semaphore;
-use crate::types::FencingToken;
+use crate::types::{FencingToken, Key};
 
 /// A first byte that is no version of the state format.
 pub(super) const MOVING: u8 = 0;
@@ -41,6 +46,16 @@ pub(super) enum Urgency {
     Checkpoint,
     /// The instance has stopped, so its state is lost without it.
     Final,
+}
+
+impl Urgency {
+    const fn limit(self) -> Duration {
+        match self {
+            Self::Optional => RETRY_DELAY_MAX,
+            Self::Checkpoint => LIMIT,
+            Self::Final => FINAL_LIMIT,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -68,12 +83,14 @@ pub(super) enum SlotError {
 )]
 struct Superseded(String);
 
-/// The destination of a slot's saves.
+/// The destination of a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Destination {
     /// The key in the system's store. A move also saves there, to mark and then delete the value.
     Store,
+    StoreAndAlarm(AlarmTime),
     Database,
+    Alarm,
 }
 
 pub(super) struct Slot {
@@ -82,7 +99,7 @@ pub(super) struct Slot {
     key: Label,
     token: FencingToken,
     fence: Fence,
-    destination: Destination,
+    is_in_database: bool,
     /// The number of attempts to save, which orders this instance's rows in the database. A retry has
     /// a new one, so that an attempt that arrives late cannot undo a conversion of the row.
     sequence: u64,
@@ -90,6 +107,11 @@ pub(super) struct Slot {
     revision: Revision,
     /// Whether an attempt to create the key has failed, and may still take effect.
     may_be_created: bool,
+    /// The first reminder of all values that may be stored.
+    first_due: AlarmTime,
+    /// The stored alarm, or `None` if it is uncertain.
+    alarm: Option<AlarmTime>,
+    alarm_revision: Revision,
 }
 
 impl Slot {
@@ -106,11 +128,22 @@ impl Slot {
             key,
             token,
             fence,
-            destination: Destination::Store,
+            is_in_database: false,
             sequence: 0,
             revision: Revision::NONE,
             may_be_created: false,
+            first_due: AlarmTime::NEVER,
+            alarm: None,
+            alarm_revision: Revision::NONE,
         }
+    }
+
+    pub(super) fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    pub(super) fn actor(&self) -> Key {
+        Key::new(&self.saver.actor_type, &self.key)
     }
 
     pub(super) fn deployment(&self) -> Deployment {
@@ -128,12 +161,47 @@ impl Slot {
         let is_external = value
             .as_ref()
             .map_or(deployment.is_external, |value| value[0] == MOVING);
-        match row {
+        let value = match row {
             None if is_external => Err(SlotError::External),
             None => Ok(value),
             Some(None) if !is_external && deployment.has_host_without_database => Ok(value),
             Some(row) => Box::pin(self.move_to_database(row, value, &deployment)).await,
+        }?;
+        self.first_due = Reminders::first_in(value.as_deref());
+        // If a lagging view agrees by chance, the stored alarm is earlier, which is harmless.
+        let alarm = self.directory.alarm(&self.actor());
+        self.alarm = Some(alarm.time).filter(|time| *time == self.first_due);
+        self.alarm_revision = alarm.revision;
+        Ok(value)
+    }
+
+    /// Corrects an alarm that does not fit the loaded value, as after a crash between two writes. This
+    /// node must have decoded the value, because one of an unknown format may have reminders.
+    pub(super) async fn correct_alarm(&mut self) -> Result<(), SlotError> {
+        self.advance_alarm(Urgency::Checkpoint).await?;
+        self.delay_alarm().await;
+        Ok(())
+    }
+
+    async fn advance_alarm(&mut self, urgency: Urgency) -> Result<(), SlotError> {
+        if self.alarm.unwrap_or(AlarmTime::NEVER) > self.first_due {
+            self.write_alarm(urgency).await?;
         }
+        Ok(())
+    }
+
+    async fn delay_alarm(&mut self) {
+        if self.alarm != Some(self.first_due) {
+            // An early alarm only causes an activation, which tries again.
+            drop(self.write_alarm(Urgency::Optional).await);
+        }
+    }
+
+    async fn write_alarm(&mut self, urgency: Urgency) -> Result<(), SlotError> {
+        self.alarm = None;
+        Box::pin(self.write(Destination::Alarm, self.first_due.encode(), urgency)).await?;
+        self.alarm = Some(self.first_due);
+        Ok(())
     }
 
     /// Returns `true` unless the next instance is known to be unable to load the state.
@@ -205,24 +273,25 @@ impl Slot {
             (None, Some([MOVING, state @ ..] | state)) => {
                 // The mark precedes the copy, so that a node without the database cannot continue
                 // with a state of which the database has an older version.
-                self.save(
+                self.write(
+                    Destination::Store,
                     Some([&[MOVING], state].concat().into()),
                     Urgency::Checkpoint,
                 )
                 .await?;
                 row = Some(state.to_vec().into());
-                self.destination = Destination::Database;
-                self.save(row.clone(), Urgency::Checkpoint).await?;
-                self.destination = Destination::Store;
+                self.write(Destination::Database, row.clone(), Urgency::Checkpoint)
+                    .await?;
             }
         }
         // Release 0.1.3 does not know that the type is external, but refuses an unknown format.
         let needs_mark = deployment.has_old_host && (row.is_none() || value.is_some());
         let remainder = needs_mark.then(|| Value::from(vec![MOVING]));
         if value != remainder {
-            self.save(remainder, Urgency::Checkpoint).await?;
+            self.write(Destination::Store, remainder, Urgency::Checkpoint)
+                .await?;
         }
-        self.destination = Destination::Database;
+        self.is_in_database = true;
         Ok(row)
     }
 
@@ -245,19 +314,50 @@ impl Slot {
         Ok(())
     }
 
-    /// Stores or deletes the state, and retries for as long as its urgency warrants.
+    /// Stores or deletes the state with its reminders.
     pub(super) async fn save(
         &mut self,
         value: Option<Value>,
         urgency: Urgency,
     ) -> Result<(), SlotError> {
-        let runtime = self.directory.runtime();
-        let deadline = runtime.now()
-            + match urgency {
-                Urgency::Optional => RETRY_DELAY_MAX,
-                Urgency::Checkpoint => LIMIT,
-                Urgency::Final => FINAL_LIMIT,
-            };
+        let due = Reminders::first_in(value.as_deref());
+        // An attempt that fails or is cancelled may still take effect.
+        self.first_due = self.first_due.min(due);
+        if self.is_in_database {
+            self.advance_alarm(urgency).await?;
+            self.write(Destination::Database, value, urgency).await?;
+        } else if self.alarm == Some(due) {
+            self.write(Destination::Store, value, urgency).await?;
+        } else {
+            self.alarm = None;
+            self.write(Destination::StoreAndAlarm(due), value, urgency)
+                .await?;
+            self.alarm = Some(due);
+        }
+        self.first_due = due;
+        self.delay_alarm().await;
+        Ok(())
+    }
+
+    /// Returns the revision of the key that a write compares.
+    const fn revision_of(&mut self, to: Destination) -> &mut Revision {
+        match to {
+            Destination::Alarm => &mut self.alarm_revision,
+            Destination::Store | Destination::StoreAndAlarm(_) | Destination::Database => {
+                &mut self.revision
+            }
+        }
+    }
+
+    /// Writes or deletes a value, and retries for as long as its urgency warrants.
+    async fn write(
+        &mut self,
+        to: Destination,
+        value: Option<Value>,
+        urgency: Urgency,
+    ) -> Result<(), SlotError> {
+        let runtime = self.directory.runtime().clone();
+        let deadline = runtime.now() + urgency.limit();
         let mut delay = Duration::from_millis(1);
         let mut is_retry = false;
         let mut conflicts = 0;
@@ -269,16 +369,16 @@ impl Slot {
                 self.may_be_created = true;
             }
             self.sequence += 1;
-            let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
+            let outcome = self.attempt(to, value.as_ref(), urgency, is_retry).await;
             self.may_be_created = may_be_created;
             is_retry = true;
             let is_conflict = matches!(outcome, Outcome::Conflict(..));
             runtime.sometimes("steadfast.actor.save_conflicts", is_conflict);
             let problem = match outcome {
-                Outcome::Saved(_) if self.destination == Destination::Database => return Ok(()),
+                Outcome::Saved(_) if to == Destination::Database => return Ok(()),
                 Outcome::Saved(revision) => {
                     runtime.sometimes(SAVE_IS_FENCED, false);
-                    self.revision = revision;
+                    *self.revision_of(to) = revision;
                     return Ok(());
                 }
                 Outcome::Conflict(revision, record) => {
@@ -289,7 +389,7 @@ impl Slot {
                         runtime.sometimes(SAVE_IS_FENCED, true);
                         return Err(SlotError::Fenced);
                     }
-                    self.revision = revision;
+                    *self.revision_of(to) = revision;
                     conflicts += 1;
                     if conflicts <= ROUTINE_CONFLICTS {
                         continue;
@@ -318,8 +418,14 @@ impl Slot {
         }
     }
 
-    async fn attempt(&self, value: Option<&Value>, urgency: Urgency, is_retry: bool) -> Outcome {
-        if self.destination == Destination::Database {
+    async fn attempt(
+        &self,
+        to: Destination,
+        value: Option<&Value>,
+        urgency: Urgency,
+        is_retry: bool,
+    ) -> Outcome {
+        if to == Destination::Database {
             let state = value.map(|value| value.to_vec());
             let row = Checkpoint::new(&self.key, self.token, self.sequence, state);
             if !is_retry {
@@ -328,21 +434,32 @@ impl Slot {
             let saved = Box::pin(self.saver.save_alone(self.directory.runtime(), row)).await;
             return saved.map_or_else(Outcome::Failed, |()| Outcome::Saved(Revision::NONE));
         }
-        let reserve = if value.is_none_or(|value| value.starts_with(&[MOVING])) {
-            Some(Reserve::Records)
-        } else {
-            (urgency == Urgency::Final).then_some(Reserve::States)
-        };
-        // If the key were deleted, a late creation of it would succeed.
-        let tombstone = || self.may_be_created.then(|| Vec::new().into());
-        let put = Put {
+        let mut put = Put {
             store: self.directory.store().clone(),
             key: self.saver.store_key(&self.key),
             fence: self.fence.clone(),
             replaces: self.revision,
-            value: value.cloned().or_else(tombstone),
-            reserve,
+            value: value.cloned(),
+            alarm: None,
+            reserve: (urgency == Urgency::Final).then_some(Reserve::States),
         };
+        if to == Destination::Alarm {
+            put.key = Alarm::key(&self.actor());
+            put.replaces = self.alarm_revision;
+        } else if value.is_none() && self.may_be_created {
+            // If the key were deleted, a late creation of it would succeed.
+            put.value = Some(Vec::new().into());
+        }
+        if value.is_none_or(|value| to != Destination::Alarm && value.starts_with(&[MOVING])) {
+            put.reserve = Some(Reserve::Records);
+        }
+        if let Destination::StoreAndAlarm(time) = to {
+            let key = Alarm::key(&self.actor());
+            put.alarm = Some(Box::new(match time.encode() {
+                Some(value) => Operation::put(key, value),
+                None => Operation::delete(key),
+            }));
+        }
         self.saver.save(Save::Store(put)).await
     }
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use super::reminders::Reminders;
 use super::slot::{Slot, SlotError, Urgency};
 use crate::cluster::Activity;
-use crate::cluster::encoding::Layout;
+use crate::cluster::encoding::{Draft, Layout};
 use crate::store::Value;
 
-/// Returns whether an instance without a stored state would start with these `Draft::values`.
+/// Returns whether an instance without a stored state would start with these [values](Draft::values).
 pub(super) type IsDefault = Box<dyn Fn(u64) -> bool + Send + Sync>;
 
 /// The reason why the store has no state, while that is the case.
@@ -23,6 +24,8 @@ pub(super) enum Absence {
 
 pub(super) struct Storage {
     pub(super) slot: Slot,
+    /// The reminders that the next save stores.
+    pub(super) reminders: Reminders,
     /// The fingerprint of a state that need not be stored, if one is known.
     pub(super) saved: Option<u128>,
     /// The fingerprint of a state in a newer layout, which is not stored before the first message,
@@ -49,6 +52,7 @@ impl Storage {
     ) -> Self {
         Self {
             slot,
+            reminders: Reminders::default(),
             saved: None,
             converted: None,
             layout: None,
@@ -59,6 +63,11 @@ impl Storage {
             is_large: false,
             awaited: 0,
         }
+    }
+
+    /// Returns a hash that changes with the state and with the reminders.
+    pub(super) fn fingerprint(&self, draft: &Draft) -> u128 {
+        draft.fingerprint() ^ self.reminders.fingerprint()
     }
 
     pub(super) fn is_stored(&self, fingerprint: Option<u128>) -> bool {

@@ -14,9 +14,12 @@ use super::definition::ClusterActor;
 use super::error::ActorResult;
 use super::evidence::attest_fact;
 use super::format::{self, Layout, Readers};
+use super::reminders::Reminders;
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot};
-use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Visit};
+use crate::cluster::{
+    Alarm, AlarmTime, ChildError, Cluster, Deployment, Directory, Fence, StateReport, Visit,
+};
 use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::runtime::audit::ActorFact;
@@ -234,8 +237,22 @@ impl Surveyor {
         }
     }
 
+    /// Activates an actor whose alarm is missing or late, as it can be if the store and the database were
+    /// restored from different times. The instance then corrects the alarm.
+    async fn restore_alarm(&self, item: &Item) -> Result<(), Label> {
+        let actor = Key::new(&self.saver.actor_type, item.key());
+        let is_late = self.directory.alarm(&actor).time > Reminders::first_in(item.state());
+        // Only the earliest time is safe without a fence.
+        if is_late && let Some(value) = AlarmTime(0).encode() {
+            let put = self.directory.store().put(Alarm::key(&actor), value).await;
+            put.map_err(|error| ErrorCause::new(&error).to_string())?;
+        }
+        Ok(())
+    }
+
     /// Converts or moves a state, if it is outdated and has not changed meanwhile.
     async fn update(&self, item: &Item) -> Result<(), Label> {
+        self.restore_alarm(item).await?;
         let fence = Fence::of_inactive(&Key::new(&self.saver.actor_type, item.key()));
         let converted = match item.state() {
             Some(_) if self.must_move(item) => {

@@ -13,12 +13,13 @@ use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
 use super::handle::Cluster;
 use super::jobs::Jobs;
-use super::message::Message;
+use super::message::{Encoding, Message};
 use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
 };
 use super::wire;
 use crate::collections::CompactSort;
+use crate::label::Label;
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{AnyRuntime, Identity as _};
@@ -130,6 +131,10 @@ impl<M: Message> ClusterAddress<M> {
         endpoint.is_ok_and(|endpoint| endpoint.inlet.status().is_held)
     }
 
+    pub(crate) fn is_on_demand(&self) -> bool {
+        self.name.is_on_demand
+    }
+
     pub(crate) fn key(&self) -> &Key {
         &self.name.key
     }
@@ -164,8 +169,22 @@ impl<M: Message> ClusterAddress<M> {
     ///
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn send(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
+        self.send_to(None, limit, message).await
+    }
+
+    /// Like [`send`](Self::send), to `member` or else to the holder of the name. The receiver's mailbox
+    /// has the type `I`, which is converted for other nodes.
+    pub(crate) async fn send_to<I: Send + 'static>(
+        &self,
+        member: Option<ProcessId>,
+        limit: Duration,
+        message: I,
+    ) -> Result<(), RemoteError>
+    where
+        M: From<I> + Into<I>,
+    {
         let deadline = self.deadline(limit);
-        self.post(&deadline, None, Mode::Send, message).await
+        self.post(&deadline, member, Mode::Send, message).await
     }
 
     /// Sends a message without waiting for another node to confirm it. Waits only while the
@@ -206,27 +225,37 @@ impl<M: Message> ClusterAddress<M> {
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> M,
     ) -> Result<T, RemoteError> {
-        self.call_as(None, limit, message, wire::decode_any).await
+        self.call_as(None, None, limit, message, wire::decode_any)
+            .await
     }
 
-    /// Like [`call`](Self::call). Another node also receives `caller`, for the message to contain.
-    pub(crate) async fn call_as<T>(
+    /// Like [`call`](Self::call) and [`send_to`](Self::send_to). Another node also receives `caller`,
+    /// for the message to contain.
+    pub(crate) async fn call_as<I: Send + 'static, T>(
         &self,
+        member: Option<ProcessId>,
         caller: Option<Caller>,
         limit: Duration,
-        message: impl FnOnce(Reply<T>) -> M,
-        decode: wire::Decode<T>,
-    ) -> Result<T, RemoteError> {
+        message: impl FnOnce(Reply<T>) -> I,
+        decode: impl FnOnce(&wire::Payload, Encoding) -> Result<T, Label>,
+    ) -> Result<T, RemoteError>
+    where
+        M: From<I> + Into<I>,
+    {
         let deadline = self.deadline(limit);
         let (reply, local_reply) = Reply::channel();
-        let sent = self.deliver(&deadline, None, Mode::Call, Some(message(reply)), caller);
+        let sent = self.deliver(&deadline, member, Mode::Call, Some(message(reply)), caller);
         match sent.await? {
             Delivered::Remote(pending) => pending.result::<M, T>(&deadline, decode).await,
             Delivered::Queued => unreachable!("only a send or a cast is queued"),
-            Delivered::Local(_) => match deadline.run(local_reply).await {
-                Some(reply) => reply.ok_or(RemoteError::Failed(ReceiverError::NoReply)),
-                None => Err(RemoteError::Unknown(Interruption::TimedOut(limit))),
-            },
+            Delivered::Local(_) => {
+                // It may own the reply channel, whose drop must end the call.
+                drop(decode);
+                match deadline.run(local_reply).await {
+                    Some(reply) => reply.ok_or(RemoteError::Failed(ReceiverError::NoReply)),
+                    None => Err(RemoteError::Unknown(Interruption::TimedOut(limit))),
+                }
+            }
         }
     }
 
@@ -262,8 +291,7 @@ impl<M: Message> ClusterAddress<M> {
             let process = member.process;
             let message = message.clone();
             let send = async move {
-                let deadline = address.deadline(limit);
-                let sent = address.post(&deadline, Some(process), Mode::Send, message);
+                let sent = address.send_to(Some(process), limit, message);
                 (process, sent.await)
             };
             jobs.insert(id, Box::pin(send));
@@ -293,7 +321,7 @@ impl<M: Message> ClusterAddress<M> {
     pub async fn process(&self, limit: Duration) -> Result<ProcessId, RemoteError> {
         let deadline = self.deadline(limit);
         match self
-            .deliver(&deadline, None, Mode::Locate, None, None)
+            .deliver::<M>(&deadline, None, Mode::Locate, None, None)
             .await?
         {
             Delivered::Local(process) => Ok(process),
@@ -310,13 +338,16 @@ impl<M: Message> ClusterAddress<M> {
     }
 
     /// Delivers a message that has no reply.
-    async fn post(
+    async fn post<I: Send + 'static>(
         &self,
         deadline: &Deadline<'_>,
         member: Option<ProcessId>,
         mode: Mode,
-        message: M,
-    ) -> Result<(), RemoteError> {
+        message: I,
+    ) -> Result<(), RemoteError>
+    where
+        M: From<I> + Into<I>,
+    {
         match self
             .deliver(deadline, member, mode, Some(message), None)
             .await?
@@ -327,14 +358,17 @@ impl<M: Message> ClusterAddress<M> {
     }
 
     /// Delivers to `member`, or else to the holder of the name.
-    async fn deliver(
+    async fn deliver<I: Send + 'static>(
         &self,
         deadline: &Deadline<'_>,
         member: Option<ProcessId>,
         mode: Mode,
-        mut message: Option<M>,
+        mut message: Option<I>,
         caller: Option<Caller>,
-    ) -> Result<Delivered, RemoteError> {
+    ) -> Result<Delivered, RemoteError>
+    where
+        M: From<I> + Into<I>,
+    {
         let name = &self.name;
         let hub = &name.cluster.0.hub;
         let (queue, holder) = match member {
@@ -352,7 +386,7 @@ impl<M: Message> ClusterAddress<M> {
         {
             return Ok(Delivered::Local(receiver));
         }
-        let mut letter = Letter::new(name.clone(), member, mode, Parcel::new(message));
+        let mut letter = Letter::new(name.clone(), member, mode, Parcel::<M, I>::new(message));
         letter.caller = caller;
         if let Some(holder) = holder.filter(|_| is_remote) {
             // Encoding it here keeps the outbox unlocked.
@@ -363,11 +397,16 @@ impl<M: Message> ClusterAddress<M> {
     }
 
     /// Takes the message if a mailbox of this node accepts it at once, and returns the receiver.
-    fn try_locally(&self, holder: Holder, mode: Mode, slot: &mut Option<M>) -> Option<ProcessId> {
+    fn try_locally<I: 'static>(
+        &self,
+        holder: Holder,
+        mode: Mode,
+        slot: &mut Option<I>,
+    ) -> Option<ProcessId> {
         let envelope = Envelope::new(&*self.name, holder, mode, (M::NAME, M::VERSION));
         let endpoint = self.name.cluster.0.hub.endpoints.find(&envelope).ok()?;
         if slot.is_some() {
-            let address = endpoint.address().ok()?;
+            let address = endpoint.address::<M, I>().ok()?;
             let sent = address.try_send(slot.take()?);
             *slot = sent.err().map(DeliveryError::into_message);
         }

@@ -140,6 +140,9 @@ pub enum ReceiverError {
     /// The result is too large, or could not be encoded or decoded.
     #[error("invalid result: {0}")]
     InvalidResult(Label),
+    /// The actor had deferred its reply, and then stopped or moved to another node.
+    #[error("the actor stopped or moved before it replied")]
+    Stopped,
 }
 
 /// An error in an operation on cluster children.

@@ -13,7 +13,7 @@ use super::deadline::Deadline;
 use super::error::{ChildError, Rejection, RemoteError};
 use super::liveness::Probe;
 use super::message::Message;
-use super::messaging::{Counts, Endpoint, Hub, Lane, Task, TaskType, run_driver};
+use super::messaging::{Counts, Endpoint, Hub, Lane, Task, TaskType, inlet, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{
     self, ChildType, ClusterChild, Directory, HostSettings, Requests, Restarted, SharedVoter,
@@ -24,7 +24,7 @@ use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
-use crate::registry::{ClusterLiveness, Registration, Registry, RegistryError};
+use crate::registry::{ClusterLiveness, Registry};
 use crate::runtime::NodeId;
 use crate::runtime::audit::ExtendedEvidence;
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
@@ -207,22 +207,19 @@ impl Cluster {
         ChildSpec::supervisor("cluster", tree)
     }
 
-    /// Registers a process's mailbox under a name, and makes it reachable from all nodes.
-    pub(crate) async fn serve<M: Message>(
+    /// Makes a process's mailbox reachable from all nodes, which send its messages as `M`.
+    ///
+    /// This must precede the registration of the name. The endpoint stays until the process exits,
+    /// because a registration that fails with a timeout may still take effect.
+    pub(crate) fn open_endpoint<M: Message + Into<I>, I: Send + 'static>(
         &self,
-        registry: &Registry,
         key: Key,
         process: ProcessId,
-        address: &Address<M>,
-    ) -> Result<(), RegistryError> {
-        let registration = Registration::new(&key.scope, &key.name, process).address(address);
-        let endpoint = Endpoint::new(key, process, Box::new(address.clone()));
-        // The endpoint must exist before the name is visible. It stays until the process
-        // exits, because a registration that fails with a timeout may still take effect.
+        address: &Address<I>,
+    ) {
+        let endpoint = Endpoint::new(key, process, inlet::<M, I>(address.clone()));
         let endpoints = &self.0.hub.endpoints;
-        let lane = Lane::of_process(process);
-        endpoints.insert(lane, Arc::new(endpoint));
-        registry.register(registration).await.map(drop)
+        endpoints.insert(Lane::of_process(process), Arc::new(endpoint));
     }
 
     /// Returns the address of a name or group in a registry scope, or of the child `name`

@@ -49,13 +49,13 @@ impl WakeList {
 }
 
 /// Futures by ID. Removing one cancels it.
-pub(super) struct Jobs<T> {
+pub(crate) struct Jobs<T> {
     jobs: SortedMap<u64, (BoxFuture<'static, T>, Waker)>,
     woken: WakeList,
 }
 
 impl<T> Jobs<T> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             jobs: SortedMap::new(),
             woken: WakeList::default(),
@@ -67,17 +67,17 @@ impl<T> Jobs<T> {
     }
 
     /// Adds a job. The caller must then call [`next`](Self::next).
-    pub(super) fn insert(&mut self, id: u64, job: BoxFuture<'static, T>) {
+    pub(crate) fn insert(&mut self, id: u64, job: BoxFuture<'static, T>) {
         self.jobs.insert(id, (job, self.woken.waker(id)));
         self.woken.0.lock().ids.push_back(id);
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
+    pub(crate) fn remove(&mut self, id: u64) {
         self.jobs.remove(&id);
     }
 
     /// Returns a completed job, or arranges for `task` to be woken when there may be one.
-    pub(super) fn next(&mut self, task: &Waker) -> Option<(u64, T)> {
+    pub(crate) fn next(&mut self, task: &Waker) -> Option<(u64, T)> {
         loop {
             let id = self.woken.next(task)?;
             if let Some((job, waker)) = self.jobs.get_mut(&id)

@@ -191,7 +191,8 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
 }
 
 pub(super) fn check_replies(found: usize, expected: usize) -> Result<(), Rejection> {
-    let problem = "a `Reply` reaches another node only as the one reply of a `call`";
+    let problem = "a `Reply` reaches another node only as the one reply of a `call`, and a \
+                   `ReplyTo` as that of an `ask`";
     (found == expected)
         .then_some(())
         .ok_or_else(|| Rejection::Unencodable(problem.into()))

@@ -79,6 +79,7 @@ pub(crate) use deadline::Timer;
 pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
+pub(crate) use jobs::Jobs;
 pub use message::{Encoding, Message};
 pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, truncated};
 pub(crate) use messaging::Caller;
@@ -89,8 +90,9 @@ pub(crate) use supervisor::Voter;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Body, Deployment, Directory, Ending, Fence, Limits, Origin, Remains, Report,
-    STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, Visit, batch_len_max,
+    Activity, Alarm, AlarmTime, Body, Deployment, Directory, Ending, Fence, Limits, Origin,
+    Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, Visit,
+    batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

@@ -55,15 +55,22 @@ fn remove_dropped(encoding: Encoding, replies: &mut Vec<EncodedReply>) {
     }
 }
 
+/// Counts a reply that is being serialized. Returns `false` outside [`encoding`].
+pub(crate) fn count() -> bool {
+    ENCODED
+        .replace(ENCODED.get().map(|count| count + 1))
+        .is_some()
+}
+
 const NOT_IN_REMOTE_CALL: &str =
     "a `Reply` can only be serialized as part of a call to another node";
 
 /// Succeeds only while a call to another node is being sent.
 impl<T> Serialize for Reply<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let count = ENCODED.get();
-        let count = count.ok_or_else(|| serde::ser::Error::custom(NOT_IN_REMOTE_CALL))?;
-        ENCODED.set(Some(count + 1));
+        if !count() {
+            return Err(serde::ser::Error::custom(NOT_IN_REMOTE_CALL));
+        }
         [(); 0].serialize(serializer)
     }
 }
@@ -81,22 +88,29 @@ pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static, P: Into<Payl
     encode: fn(&T, Encoding) -> Result<P, Rejection>,
 ) -> Result<Reply<T>, D::Error> {
     <[(); 0]>::deserialize(deserializer)?;
+    let reply = open(move |value, encoding| encode(&value, encoding));
+    reply.ok_or_else(|| D::Error::custom(NOT_IN_REMOTE_CALL))
+}
+
+/// Creates the channel of a reply that is being deserialized. Returns `None` outside [`decoding`].
+pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
+    encode: impl FnOnce(T, Encoding) -> Result<P, Rejection> + Send + 'static,
+) -> Option<Reply<T>> {
     DECODED.with_borrow_mut(|decoded| {
-        let outside = || D::Error::custom(NOT_IN_REMOTE_CALL);
-        let (encoding, replies) = decoded.as_mut().ok_or_else(outside)?;
+        let (encoding, replies) = decoded.as_mut()?;
         let encoding = *encoding;
         remove_dropped(encoding, replies);
         // One more than a call may have is enough to reject the message.
         if replies.len() == 2 {
-            return Err(outside());
+            return None;
         }
         let (reply, receiver) = Reply::channel();
         replies.push(Box::pin(async move {
             let value = receiver.await.ok_or(ReceiverError::NoReply)?;
-            encode(&value, encoding)
+            encode(value, encoding)
                 .map(P::into)
                 .map_err(wire::invalid_result)
         }));
-        Ok(reply)
+        Some(reply)
     })
 }

@@ -62,6 +62,18 @@ pub(crate) fn encode_reply<M: Message, T: Serialize + DeserializeOwned>(
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
 }
 
+/// Like [`encode_reply`], without knowledge of the message type.
+pub(crate) fn encode_typed_reply<T: Serialize + DeserializeOwned>(
+    reply: &T,
+    encoding: Encoding,
+) -> Result<Vec<u8>, Rejection> {
+    let encoded = match encoding {
+        Encoding::Positional => message::encode_checked(reply, 0),
+        Encoding::Named => encode_named(reply, 0),
+    };
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+}
+
 /// Like [`encode_reply`], for the value of a [`Reply`](crate::process::Reply), which need not
 /// implement `Deserialize` on this node.
 pub(crate) fn encode_any_reply<T: Serialize>(

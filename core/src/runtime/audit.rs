@@ -110,6 +110,12 @@ pub enum StepPart {
     Stops,
     /// The instance stops with pending timers.
     StopsWithTimers,
+    /// The name of a reminder that is set.
+    SetsReminder,
+    /// The name of a reminder that is cancelled.
+    CancelsReminder,
+    /// The name of the reminder that the actor handles next.
+    FiresReminder,
 }
 
 impl StepPart {
@@ -131,6 +137,9 @@ impl StepPart {
             Self::RequestFailed => "fails a request:",
             Self::Stops => "stops",
             Self::StopsWithTimers => "stops, and drops its timers",
+            Self::SetsReminder => "sets the reminder",
+            Self::CancelsReminder => "cancels the reminder",
+            Self::FiresReminder => "fires the reminder",
         }
     }
 }

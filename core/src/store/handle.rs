@@ -259,21 +259,28 @@ impl Store {
         page_len: usize,
     ) -> Result<(Vec<Entry>, Revision), ReadError> {
         let mut page = self.read(Read::new(range.clone()).limit(page_len)).await?;
-        let revision = page.revision;
-        let mut entries = Vec::new();
-        loop {
-            entries.append(&mut page.entries);
-            let Some(last) = entries.last().filter(|_| page.more) else {
-                return Ok((entries, revision));
-            };
-            page = self
-                .read(
-                    Read::new(range.after(&last.key))
-                        .at(revision)
-                        .limit(page_len),
-                )
-                .await?;
+        if page.more {
+            self.read_rest(&mut page, range, page_len).await?;
         }
+        Ok((page.entries, page.revision))
+    }
+
+    /// Appends the keys of a range that follow those of a reading, at its revision and in pages.
+    pub(crate) async fn read_rest(
+        &self,
+        reading: &mut Reading,
+        range: &KeyRange,
+        page_len: usize,
+    ) -> Result<(), ReadError> {
+        while let Some(last) = reading.entries.last() {
+            let read = Read::new(range.after(&last.key)).at(reading.revision);
+            let mut page = self.read(read.limit(page_len)).await?;
+            reading.entries.append(&mut page.entries);
+            if !page.more {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns `true` if both handles use one engine.

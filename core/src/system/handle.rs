@@ -26,7 +26,6 @@ use crate::supervision::{
     ChildSpec, DynamicSupervisorRef, Listener, StartChildError, StartError, SupervisorRef,
 };
 use crate::sync::{Latch, first};
-use crate::types::Key;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
 
@@ -544,9 +543,11 @@ impl<R: Runtime> Context<R> {
         address: &Address<M>,
     ) -> Result<(), SystemError> {
         let system = self.system()?;
-        let key = Key::new(scope, name);
+        let registration = Registration::new(scope, name, self.id()).address(address);
         let cluster = system.cluster()?;
         let registry = system.registry()?;
-        Ok(cluster.serve(registry, key, self.id(), address).await?)
+        cluster.open_endpoint::<M, M>(registration.key.clone(), self.id(), address);
+        registry.register(registration).await?;
+        Ok(())
     }
 }

@@ -28,6 +28,7 @@
 //! the application's supervision tree. They are accessible through [`System::status`],
 //! [`System::node`], [`System::registry`], [`System::store`] and [`System::coordinator`].
 
+mod actors;
 #[cfg(feature = "raft")]
 pub(crate) mod backup_file;
 mod builder;

@@ -5,6 +5,7 @@
 //! | 1 | `1`, postcard |
 //! | 2 | `2`, a [`Header`] in postcard, and the body that the header names |
 //! | 3 | `3`, and then the same, but types have their compact serde forms |
+//! | 4 | `4`, the [reminders](super::reminders), and then one of the above |
 //!
 //! Version 3 is written only for a state that version 2 could not keep with its names, so that
 //! release 0.1.4 can read all others. [`encoding`](crate::cluster::encoding) describes the bodies.
@@ -21,10 +22,11 @@ use std::any::type_name;
 use serde::{Deserialize, Serialize};
 
 use super::definition::ClusterActor;
+use super::reminders::{Reminder, Reminders};
 use super::stored::StoredState;
 use crate::cluster::encoding::{Body, Encoded, Form};
 pub(super) use crate::cluster::encoding::{Draft, Layout, Readers};
-use crate::cluster::{STATE_LEN_MAX, catch_errors};
+use crate::cluster::{Encoding, STATE_LEN_MAX, catch_errors, truncated, wire};
 use crate::label::Label;
 use crate::store::Value;
 use crate::types::ErrorCause;
@@ -48,7 +50,7 @@ impl<'a> StoredState<'a> {
             state_version: 1,
             body: Body::Positional(None),
         };
-        let (form, parts) = match value {
+        let (form, parts) = match Reminders::split(value).1 {
             [FORMAT_V1, bytes @ ..] => (Form::Readable, Some((legacy, bytes))),
             [FORMAT_V2, rest @ ..] => (Form::Readable, postcard::take_from_bytes(rest).ok()),
             [FORMAT_V3, rest @ ..] => (Form::Compact, postcard::take_from_bytes(rest).ok()),
@@ -85,9 +87,20 @@ pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label
     StoredState::parse(value)?.load()
 }
 
-/// Like [`decode`], but a state without names is outdated if it could now have them.
+pub(super) fn message_of<A: ClusterActor>(reminder: &Reminder) -> Result<A::Message, Label> {
+    wire::decode(&reminder.message, Encoding::Named).map_err(|problem| {
+        let (name, expected) = (truncated(&reminder.name), type_name::<A::Message>());
+        format!("its reminder {name:?} is not a {expected}: {problem}").into()
+    })
+}
+
+/// Like [`decode`], but also decodes the reminders. A state without names is outdated if it could now
+/// have them.
 pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result<Layout, Label> {
     let (actor, layout) = decode::<A>(value)?;
+    for reminder in Reminders::split(value).0.pending() {
+        message_of::<A>(reminder)?;
+    }
     let has_names = |value: Value| {
         StoredState::parse(&value).is_ok_and(|it| !matches!(it.encoded.body, Body::Positional(_)))
     };
@@ -105,7 +118,7 @@ pub(crate) fn convert<A: ClusterActor>(
         return Ok(None);
     }
     // The other layouts can hide a conversion, even if they do not count as outdated.
-    let converted = encode(&actor, readers)?;
+    let converted = encode_with(&actor, &Reminders::split(value).0, readers)?;
     Ok((*converted != *value).then_some(converted))
 }
 
@@ -119,9 +132,17 @@ pub(super) fn draft(actor: &impl ClusterActor) -> Result<Draft, Label> {
 
 /// Returns a value that [`decode`] turns into the same state.
 pub(super) fn encode<A: ClusterActor>(actor: &A, readers: Readers) -> Result<Value, Label> {
+    encode_with(actor, &Reminders::default(), readers)
+}
+
+pub(super) fn encode_with<A: ClusterActor>(
+    actor: &A,
+    reminders: &Reminders,
+    readers: Readers,
+) -> Result<Value, Label> {
     let draft = draft(actor)?;
     let len = draft.len_above(actor, STATE_LEN_MAX);
-    encode_draft(actor, &draft, len, readers)
+    encode_draft(actor, &draft, len, reminders, readers)
 }
 
 /// Like [`encode`]. `actor` must be unchanged since its draft. `len` is the result of
@@ -130,6 +151,7 @@ pub(super) fn encode_draft<A: ClusterActor>(
     actor: &A,
     draft: &Draft,
     len: Option<usize>,
+    reminders: &Reminders,
     readers: Readers,
 ) -> Result<Value, Label> {
     if let Some(len) = len.filter(|len| *len > STATE_LEN_MAX) {
@@ -139,9 +161,10 @@ pub(super) fn encode_draft<A: ClusterActor>(
         && A::STATE_VERSION == 1
         && let Some(body) = draft.encode_by_position(actor, A::is_equivalent, STATE_LEN_MAX)
     {
-        return Ok([&[FORMAT_V1], &*body].concat().into());
+        return Ok(reminders.join([&[FORMAT_V1], &*body].concat().into()));
     }
-    let encoded = draft.encode(actor, A::is_equivalent, readers, BODY_LEN_MAX);
+    let len_max = BODY_LEN_MAX.saturating_sub(reminders.size());
+    let encoded = draft.encode(actor, A::is_equivalent, readers, len_max);
     let Encoded { form, body, bytes } = encoded.map_err(|problem| unloadable(&problem))?;
     let format = match form {
         Form::Readable => FORMAT_V2,
@@ -153,5 +176,5 @@ pub(super) fn encode_draft<A: ClusterActor>(
     };
     let mut value = catch_errors(|| postcard::to_extend(&header, vec![format]))?;
     value.extend(bytes);
-    Ok(value.into())
+    Ok(reminders.join(value.into()))
 }

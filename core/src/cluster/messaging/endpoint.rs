@@ -1,6 +1,7 @@
 //! The mailboxes on this node that are reachable by name.
 
 use std::any::Any;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -23,7 +24,10 @@ pub(crate) struct Offered {
 }
 
 /// A mailbox address with its message type erased.
-pub(crate) trait Inlet: Any + Send + Sync {
+pub(crate) trait Inlet: Send + Sync {
+    /// Returns the [`Address`].
+    fn address(&self) -> &dyn Any;
+
     fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection>;
 
     /// See [`Address::hand_over`].
@@ -35,12 +39,25 @@ pub(crate) trait Inlet: Any + Send + Sync {
     fn status(&self) -> QueueStatus;
 }
 
-impl<M: Message> Inlet for Address<M> {
+/// Returns the inlet of a mailbox whose messages other nodes send as `M`.
+pub(crate) fn inlet<M: Message + Into<I>, I: Send + 'static>(
+    address: Address<I>,
+) -> Box<dyn Inlet> {
+    Box::new(Typed::<M, I>(address, PhantomData))
+}
+
+struct Typed<M, I>(Address<I>, PhantomData<fn(M)>);
+
+impl<M: Message + Into<I>, I: Send + 'static> Inlet for Typed<M, I> {
+    fn address(&self) -> &dyn Any {
+        &self.0
+    }
+
     fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection> {
         message::check_type::<M>(envelope.type_name, envelope.version)?;
         let (message, reply) =
-            wire::decode_message(body, envelope.encoding, envelope.mode == Mode::Call)?;
-        let waiting = self.start_send(message);
+            wire::decode_message::<M>(body, envelope.encoding, envelope.mode == Mode::Call)?;
+        let waiting = self.0.start_send(message.into());
         let waiting = waiting.map_err(|error| rejection(&error))?;
         let waiting = waiting.map(|waiting| -> BoxFuture<'static, _> {
             Box::pin(async { waiting.await.map_err(|error| rejection(&error)) })
@@ -49,15 +66,15 @@ impl<M: Message> Inlet for Address<M> {
     }
 
     fn hand_over(&self) {
-        Self::hand_over(self);
+        self.0.hand_over();
     }
 
     fn hand_over_when_idle(&self, is_requested: bool) {
-        Self::hand_over_when_idle(self, is_requested);
+        self.0.hand_over_when_idle(is_requested);
     }
 
     fn status(&self) -> QueueStatus {
-        Self::status(self)
+        self.0.status()
     }
 }
 
@@ -87,9 +104,8 @@ impl Endpoint {
         }
     }
 
-    pub(crate) fn address<M: Message>(&self) -> Result<&Address<M>, Rejection> {
-        let inlet: &dyn Any = &*self.inlet;
-        let address = inlet.downcast_ref();
+    pub(crate) fn address<M: Message, I: 'static>(&self) -> Result<&Address<I>, Rejection> {
+        let address = self.inlet.address().downcast_ref();
         address.ok_or_else(|| Rejection::UnknownType(M::NAME.into()))
     }
 }

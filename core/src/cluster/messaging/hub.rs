@@ -462,7 +462,7 @@ impl PendingRequest {
     pub(crate) async fn result<M: Message, T>(
         self,
         deadline: &Deadline<'_>,
-        decode: wire::Decode<T>,
+        decode: impl FnOnce(&wire::Payload, Encoding) -> Result<T, Label>,
     ) -> Result<T, RemoteError> {
         let hub = self.hub.clone();
         let node = self.to;

@@ -77,29 +77,29 @@ pub(crate) trait Payload: Send {
     fn withdraw(&mut self) -> bool;
 }
 
-/// The [`Payload`] of a message of type `M`.
-pub(crate) struct Parcel<M> {
+/// The [`Payload`] of a message that is sent as `M`, for a mailbox of `I`.
+pub(crate) struct Parcel<M, I> {
     /// `None` for [`Mode::Locate`], and while a mailbox has the message.
     message: Option<M>,
-    waiting: Option<Waiting<M>>,
+    waiting: Option<Waiting<I>>,
 }
 
-impl<M> Parcel<M> {
-    pub(crate) const fn new(message: Option<M>) -> Self {
+impl<M: From<I>, I> Parcel<M, I> {
+    pub(crate) fn new(message: Option<I>) -> Self {
         Self {
-            message,
+            message: message.map(M::from),
             waiting: None,
         }
     }
 
-    fn take_back(&mut self, error: DeliveryError<M>) -> Rejection {
+    fn take_back(&mut self, error: DeliveryError<I>) -> Rejection {
         let cause = rejection(&error);
-        self.message = Some(error.into_message());
+        self.message = Some(error.into_message().into());
         cause
     }
 }
 
-impl<M: Message> Payload for Parcel<M> {
+impl<M: Message + From<I> + Into<I>, I: Send + 'static> Payload for Parcel<M, I> {
     fn message_type(&self) -> (&'static str, u32) {
         (M::NAME, M::VERSION)
     }
@@ -117,7 +117,7 @@ impl<M: Message> Payload for Parcel<M> {
 
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>> {
         if let Some(message) = self.message.take() {
-            let started = to.address()?.start_send(message);
+            let started = to.address::<M, I>()?.start_send(message.into());
             self.waiting = started.map_err(|error| self.take_back(error))?;
         }
         let Some(waiting) = &mut self.waiting else {
@@ -132,7 +132,8 @@ impl<M: Message> Payload for Parcel<M> {
         self.message = self
             .waiting
             .take()
-            .and_then(|mut waiting| waiting.withdraw());
+            .and_then(|mut waiting| waiting.withdraw())
+            .map(M::from);
         self.message.is_some()
     }
 }
@@ -179,11 +180,11 @@ impl Letter {
         self.to.key().clone()
     }
 
-    pub(crate) fn new<M: Message>(
+    pub(crate) fn new(
         to: Arc<dyn Destination>,
         member: Option<ProcessId>,
         mode: Mode,
-        parcel: Parcel<M>,
+        parcel: impl Payload + 'static,
     ) -> Self {
         Self {
             to,

@@ -32,7 +32,7 @@ mod task;
 
 pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;
-pub(super) use endpoint::{Endpoint, Inlet};
+pub(super) use endpoint::{Endpoint, Inlet, inlet};
 pub(super) use frame::{Envelope, Lane, Mode, hash};
 pub(super) use hub::{Counts, Hub};
 pub(super) use letter::{Delivered, Destination, Holder, Letter, Parcel};

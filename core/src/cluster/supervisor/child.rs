@@ -15,7 +15,7 @@ use super::plan::Policy;
 use super::states::{Fence, Survey, encode_loadable};
 use crate::cluster::handle::Cluster;
 use crate::cluster::message::{self, Message};
-use crate::cluster::messaging::Inlet;
+use crate::cluster::messaging::{Inlet, inlet};
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};
@@ -241,7 +241,7 @@ impl ChildType {
     ) -> Self {
         self.start = Arc::new(move |context, args| {
             let (address, body) = start(context, args);
-            (Box::new(address), body)
+            (inlet::<M, M>(address), body)
         });
         self
     }

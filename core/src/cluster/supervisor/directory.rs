@@ -56,6 +56,8 @@ pub(crate) struct Directory {
     pub(super) changed: Notify,
     /// Notified when a sender adds to [`View::activations`].
     pub(super) requested: Notify,
+    /// Notified when a view with alarms changes.
+    pub(super) alarmed: Notify,
     /// Bounds the reads of actors' states.
     pub(crate) loads: Semaphore,
     /// Bounds the reads that confirm unchanged checkpoints, which must not delay those.
@@ -77,6 +79,7 @@ impl Directory {
             view: Mutex::default(),
             changed: Notify::default(),
             requested: Notify::default(),
+            alarmed: Notify::default(),
             loads: Semaphore::new(loads_max),
             confirmations: Semaphore::new(loads_max),
         })

@@ -3,17 +3,18 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use super::alarms::Alarms;
 use super::directory::{Directory, PAGE, RETRY_DELAY};
 use super::record::{self, Phase, StoredRecord};
 use super::suspension::{self, SharedVoter};
 use super::view::View;
-use super::{activation, refresh};
+use super::{activation, refresh, waking};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{Clock as _, Identity as _, Observer as _};
-use crate::store::{Change, KeyRange, ReadError, Revision, Unavailable, WatchError};
+use crate::store::{Change, Entry, KeyRange, Read, ReadError, Revision, Unavailable, WatchError};
 use crate::sync::{first, join};
 use crate::types::{Key, Member};
 
@@ -78,6 +79,9 @@ fn update(
         attest_view(directory, view, source == Source::Load || was_omitted);
         put
     });
+    if !directory.view.lock().alarms.is_empty() {
+        directory.alarmed.notify_all();
+    }
     for (key, stored) in put {
         directory.attest(&key, stored.modified, stored.record.phase == Phase::Active);
         let error = match stored.record.phase {
@@ -92,17 +96,38 @@ fn update(
     }
 }
 
+/// Reads all of the supervisor's keys at one revision.
+async fn read_all(directory: &Directory) -> Result<(Vec<Entry>, Revision), ReadError> {
+    let (store, all) = (directory.store(), KeyRange::prefix(record::ROOT));
+    let page_len = directory
+        .runtime()
+        .threshold("cluster.directory.page", PAGE);
+    let mut page = store.read(Read::new(all.clone()).limit(page_len)).await?;
+    if page.more {
+        // Alarms are small, but can be many, and the store counts the remaining ones for each page.
+        if page
+            .entries
+            .last()
+            .is_some_and(|it| it.key.starts_with(record::ALARMS.as_bytes()))
+        {
+            let alarms = KeyRange::prefix(record::ALARMS);
+            store.read_rest(&mut page, &alarms, page_len * 8).await?;
+        }
+        store.read_rest(&mut page, &all, page_len).await?;
+    }
+    Ok((page.entries, page.revision))
+}
+
 /// Replaces the view with the store's current contents, and returns their revision.
 async fn load(directory: &Directory) -> Result<Revision, ReadError> {
-    let all = KeyRange::prefix(record::ROOT);
     let runtime = directory.runtime();
-    let page_len = runtime.threshold("cluster.directory.page", PAGE);
-    let (entries, revision) = directory.store().read_all(&all, page_len).await?;
+    let (entries, revision) = read_all(directory).await?;
     update(directory, Source::Load, |view| {
         let before = std::mem::take(&mut view.records.watched);
         runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
         view.hosts = Arc::default();
         view.is_suspended = false;
+        view.alarms = Alarms::default();
         if let Some(changed) = &mut view.changed {
             changed.hosts = true;
             changed.children.extend(before.keys().cloned());
@@ -174,7 +199,10 @@ pub(crate) async fn run_directory(
         refresh::run(&directory).await
     };
     let work = async {
-        let requests = join(activation::run(&directory), resume);
+        let requests = join(
+            activation::run(&directory),
+            join(resume, waking::run(&directory)),
+        );
         let (never, _) = join(follow(&context, &directory), requests).await;
         match never {}
     };

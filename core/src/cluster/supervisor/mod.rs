@@ -16,10 +16,10 @@
 //! | `handover.rs`, `rounds.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the order and pace of many, and the links to other hosts |
 //! | `closing.rs`, `last_voter.rs` | the state machines of the handovers before a node stops, and before the store loses its quorum |
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
-//! | `view.rs` | a node's knowledge of the store |
+//! | `alarms.rs`, `view.rs` | the times of actors' reminders, and a node's knowledge of the store |
 //! | | |
 //! | `directory.rs` | that view, as the node's processes share it |
-//! | `activation.rs`, `refresh.rs` | the creation of actors, and the reads that replace a lagging watch |
+//! | `activation.rs`, `waking.rs`, `refresh.rs` | the creation of actors for messages and for reminders, and the reads that replace a lagging watch |
 //! | `shutdown.rs`, `suspension.rs` | the drivers of `closing.rs` and `last_voter.rs` |
 //! | `follow.rs` | the process that updates the view |
 //! | `states.rs`, `child.rs` | the states and the types of children |
@@ -34,6 +34,7 @@
 
 mod activation;
 mod activity;
+mod alarms;
 mod child;
 mod children;
 mod closing;
@@ -63,9 +64,11 @@ mod states;
 mod suspension;
 mod tenure;
 mod view;
+mod waking;
 mod writes;
 
 pub(crate) use activity::{Activity, Origin, Remains, Report};
+pub(crate) use alarms::{Alarm, AlarmTime};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use closing::Limits;

@@ -216,6 +216,17 @@ impl Hosts {
         best.map(|(_, node)| node).collect()
     }
 
+    /// Returns the node that activates an actor for its reminders, which usually also runs it.
+    pub(super) fn responsible_for_alarm(&self, actor: &Key) -> Option<NodeId> {
+        let is_unable = |lease: &LeaseId| {
+            self.record(*lease)
+                .is_some_and(|it| !it.extension.reads_reminders)
+        };
+        let unable = Vec::from_iter(self.leases().filter(is_unable));
+        let nodes = self.preferred(&actor.scope, &unable, &[]);
+        by_hash(actor, &Record::new(Vec::new().into()), &nodes)
+    }
+
     /// Returns the nodes among which a child is placed.
     pub(super) fn choices(&self, child_type: &Label, record: &Record) -> Vec<NodeId> {
         let extension = &record.extension;
@@ -287,6 +298,7 @@ pub(super) mod tests {
                 child_types: vec!["a".into()],
                 extension: HostExtension {
                     reads_compact: true,
+                    reads_reminders: true,
                     is_starting: false,
                     survived: Vec::new(),
                     without_database: None,

@@ -17,6 +17,9 @@ use crate::types::Key;
 
 const VERSION: u8 = 1;
 pub(super) const ROOT: &str = "steadfast-cluster/";
+/// The prefix of `TYPE/NAME` of an actor that has reminders. The value is a time in milliseconds since
+/// the Unix epoch, as 8 bytes in big-endian order. It sorts first, outside [`all_but_children`].
+pub(super) const ALARMS: &str = "steadfast-cluster/alarms/";
 /// The prefix of `TYPE/NAME`, whose value is a [`Record`].
 pub(super) const CHILDREN: &str = "steadfast-cluster/children/";
 /// The prefix of a lease ID, whose value is a [`HostRecord`].
@@ -212,6 +215,8 @@ pub(super) struct HostExtension {
     pub(super) reads_compact: bool,
     /// Whether its application has yet to start. It receives children only if no other host can.
     pub(super) is_starting: bool,
+    /// Whether it reads version 4 of actors' states, which have reminders.
+    pub(super) reads_reminders: bool,
 }
 
 impl HostRecord {
@@ -271,13 +276,17 @@ pub(super) fn parse_interrupted_key(key: &[u8]) -> Option<Key> {
     parse_key(INTERRUPTED, key)
 }
 
+pub(super) fn parse_alarm_key(key: &[u8]) -> Option<Key> {
+    parse_key(ALARMS, key)
+}
+
 fn parse_key(prefix: &str, key: &[u8]) -> Option<Key> {
     let key = str::from_utf8(key).ok()?.strip_prefix(prefix)?;
     let (child_type, name) = key.split_once('/')?;
     Some(Key::new(child_type, name))
 }
 
-/// Returns the range of the other keys, which all follow those of the children.
+/// Returns the range of the keys that follow those of the children.
 pub(super) fn all_but_children() -> KeyRange {
     KeyRange::prefix(ROOT).after(&"steadfast-cluster/children0".into())
 }

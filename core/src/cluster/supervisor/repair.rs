@@ -10,6 +10,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::alarms::Alarm;
 use super::directory::{Directory, batch_len_max};
 use super::record::{self, Record, StoredRecord};
 use super::requests::{Requests, revived};
@@ -243,6 +244,7 @@ impl Directory {
         let records = KeyRange::prefix(record::child_key(&all));
         let keeps_states = states.is_none() || self.view.lock().external.contains(actor_type);
         let marks = (!keeps_states).then(|| KeyRange::prefix(record::interrupted_key(&all)));
+        let alarms = (!keeps_states).then(|| KeyRange::prefix(Alarm::key(&all)));
         let mut deadline = Deadline::new(self.runtime(), limit);
         loop {
             let (_, seen) = self.count_retired(actor_type)?;
@@ -252,7 +254,12 @@ impl Directory {
             let unchanged =
                 |range| Compare::new(range, Relation::Less, Operand::ModRevision(seen.next()));
             let checked = [KeyRange::prefix(record::HOSTS), records.clone()];
-            let deleted = [Some(records.clone()), states.clone(), marks.clone()];
+            let deleted = [
+                Some(records.clone()),
+                states.clone(),
+                marks.clone(),
+                alarms.clone(),
+            ];
             let deleted = deleted.into_iter().flatten().map(Operation::Delete);
             let delete = Transaction::when(checked.map(unchanged)).then(deleted);
             let store = self.store().within(deadline.remaining());

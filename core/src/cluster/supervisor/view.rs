@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::alarms::{Alarm, Alarms};
 use super::closing::Closing;
 use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
@@ -69,6 +70,7 @@ pub(super) struct Snapshot {
 #[derive(Default)]
 pub(super) struct View {
     pub(super) records: Records,
+    pub(super) alarms: Alarms,
     /// The hosts at the watch's revision. A conclusion about all children needs these.
     pub(super) hosts: Arc<Hosts>,
     /// The hosts that a transaction has shown. They are void once the watch reaches its revision.
@@ -248,13 +250,23 @@ impl View {
             let stored = entry.map(StoredRecord::read);
             self.review(&key);
             self.records.apply(&key, stored.clone());
+            if stored.is_none() {
+                self.alarms.on_passivation(&key);
+            }
             return Some(key).zip(stored);
+        }
+        if let Some(actor) = record::parse_alarm_key(key) {
+            self.alarms.set(actor, entry.map(Alarm::read));
+            return None;
         }
         if key == record::SUSPENDED.as_bytes() {
             self.is_suspended = entry.is_some();
         }
         self.external.extend(record::parse_external_key(key));
         let affects_children = apply_to_hosts(Arc::make_mut(&mut self.hosts), key, entry);
+        if affects_children {
+            self.alarms.on_new_hosts();
+        }
         if affects_children && let Some(changed) = &mut self.changed {
             changed.hosts = true;
         }

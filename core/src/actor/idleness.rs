@@ -1,0 +1,77 @@
+//! The time at which an idle cluster actor is passivated. Performs no I/O.
+
+use std::time::Duration;
+
+use crate::runtime::Timestamp;
+
+/// The least time for which an actor waits for its first message, which may still be on its way.
+const FIRST_WAIT_MIN: Duration = Duration::from_secs(2);
+/// The shortest interval between two checks.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
+/// The number of checks without a message after which the idle limit has certainly passed.
+const CHECKS: u8 = 3;
+/// The time for which an actor stays after the reminders that have activated it. With the idle limit,
+/// a backlog would make all its actors active at once.
+const LINGER: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Busy,
+    AwaitsFirstMessage,
+    Idle,
+}
+
+pub(super) struct Idleness {
+    pub(super) check_at: Timestamp,
+    interval: Duration,
+    /// The number of checks since the last message, which spares each message a timer.
+    checks: u8,
+    awaited_until: Timestamp,
+    /// Whether the actor has handled only reminders since its activation.
+    is_only_reminded: bool,
+}
+
+impl Idleness {
+    /// `is_first` is `true` for the first instance since the actor was activated.
+    pub(super) fn new(now: Timestamp, limit: Duration, is_first: bool) -> Self {
+        let interval = (limit / 2).max(CHECK_INTERVAL_MIN);
+        Self {
+            check_at: now + interval,
+            interval,
+            checks: 0,
+            awaited_until: now + FIRST_WAIT_MIN,
+            is_only_reminded: is_first,
+        }
+    }
+
+    pub(super) const fn on_message(&mut self) {
+        self.checks = 0;
+        self.awaited_until = Timestamp::ZERO;
+        self.is_only_reminded = false;
+    }
+
+    pub(super) fn after_reminder(&mut self, now: Timestamp) {
+        if self.is_only_reminded {
+            self.checks = CHECKS;
+            self.awaited_until = Timestamp::ZERO;
+            self.check_at = now + LINGER;
+        }
+    }
+
+    /// Makes the check that is due. `has_work` is `true` if the instance waits for something.
+    pub(super) fn check(&mut self, now: Timestamp, has_work: bool) -> Verdict {
+        self.checks = CHECKS.min(self.checks + 1);
+        if self.checks == CHECKS && now < self.awaited_until {
+            Verdict::AwaitsFirstMessage
+        } else if self.checks < CHECKS || has_work {
+            Verdict::Busy
+        } else {
+            self.checks = 0;
+            Verdict::Idle
+        }
+    }
+
+    pub(super) fn schedule_check(&mut self, now: Timestamp) {
+        self.check_at = now + self.interval;
+    }
+}

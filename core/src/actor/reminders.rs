@@ -1,0 +1,238 @@
+//! The reminders of one actor, and their stored format. Performs no I/O.
+//!
+//! Reminders are part of the actor's stored value, so they are atomic with its checkpoint in any
+//! store. A value with reminders is the byte `4`, a list of [`Reminder`] in postcard, and then the
+//! state in one of the other versions. Earlier releases refuse it, instead of ignoring its reminders.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::cluster::AlarmTime;
+use crate::label::Label;
+use crate::store::Value;
+
+const FORMAT_V4: u8 = 4;
+/// The maximum size of an actor's reminders, all of which each checkpoint writes.
+const LEN_MAX: usize = 64 << 10;
+/// An upper bound on the size of a reminder without its name and its message.
+const OVERHEAD: usize = 24;
+/// The delay after the first failure of a reminder, which doubles up to the maximum.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(600);
+
+/// An error setting a [reminder](super::ActorContext::remind). The actor's reminders are unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReminderError {
+    /// The actor runs under a local supervisor.
+    #[error("cannot set a reminder, because a local actor has no stored state: use `send_after`")]
+    Local,
+    /// The handler or hook has called [`delete`](super::ActorContext::delete).
+    #[error("cannot set a reminder after `delete`, which cancels all: reset the fields instead")]
+    Deleted,
+    /// The message cannot be encoded, or would decode to another value.
+    #[error("cannot set a reminder: {0}")]
+    Unencodable(Label),
+    /// The actor's reminders would exceed 64 KiB. Each counts with its name, its encoded message and
+    /// 24 bytes.
+    #[error(
+        "cannot set a reminder, because those of this actor would exceed {LEN_MAX} bytes: keep the \
+         schedule in the state, with one reminder for its next entry"
+    )]
+    TooLarge,
+}
+
+// Stored: the order of the fields is part of the format.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Reminder {
+    pub(crate) name: Label,
+    pub(crate) due: AlarmTime,
+    /// The number of attempts to handle it that have failed.
+    pub(crate) failures: u32,
+    /// The body of a named message, as `wire.rs` describes it.
+    pub(crate) message: Value,
+}
+
+impl Reminder {
+    fn size(&self) -> usize {
+        OVERHEAD + self.name.len() + self.message.len()
+    }
+}
+
+/// Identifies one attempt to handle a reminder, also for a later instance.
+pub(super) type Attempt = (Label, AlarmTime);
+
+#[derive(Default)]
+enum Phase {
+    /// The `start` hook runs. It runs for each reminder that activates the actor, so it must not
+    /// postpone that reminder by setting it again.
+    #[default]
+    Starting,
+    Running,
+    Firing {
+        attempt: Attempt,
+        /// Whether the handler has cancelled or replaced the reminder.
+        is_removed: bool,
+    },
+}
+
+#[derive(Default)]
+pub(super) struct Reminders {
+    /// In the order in which they fire.
+    pending: Vec<Reminder>,
+    phase: Phase,
+}
+
+impl Reminders {
+    /// Splits a stored value into its reminders and its state. A damaged list is left to the state's
+    /// decoder, which refuses it.
+    pub(super) fn split(value: &[u8]) -> (Self, &[u8]) {
+        let list = value.strip_prefix(&[FORMAT_V4]);
+        let parts = list.and_then(|list| postcard::take_from_bytes(list).ok());
+        let (pending, state) = parts.unwrap_or((Vec::new(), value));
+        let phase = Phase::default();
+        (Self { pending, phase }, state)
+    }
+
+    /// Returns the time of the first reminder in a stored value.
+    pub(super) fn first_in(value: Option<&[u8]>) -> AlarmTime {
+        Self::split(value.unwrap_or_default()).0.first_due()
+    }
+
+    /// Returns the value that stores these reminders with a state.
+    pub(super) fn join(&self, state: Value) -> Value {
+        match self.encode() {
+            Some(list) => [&list[..], &state[..]].concat().into(),
+            None => state,
+        }
+    }
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        self.pending.first()?;
+        let list = postcard::to_extend(&self.pending, vec![FORMAT_V4]);
+        Some(list.unwrap_or_else(|_| unreachable!("a reminder consists of numbers and bytes")))
+    }
+
+    /// Returns a hash that changes with the reminders, or zero if there are none.
+    pub(super) fn fingerprint(&self) -> u128 {
+        self.encode().as_deref().map_or(0, xxh3_128)
+    }
+
+    /// Returns an upper bound on the bytes that they add to a stored value.
+    pub(super) fn size(&self) -> usize {
+        self.pending.iter().map(Reminder::size).sum()
+    }
+
+    pub(super) fn pending(&self) -> &[Reminder] {
+        &self.pending
+    }
+
+    pub(super) fn first_due(&self) -> AlarmTime {
+        self.pending.first().map_or(AlarmTime::NEVER, |it| it.due)
+    }
+
+    /// Adds or replaces a reminder. Returns `false` if it keeps an existing one instead.
+    pub(super) fn set(&mut self, reminder: Reminder) -> Result<bool, ReminderError> {
+        let replaced = self.pending.iter().find(|it| it.name == reminder.name);
+        if let (Some(_), Phase::Starting) = (replaced, &self.phase) {
+            return Ok(false);
+        }
+        if self.size() - replaced.map_or(0, Reminder::size) + reminder.size() > LEN_MAX {
+            return Err(ReminderError::TooLarge);
+        }
+        self.remove(&reminder.name);
+        self.insert(reminder);
+        Ok(true)
+    }
+
+    fn insert(&mut self, reminder: Reminder) {
+        let position = self.pending.partition_point(|it| it.due <= reminder.due);
+        self.pending.insert(position, reminder);
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<Reminder> {
+        if let Phase::Firing {
+            attempt,
+            is_removed,
+        } = &mut self.phase
+        {
+            *is_removed |= *attempt.0 == *name;
+        }
+        let position = self.pending.iter().position(|it| *it.name == *name)?;
+        Some(self.pending.remove(position))
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.pending.clear();
+    }
+
+    /// Begins to handle the first reminder. It remains pending, so that a checkpoint in the middle of
+    /// its handler does not consume it.
+    pub(super) fn fire(&mut self) -> Option<Reminder> {
+        let first = self.pending.first()?;
+        self.phase = Phase::Firing {
+            attempt: (first.name.clone(), first.due),
+            is_removed: false,
+        };
+        Some(first.clone())
+    }
+
+    /// Removes the reminder whose handler has returned, if there is one.
+    pub(super) fn consume(&mut self) {
+        if let Phase::Firing {
+            attempt,
+            is_removed: false,
+        } = &self.phase
+        {
+            self.pending.retain(|it| it.name != attempt.0);
+        }
+    }
+
+    /// Ends the current handler or hook, and returns its attempt if it was that of a reminder.
+    pub(super) fn end_step(&mut self) -> Option<Attempt> {
+        match std::mem::replace(&mut self.phase, Phase::Running) {
+            Phase::Firing { attempt, .. } => Some(attempt),
+            Phase::Starting | Phase::Running => None,
+        }
+    }
+
+    /// Delays a reminder after a failed attempt, so that it blocks neither messages nor the other
+    /// reminders. Returns `false` if it has changed since. `now` is the wall-clock time.
+    pub(super) fn postpone(&mut self, (name, due): &Attempt, now: Duration) -> bool {
+        let is_same = |it: &Reminder| it.name == *name && it.due == *due;
+        let Some(position) = self.pending.iter().position(is_same) else {
+            return false;
+        };
+        let mut reminder = self.pending.remove(position);
+        let delay = RETRY_DELAY * 2_u32.saturating_pow(reminder.failures);
+        reminder.due = AlarmTime::after(now, delay.min(RETRY_DELAY_MAX));
+        reminder.failures = reminder.failures.saturating_add(1);
+        self.insert(reminder);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_4_has_a_fixed_encoding_and_a_damaged_list_is_not_dropped() {
+        let mut reminders = Reminders::default();
+        assert_eq!(*reminders.join(vec![2, 9].into()), [2, 9]);
+        let reminder = Reminder {
+            name: "a".into(),
+            due: AlarmTime(7),
+            failures: 3,
+            message: vec![5].into(),
+        };
+        reminders.set(reminder.clone()).unwrap();
+        let value = [4, 1, 1, b'a', 7, 3, 1, 5, 2, 9];
+        assert_eq!(*reminders.join(vec![2, 9].into()), value);
+        let (loaded, state) = Reminders::split(&value);
+        assert_eq!((loaded.pending(), state), (&[reminder][..], &[2, 9][..]));
+        assert_eq!(Reminders::split(&value[..6]).1, &value[..6]);
+    }
+}

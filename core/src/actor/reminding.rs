@@ -1,0 +1,193 @@
+//! The setting of reminders, and the waiting of an instance for the next one.
+
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use super::context::{ActorContext, Save};
+use super::definition::ClusterActor;
+use super::evidence::Step;
+use super::format;
+use super::reminders::{Attempt, Reminder, ReminderError};
+use crate::cluster::{AlarmTime, Timer, wire};
+use crate::collections::SortedMap;
+use crate::failure::Severity;
+use crate::label::Label;
+use crate::runtime::Clock as _;
+use crate::runtime::audit::StepPart;
+use crate::sync::Mutex;
+
+/// The time after which an instance reads the wall clock again, because that can jump.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The interval at which a due reminder checks whether its node takes reminders.
+const HELD_INTERVAL: Duration = Duration::from_millis(250);
+/// The number of failed attempts that a node remembers for one type. The others are repeated once
+/// without a delay.
+const FAILED_MAX: usize = 4_096;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the actor {0} keeps and retries a reminder that it cannot handle: {1}; deploy a release that \
+     has this message, or run `steadfastctl actor cancel-reminder`"
+)]
+struct Undecodable(Label, Label);
+
+/// The attempts during which instances have exited, by actor. An instance that panics or is killed
+/// cannot postpone its reminder, so the next one does, which usually runs on the same node.
+#[derive(Default)]
+pub(super) struct FailedAttempts(Mutex<SortedMap<Label, Attempt>>);
+
+impl FailedAttempts {
+    pub(super) fn insert(&self, actor: Label, attempt: Attempt) {
+        let mut attempts = self.0.lock();
+        if attempts.len() >= FAILED_MAX {
+            attempts.pop_first();
+        }
+        attempts.insert(actor, attempt);
+    }
+
+    pub(super) fn take(&self, actor: &Label) -> Option<Attempt> {
+        self.0.lock().remove(actor)
+    }
+}
+
+impl<A: ClusterActor> ActorContext<A> {
+    /// Sets a *reminder*: a stored timer that delivers `message` after `delay`, and activates the actor
+    /// if necessary. It replaces the actor's reminder of the same name. For a periodic one, set it again
+    /// in its handler.
+    ///
+    /// This requests a [checkpoint](Self::checkpoint), which stores the reminder atomically with the
+    /// state, also in a [`CheckpointStore`](super::CheckpointStore).
+    ///
+    /// In [`start`](super::Actor::start), an existing reminder of that name is kept, because each
+    /// activation would otherwise postpone it. Cancel it first to replace it there.
+    ///
+    /// # Delivery
+    ///
+    /// A reminder fires at least once. When its handler returns `Ok`, another checkpoint removes it, so
+    /// the changes that this checkpoint stores take effect exactly once. Other effects may be repeated.
+    ///
+    /// - If the handler fails, the reminder is retried after 1 second, and then with a delay that
+    ///   doubles up to 10 minutes. The actor handles other messages and reminders meanwhile.
+    /// - Otherwise, the reminders of one actor fire in the order of their times, and take turns with its
+    ///   messages. None fires on a node that is starting or stopping.
+    /// - In a backlog, each node activates up to 256 actors at a time. An actor counts until it has
+    ///   handled a reminder, for at most 5 seconds.
+    /// - An actor is not passivated for being idle while a reminder is due within
+    ///   [`passivate_after`](super::ActorType::passivate_after). If none is, one that was activated only
+    ///   for its reminders is passivated a second after them.
+    ///
+    /// # Clocks
+    ///
+    /// The time is stored as this node's wall-clock time plus `delay`, and compared with the wall clock
+    /// of the node that runs the actor then. A reminder is therefore early or late by the difference
+    /// between those clocks, but is never lost. An active actor notices a jump within a minute.
+    ///
+    /// # Changes of the message type
+    ///
+    /// The message is stored as in [`Encoding::Named`](crate::cluster::Encoding::Named), whatever the
+    /// type's `ENCODING` and `VERSION`. If a release cannot decode it, the reminder is reported and
+    /// retried like a failed one, and [`check_states`](crate::cluster::Cluster::check_states) counts the
+    /// state as unreadable.
+    ///
+    /// Steadfast 0.1.5 and earlier refuse a state while it has reminders, and leave its actor to a node
+    /// with a later release.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReminderError`].
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "it has the signature of `send_after`"
+    )]
+    pub fn remind(
+        &mut self,
+        name: impl Into<Label>,
+        delay: Duration,
+        message: A::Message,
+    ) -> Result<(), ReminderError> {
+        if self.identity.is_none() {
+            return Err(ReminderError::Local);
+        } else if self.save == Save::Delete {
+            return Err(ReminderError::Deleted);
+        }
+        let encoded = wire::encode_named(&message, 0);
+        let encoded =
+            encoded.map_err(|cause| ReminderError::Unencodable(cause.to_string().into()))?;
+        if !self.has_storage() {
+            // A model has no clock.
+            return Ok(());
+        }
+        let name = name.into();
+        let step = Step::new(self).value(StepPart::SetsReminder, &name);
+        let reminder = Reminder {
+            name,
+            due: AlarmTime::after(self.runtime().unix_time(), delay),
+            failures: 0,
+            message: encoded.into(),
+        };
+        if self.storage().reminders.set(reminder)? {
+            step.attest(self);
+            self.checkpoint();
+        }
+        Ok(())
+    }
+
+    /// Cancels the reminder of this name, if there is one, and then requests a
+    /// [checkpoint](Self::checkpoint). Once that is stored, the reminder does not fire.
+    pub fn cancel_reminder(&mut self, name: &str) {
+        if self.has_storage() && self.storage().reminders.remove(name).is_some() {
+            Step::new(self)
+                .value(StepPart::CancelsReminder, &name)
+                .attest(self);
+            self.checkpoint();
+        }
+    }
+
+    /// Returns the time until the first reminder, if there is one.
+    pub(super) fn next_reminder(&mut self) -> Option<Duration> {
+        let due = self.storage().reminders.first_due();
+        (due != AlarmTime::NEVER).then(|| due.remaining(self.runtime().unix_time()))
+    }
+
+    /// Waits until the first reminder may fire.
+    pub(super) fn poll_reminder(
+        &mut self,
+        timer: &mut Timer,
+        task: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        let wait = match self.next_reminder() {
+            None => return Poll::Pending,
+            Some(wait) if !wait.is_zero() => wait.min(WAIT_MAX),
+            Some(_) if self.storage().slot.directory().takes_reminders() => return Poll::Ready(()),
+            Some(_) => HELD_INTERVAL,
+        };
+        let runtime = self.runtime();
+        // A shorter wait might not advance a coarse wall clock.
+        let at = runtime.now() + wait.max(Duration::from_millis(1));
+        if timer.poll(runtime, at, task).is_ready() {
+            task.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    /// Returns the message of the first reminder, or postpones it if this release cannot decode that.
+    /// Requests a checkpoint in either case.
+    pub(super) fn fire_reminder(&mut self) -> Option<A::Message> {
+        let reminder = self.storage().reminders.fire()?;
+        self.checkpoint();
+        Step::new(self)
+            .value(StepPart::FiresReminder, &reminder.name)
+            .attest(self);
+        let problem = match format::message_of::<A>(&reminder) {
+            Ok(message) => return Some(message),
+            Err(problem) => problem,
+        };
+        let error = Undecodable(self.path().clone(), problem);
+        self.node().failure(error).report(Severity::Error);
+        let now = self.runtime().unix_time();
+        let reminders = &mut self.storage().reminders;
+        let attempt = reminders.end_step()?;
+        reminders.postpone(&attempt, now);
+        None
+    }
+}

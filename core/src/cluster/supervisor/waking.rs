@@ -1,0 +1,60 @@
+//! The driver of `alarms.rs`, which activates actors for their reminders.
+
+use std::convert::Infallible;
+use std::task::Waker;
+
+use super::alarms::{Alarm, Duty, WAKING_MAX};
+use super::directory::Directory;
+use super::view::View;
+use crate::runtime::{Clock as _, Identity as _};
+use crate::types::Key;
+
+impl Directory {
+    /// Returns an actor's alarm in this node's view, which may lag behind the store.
+    pub(crate) fn alarm(&self, actor: &Key) -> Alarm {
+        self.view.lock().alarms.get(actor)
+    }
+
+    /// Returns `true` if reminders may fire on this node.
+    pub(crate) fn takes_reminders(&self) -> bool {
+        takes_reminders(&self.view.lock())
+    }
+}
+
+/// A reminder is stored, so it can wait for the application's start. It must not prolong a stop.
+const fn takes_reminders(view: &View) -> bool {
+    view.has_started && !view.is_suspended && view.closing.began_at().is_none()
+}
+
+pub(super) async fn run(directory: &Directory) -> Infallible {
+    let runtime = directory.runtime();
+    loop {
+        let has_alarms = || !directory.view.lock().alarms.is_empty();
+        directory.alarmed.until(has_alarms).await;
+        // The alarms of a lagging view may have fired long ago.
+        let is_ready = |view: &View| takes_reminders(view) && view.followed_at().is_some();
+        directory.until(is_ready).await;
+        let waking_max = runtime.threshold("cluster.alarms.waking", WAKING_MAX);
+        let (now, unix_time, own) = (runtime.now(), runtime.unix_time(), runtime.node());
+        let pause = {
+            let view = &mut *directory.view.lock();
+            let duty = |actor: &Key| {
+                if view.records.watched.contains_key(actor) {
+                    Duty::Active
+                } else if view.hosts.responsible_for_alarm(actor) == Some(own) {
+                    Duty::Own
+                } else {
+                    Duty::Other
+                }
+            };
+            for actor in view.alarms.turn(now, unix_time, waking_max, duty) {
+                if !view.activations.contains_key(&actor) {
+                    view.activations.insert(actor, Waker::noop().clone());
+                }
+            }
+            view.alarms.pause(unix_time)
+        };
+        directory.requested.notify_all();
+        runtime.sleep(pause).await;
+    }
+}
