@@ -1,13 +1,12 @@
 //! The faults, clients and model of [`Test::run_actor`](super::Test::run_actor).
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use steadfast::__private::{replay, replayed};
-use steadfast::actor::{ActorError, ClusterActor};
+use steadfast::__private::{replay, replayed, with_reply};
+use steadfast::actor::{ActorError, ActorRef, ClusterActor, ReplyTo};
 use steadfast::cluster::Rejection;
 use steadfast::runtime::NodeId;
 use steadfast::{Label, System, SystemError};
@@ -18,6 +17,7 @@ use crate::check::linearizability::Model;
 use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::history::{Invocation, Value, Vocabulary};
 use crate::plan::{Plan, Topology};
+use crate::run::BoxFuture;
 use crate::run::runtime::supports_clock_faults;
 
 /// The default duration, which fits several failovers at the default session TTL of 10 seconds.
@@ -63,16 +63,77 @@ pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<
     episodes
 }
 
+/// An encoded state, and the `Debug` text of a reply.
+type Replayed = (Option<Vec<u8>>, String);
+
+/// The requests of a test, each of which is built from a number.
+pub(super) trait Requests<A: ClusterActor>: Send + Sync {
+    fn message(&self, number: u64) -> A::Message;
+
+    /// Returns the `Debug` text of the reply.
+    fn send(
+        self: Arc<Self>,
+        to: ActorRef<A>,
+        number: u64,
+    ) -> BoxFuture<'static, Result<String, ActorError>>;
+
+    /// Runs the handler as a model.
+    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed>;
+}
+
+pub(super) struct Calls<M>(pub(super) Box<dyn Fn(u64) -> M + Send + Sync>);
+
+impl<A: ClusterActor<Reply: fmt::Debug>> Requests<A> for Calls<A::Message> {
+    fn message(&self, number: u64) -> A::Message {
+        self.0(number)
+    }
+
+    fn send(
+        self: Arc<Self>,
+        to: ActorRef<A>,
+        number: u64,
+    ) -> BoxFuture<'static, Result<String, ActorError>> {
+        Box::pin(async move { to.call(self.0(number)).await.map(|it| format!("{it:?}")) })
+    }
+
+    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed> {
+        let (next, reply) = replay::<A>(key, state, self.0(number))?;
+        Some((next, format!("{reply:?}")))
+    }
+}
+
+pub(super) struct Asks<M, T>(pub(super) Box<dyn Fn(u64, ReplyTo<T>) -> M + Send + Sync>);
+
+impl<A: ClusterActor, T: fmt::Debug + Send + 'static> Requests<A> for Asks<A::Message, T> {
+    fn message(&self, number: u64) -> A::Message {
+        with_reply(|reply| self.0(number, reply)).0
+    }
+
+    fn send(
+        self: Arc<Self>,
+        to: ActorRef<A>,
+        number: u64,
+    ) -> BoxFuture<'static, Result<String, ActorError>> {
+        Box::pin(async move {
+            let reply = to.ask(|reply| self.0(number, reply)).await?;
+            Ok(format!("{reply:?}"))
+        })
+    }
+
+    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed> {
+        let (handled, reply) = with_reply(|reply| replay::<A>(key, state, self.0(number, reply)));
+        let (next, _) = handled?;
+        let Some(reply) = reply else {
+            panic!("an actor that defers or drops a reply cannot be its own model: use `Clients`");
+        };
+        Some((next, format!("{reply:?}")))
+    }
+}
+
 /// Returns clients that call actors of type `A`, each through the system of its own node.
-pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
-    message: impl Fn(u64) -> A::Message + Send + Sync + 'static,
-) -> Clients<Client> {
-    let model = ActorModel::<A> {
-        message: Arc::new(message),
-        actor: PhantomData,
-    };
-    let message = model.message.clone();
-    let probe = probe::<A>(message.clone());
+pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Clients<Client> {
+    let model = ActorModel(requests.clone());
+    let probe = probe(requests.clone());
     let clients = Clients::new(model, move |client: Client| {
         set_probe(client.world(), probe.clone());
         async move {
@@ -83,11 +144,16 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
     // The call times out first, because its error may prove that it had no effect.
     let clients = clients.timeout(CALL_LIMIT + Duration::from_secs(1));
     clients.operation(OPERATION, move |client, call| {
-        let message = message.clone();
+        let requests = requests.clone();
         async move {
             let call_through = async |system: System| {
                 let actor = system.actor::<A>(call.key().to_owned())?.within(CALL_LIMIT);
-                Ok::<_, SystemError>(actor.call(message(call.number().unsigned_abs())).await)
+                Ok::<_, SystemError>(
+                    requests
+                        .clone()
+                        .send(actor, call.number().unsigned_abs())
+                        .await,
+                )
             };
             let mut result = call_through(client.system().await).await?;
             // In an upgrade, the node may run the actor as another type, which needs encoding.
@@ -99,7 +165,7 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
                 result = call_through(client.world().system(next).await).await?;
             }
             match result {
-                Ok(reply) => Ok(format!("{reply:?}")),
+                Ok(reply) => Ok(reply),
                 Err(ActorError::NotDelivered(cause)) => Err(NotDone::new(cause.to_string()).into()),
                 Err(error) => Err(error.into()),
             }
@@ -108,13 +174,15 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
 }
 
 /// Returns a probe, whose calls follow the history and are not part of it.
-fn probe<A: ClusterActor>(message: Arc<dyn Fn(u64) -> A::Message + Send + Sync>) -> Probe {
+fn probe<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Probe {
     Probe {
         actor_type: A::NAME,
         call: Arc::new(move |system, key, number, limit| {
-            let message = message(number);
+            let requests = requests.clone();
             Box::pin(async move {
-                system.actor::<A>(key)?.within(limit).call(message).await?;
+                requests
+                    .send(system.actor::<A>(key)?.within(limit), number)
+                    .await?;
                 Ok(())
             })
         }),
@@ -122,17 +190,11 @@ fn probe<A: ClusterActor>(message: Arc<dyn Fn(u64) -> A::Message + Send + Sync>)
 }
 
 /// The sequential specification that an actor's own handler defines.
-struct ActorModel<A: ClusterActor> {
-    message: Arc<dyn Fn(u64) -> A::Message + Send + Sync>,
-    actor: PhantomData<fn() -> A>,
-}
+struct ActorModel<A: ClusterActor>(Arc<dyn Requests<A>>);
 
 impl<A: ClusterActor> Clone for ActorModel<A> {
     fn clone(&self) -> Self {
-        Self {
-            message: self.message.clone(),
-            actor: PhantomData,
-        }
+        Self(self.0.clone())
     }
 }
 
@@ -168,7 +230,7 @@ impl<A: ClusterActor> Vocabulary for ActorModel<A> {
             return Err(format!("a call takes a key and a number, not {value}"));
         };
         let number = number.unsigned_abs();
-        let text = format!("{OPERATION} {}", json(&(self.message)(number)));
+        let text = format!("{OPERATION} {}", json(&self.0.message(number)));
         Ok(Shown {
             value: (key.clone(), number),
             text,
@@ -187,7 +249,7 @@ impl<A: ClusterActor> Vocabulary for ActorModel<A> {
     }
 }
 
-impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
+impl<A: ClusterActor> Model for ActorModel<A> {
     /// The encoded state, or `None` if the actor is new or deleted.
     type State = Shown<Option<Vec<u8>>>;
 
@@ -205,9 +267,10 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
         answer: Option<&String>,
     ) -> Option<Self::State> {
         let (key, number) = &call.value;
-        let (next, reply) =
-            replay::<A>(key.clone(), state.value.as_deref(), (self.message)(*number))?;
-        if answer.is_some_and(|answer| *answer != format!("{reply:?}")) {
+        let (next, reply) = self
+            .0
+            .replay(key.clone(), state.value.as_deref(), *number)?;
+        if answer.is_some_and(|answer| *answer != reply) {
             return None;
         }
         Some(match next.as_deref().map(replayed::<A>) {

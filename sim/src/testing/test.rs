@@ -11,7 +11,7 @@ use std::time::Duration;
 #[cfg(not(steadfast_minimal))]
 use steadfast::SystemBuilder;
 #[cfg(not(steadfast_minimal))]
-use steadfast::actor::ClusterActor;
+use steadfast::actor::{ClusterActor, ReplyTo};
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
@@ -375,9 +375,30 @@ impl Test {
     #[track_caller]
     #[cfg(not(steadfast_minimal))]
     pub fn run_actor<A: ClusterActor<Reply: fmt::Debug>>(
-        mut self,
+        self,
         message: impl Fn(u64) -> A::Message + Send + Sync + 'static,
     ) {
+        self.run_requests::<A>(Arc::new(actors::Calls(Box::new(message))));
+    }
+
+    /// Like [`run_actor`](Self::run_actor), for messages with a [`ReplyTo`], as in
+    /// `run_actor_asking::<Account, _>(Request::Deposit)`.
+    ///
+    /// # Panics
+    ///
+    /// Also panics if the handler defers or drops its reply.
+    #[track_caller]
+    #[cfg(not(steadfast_minimal))]
+    pub fn run_actor_asking<A: ClusterActor, T: fmt::Debug + Send + 'static>(
+        self,
+        message: impl Fn(u64, ReplyTo<T>) -> A::Message + Send + Sync + 'static,
+    ) {
+        self.run_requests::<A>(Arc::new(actors::Asks(Box::new(message))));
+    }
+
+    #[track_caller]
+    #[cfg(not(steadfast_minimal))]
+    fn run_requests<A: ClusterActor>(mut self, requests: Arc<dyn actors::Requests<A>>) {
         if !matches!(self.services.boot, Boot::System) {
             // Even a single node needs a store that survives its crash.
             let nodes = self.node_count();
@@ -386,7 +407,7 @@ impl Test {
         self.policy.denies_panics = true;
         self.settings.duration.get_or_insert(actors::DURATION);
         self.settings.has_default_faults = true;
-        self.run_clients(actors::clients::<A>(message));
+        self.run_clients(actors::clients(requests));
     }
 
     /// Sets a function that modifies each seed's plan after it has been generated, for
