@@ -281,6 +281,8 @@ pub(crate) enum ActorCommand {
     Show(ChildName),
     /// Replace an actor's state, and print the previous one. This kills a running instance.
     ///
+    /// The actor keeps its reminders, unless the file has `stored` bytes with others.
+    ///
     /// JSON: `message`, and `previous`, which is the output of `show` or `null`.
     Replace {
         #[command(flatten)]
@@ -289,10 +291,24 @@ pub(crate) enum ActorCommand {
         #[arg(long)]
         file: PathBuf,
     },
-    /// Delete an actor's state, and print it. This kills a running instance.
+    /// Delete an actor's state with its reminders, and print it. This kills a running instance.
     ///
     /// JSON: `message`, and `previous`, which is the output of `show` or `null`.
     Delete(ChildName),
+    /// List an actor's reminders, in the order in which they fire.
+    ///
+    /// JSON: `reminders`, each with `name`, `due_ms` (since the Unix epoch), `failures` and `message`.
+    Reminders(ChildName),
+    /// Cancel a reminder, and print the previous state for `replace`. This kills a running instance.
+    ///
+    /// JSON: `message` and `previous`, as for `delete`.
+    CancelReminder {
+        #[command(flatten)]
+        actor: ChildName,
+        /// The name of the reminder.
+        #[arg(long, value_name = "NAME")]
+        reminder: String,
+    },
     /// Remove the actors of a type that no node has any more.
     Retire {
         #[arg(value_name = "TYPE")]

@@ -53,14 +53,16 @@ impl Document {
     }
 
     /// Returns the state with its names, unless those may be wrong, or the result is too large or
-    /// too deep for `actor replace`.
+    /// too deep for `actor replace`. Only the stored bytes include reminders.
     pub(crate) fn for_undo(state: &ActorState) -> Self {
         let is_usable = |document: &Self| {
             let json = serde_json::to_vec_pretty(document);
             json.is_ok_and(|json| json.len() < REQUEST_LEN_MAX / 2 && parse(&json).is_ok())
         };
         match Self::named(state) {
-            Ok(named) if !is_legacy(state) && is_usable(&named) => named,
+            Ok(named) if !is_legacy(state) && state.reminders.is_empty() && is_usable(&named) => {
+                named
+            }
             Ok(_) | Err(_) => Self::stored(state),
         }
     }
@@ -87,6 +89,11 @@ pub(crate) fn parse(json: &[u8]) -> Result<(Option<u32>, Vec<u8>), String> {
         (None, None, Some(stored)) => Ok((None, unhex(&stored).ok_or("invalid hex digits")?)),
         _ => Err(usage.to_owned()),
     }
+}
+
+/// Returns a value that serializes MessagePack as JSON.
+pub(crate) fn to_json(bytes: &[u8]) -> Option<impl Serialize + use<>> {
+    decode(bytes).map(Json)
 }
 
 fn decode(mut bytes: &[u8]) -> Option<Value> {

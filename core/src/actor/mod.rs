@@ -122,5 +122,5 @@ pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use {
     format::edit::{COMPACT, Replacement},
-    repair::{Actors, Repair, RepairError},
+    repair::{Actors, Edit, Repair, RepairError},
 };

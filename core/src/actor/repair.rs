@@ -11,11 +11,11 @@ use super::checkpoint::Database;
 use super::definition::ClusterActor;
 use super::format::edit::{self, Named, Replacement};
 use super::format::{self, Readers};
-use super::reminders::Reminders;
+use super::reminders::{Reminder, Reminders};
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot, Urgency};
 use super::survey::{self, Item, PAGE_LEN};
-use crate::cluster::{ChildError, Cluster, ClusterChild, Deployment, Directory, Hold};
+use crate::cluster::{ChildError, Cluster, ClusterChild, Deployment, Directory, Hold, wire};
 use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::store::{KeyRange, Value};
@@ -33,8 +33,17 @@ pub(crate) enum RepairError {
     Load(ErrorCause),
     #[error("the state may or may not be changed: {0}")]
     Save(ErrorCause),
+    #[error("the actor has no reminder {0:?}")]
+    NoReminder(Label),
     #[error(transparent)]
     Store(#[from] ChildError),
+}
+
+/// An operator's change of an actor's stored value.
+pub(crate) enum Edit {
+    Replace(Replacement),
+    Delete,
+    CancelReminder(Label),
 }
 
 /// The parts of a repair that depend on the actor's type.
@@ -230,16 +239,27 @@ impl Actors {
         named.map_err(|cause| format!("it is stored by position, without names ({cause})").into())
     }
 
+    /// Returns the reminders in a stored value, each with its message as MessagePack if it has names.
+    pub(crate) fn reminders(value: &[u8]) -> Vec<(Reminder, Option<Value>)> {
+        let with_names = |it: &Reminder| (it.clone(), wire::names(&it.message).map(Value::from));
+        Reminders::split(value)
+            .0
+            .pending()
+            .iter()
+            .map(with_names)
+            .collect()
+    }
+
     /// Returns the reason why this node has the type, but cannot load a stored state.
     pub(crate) fn problem(&self, value: &[u8]) -> Option<Label> {
         (self.codec.as_ref()?.check)(value).err()
     }
 
-    /// Checks that this node can replace a state, or delete it.
+    /// Checks that this node can make an edit.
     pub(crate) fn prepare<'a>(
         &'a self,
         name: &Label,
-        replacement: Option<&'a Replacement>,
+        edit: &'a Edit,
     ) -> Result<Repair<'a>, RepairError> {
         let key = Key::new(&self.actor_type, name);
         let checked = key.check();
@@ -254,19 +274,21 @@ impl Actors {
             directory: &self.directory,
             codec,
             key,
-            replacement,
+            edit,
         };
-        repair.value(Readers::All)?;
+        if let Edit::Replace(replacement) = edit {
+            repair.accept(replacement, Readers::All)?;
+        }
         Ok(repair)
     }
 }
 
-/// A valid replacement or deletion of one state.
+/// A valid edit of one state.
 pub(crate) struct Repair<'a> {
     directory: &'a Arc<Directory>,
     codec: &'a Codec,
     pub(crate) key: Key,
-    replacement: Option<&'a Replacement>,
+    edit: &'a Edit,
 }
 
 /// A state that no earlier instance can change any more.
@@ -276,10 +298,32 @@ pub(crate) struct Loaded {
 }
 
 impl Repair<'_> {
-    fn value(&self, readers: Readers) -> Result<Option<Value>, RepairError> {
-        let accept = |replacement| (self.codec.accept)(replacement, readers);
-        let value = self.replacement.map(accept).transpose();
-        value.map_err(RepairError::Rejected)
+    fn accept(&self, replacement: &Replacement, readers: Readers) -> Result<Value, RepairError> {
+        (self.codec.accept)(replacement, readers).map_err(RepairError::Rejected)
+    }
+
+    /// Returns the value that replaces `previous`.
+    pub(crate) fn apply(&self, previous: Option<&[u8]>) -> Result<Option<Value>, RepairError> {
+        let (mut reminders, state) = Reminders::split(previous.unwrap_or_default());
+        match self.edit {
+            Edit::Delete => Ok(None),
+            Edit::CancelReminder(name) => match reminders.remove(name) {
+                Some(_) => Ok(Some(reminders.join(state.to_vec().into()))),
+                None => Err(RepairError::NoReminder(name.clone())),
+            },
+            Edit::Replace(replacement) => {
+                let is_legacy = matches!(state, [] | [1, ..]);
+                let readers = Deployment::of(self.directory, &self.key.scope).readers(is_legacy);
+                let value = self.accept(replacement, readers)?;
+                // It keeps the reminders, unless it is a stored value that has its own.
+                let has_own = !Reminders::split(&value).0.pending().is_empty();
+                Ok(Some(if has_own {
+                    value
+                } else {
+                    reminders.join(value)
+                }))
+            }
+        }
     }
 
     pub(crate) async fn load(&self, hold: &Hold) -> Result<Loaded, RepairError> {
@@ -293,15 +337,7 @@ impl Repair<'_> {
     }
 
     pub(crate) async fn save(&self, mut loaded: Loaded) -> Result<(), RepairError> {
-        let (reminders, previous) =
-            Reminders::split(loaded.previous.as_deref().unwrap_or_default());
-        let is_legacy = matches!(previous, [] | [1, ..]);
-        let value = self.value(loaded.slot.deployment().readers(is_legacy))?;
-        // A replacement keeps the reminders, unless it is a stored value that has its own.
-        let value = value.map(|value| match Reminders::split(&value).0.pending() {
-            [] => reminders.join(value),
-            _ => value,
-        });
+        let value = self.apply(loaded.previous.as_deref())?;
         let saved = loaded.slot.save(value, Urgency::Checkpoint).await;
         saved.map_err(|error| RepairError::Save(ErrorCause::new(&error)))
     }
@@ -315,7 +351,7 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), Box<dyn Error + Send + Sync>> {
         let actors = Actors::of(self, &actor.scope).await?;
-        let repair = actors.prepare(&actor.name, None)?;
+        let repair = actors.prepare(&actor.name, &Edit::Delete)?;
         let hold = Hold::acquire(&actors.directory, actor, limit).await?;
         let deleted = async { repair.save(repair.load(&hold).await?).await };
         let deleted = Box::pin(deleted).await;

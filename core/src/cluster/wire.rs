@@ -127,6 +127,12 @@ fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
     Ok(Encoded { form, body, bytes })
 }
 
+/// Returns the MessagePack of a named body, unless the value had to be encoded by position.
+#[cfg(all(unix, feature = "control"))]
+pub(crate) fn names(body: &[u8]) -> Option<Vec<u8>> {
+    Some(split(body).ok()?.inflate().ok()??.to_vec())
+}
+
 /// Adds the type and the remedy to the error of an encoder.
 fn explain(cause: Rejection, type_name: &str, encoding: Encoding) -> Rejection {
     let Rejection::Unencodable(problem) = cause else {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::changes::count;
 use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, describe};
-use super::protocol::{ActorState, Cursor, Outcome, Response};
+use super::protocol::{ActorState, Cursor, Outcome, Reminder, Response};
 use super::server::Connection;
-use crate::actor::{Actors, Repair, Replacement};
+use crate::actor::{Actors, Edit, Repair};
 use crate::cluster::{ChildLocation, Hold};
 use crate::label::Label;
 use crate::runtime::timeout;
@@ -20,7 +20,16 @@ const MAY_BE_PENDING: &str = "if the actor stays pending, run `child restart`";
 
 fn state(actors: &Actors, stored: Value) -> Response {
     let decoded = actors.names(&stored);
+    let reminders = Actors::reminders(&stored)
+        .into_iter()
+        .map(|(it, message)| Reminder {
+            name: it.name,
+            due_ms: it.due.0,
+            failures: it.failures,
+            message,
+        });
     Response::ActorState(ActorState {
+        reminders: reminders.collect(),
         decoded: decoded.map(|(version, bytes)| (version, bytes.into())),
         problem: actors.problem(&stored),
         stored,
@@ -94,15 +103,32 @@ impl Handler<'_> {
         &self,
         actor_type: &Label,
         name: &Label,
-        replacement: Option<Replacement>,
+        edit: &Edit,
     ) -> Result<Vec<String>, Failure> {
         let actors = self.actors(actor_type).await?;
-        let repair = actors.prepare(name, replacement.as_ref())?;
-        let verb = replacement.as_ref().map_or("deletes", |_| "replaces");
-        let mut effects = vec![format!(
-            "This {verb} the stored state of {actor_type}/{name}, whatever it is by then, and \
-             prints it."
-        )];
+        let repair = actors.prepare(name, edit)?;
+        let actor = format!("{actor_type}/{name}");
+        let mut effects = vec![match edit {
+            Edit::Replace(_) => format!(
+                "This replaces the stored state of {actor}, whatever it is by then, and prints it."
+            ),
+            Edit::Delete => format!(
+                "This deletes the stored state of {actor}, whatever it is by then, and prints it. \
+                 Any reminders are deleted with it."
+            ),
+            Edit::CancelReminder(reminder) => {
+                // A wrong name must not kill the instance. A database need not support this read.
+                let read = self.step(
+                    FailureKind::Unavailable,
+                    "reading the state",
+                    actors.read(name),
+                );
+                if let Ok(stored) = read.await {
+                    repair.apply(stored.as_deref())?;
+                }
+                format!("This cancels the reminder {reminder:?} of {actor}.")
+            }
+        }];
         let child = actors.directory.describe(&repair.key);
         if let Some(ChildLocation::Node(node)) = child.map(|child| child.location) {
             effects.push(format!(
@@ -113,17 +139,17 @@ impl Handler<'_> {
         Ok(effects)
     }
 
-    /// Replaces or deletes a state.
+    /// Edits a stored state.
     pub(super) async fn repair(
         &self,
         actor_type: &Label,
         name: &Label,
-        replacement: Option<Replacement>,
+        edit: &Edit,
         connection: &mut Connection,
     ) -> Result<Outcome, Failure> {
         let actors = self.actors(actor_type).await?;
         let directory = &actors.directory;
-        let repair = actors.prepare(name, replacement.as_ref())?;
+        let repair = actors.prepare(name, edit)?;
         let hold = Hold::acquire(directory, &repair.key, self.remaining());
         let hold = self.step(FailureKind::Unknown, "stopping the actor", hold);
         let hold = hold.await.map_err(|mut failure| {
@@ -137,14 +163,14 @@ impl Handler<'_> {
         let swapped = self
             .step(FailureKind::Unknown, "changing the state", swap)
             .await;
-        let done = match swapped {
-            Ok(true) if replacement.is_some() => Ok("replaced the state of"),
-            Ok(false) if replacement.is_some() => Ok("created the state of"),
-            Ok(true) => Ok("deleted the state of"),
-            Ok(false) if hold.was_active => Ok("found no stored state, and restarted"),
-            Ok(false) => Err(no_state(actor_type, name)),
-            Err(failure) => Err(failure),
-        };
+        let done = swapped.and_then(|had_state| match (edit, had_state) {
+            (Edit::Replace(_), true) => Ok("replaced the state of"),
+            (Edit::Replace(_), false) => Ok("created the state of"),
+            (Edit::CancelReminder(_), _) => Ok("cancelled the reminder of"),
+            (Edit::Delete, true) => Ok("deleted the state of"),
+            (Edit::Delete, false) if hold.was_active => Ok("found no stored state, and restarted"),
+            (Edit::Delete, false) => Err(no_state(actor_type, name)),
+        });
         let done = done.map(|done| format!("{done} {actor_type}/{name}"));
 
         let limit = self.remaining() + RELEASE_TIMEOUT;

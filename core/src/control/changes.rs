@@ -7,7 +7,7 @@ use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
-use crate::actor::Replacement;
+use crate::actor::{Edit, Replacement};
 use crate::cluster::{ChildError, ChildLocation, Restarted, StateReport};
 use crate::coordination::Overview;
 use crate::label::Label;
@@ -150,10 +150,15 @@ impl Handler<'_> {
                     version: *version,
                     bytes: bytes.clone(),
                 };
-                self.repair_effects(actor_type, name, Some(state)).await?
+                self.repair_effects(actor_type, name, &Edit::Replace(state))
+                    .await?
             }
             Change::DeleteState(actor_type, name) => {
-                self.repair_effects(actor_type, name, None).await?
+                self.repair_effects(actor_type, name, &Edit::Delete).await?
+            }
+            Change::CancelReminder(actor_type, name, reminder) => {
+                let edit = Edit::CancelReminder(reminder.clone());
+                self.repair_effects(actor_type, name, &edit).await?
             }
             Change::Retire {
                 actor_type,
@@ -201,11 +206,16 @@ impl Handler<'_> {
                 version,
                 bytes,
             } => {
-                let state = Some(Replacement { version, bytes });
-                self.repair(&actor_type, &name, state, connection).await?
+                let edit = Edit::Replace(Replacement { version, bytes });
+                self.repair(&actor_type, &name, &edit, connection).await?
             }
             Change::DeleteState(actor_type, name) => {
-                self.repair(&actor_type, &name, None, connection).await?
+                self.repair(&actor_type, &name, &Edit::Delete, connection)
+                    .await?
+            }
+            Change::CancelReminder(actor_type, name, reminder) => {
+                let edit = Edit::CancelReminder(reminder);
+                self.repair(&actor_type, &name, &edit, connection).await?
             }
             Change::Retire {
                 actor_type,

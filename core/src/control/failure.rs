@@ -148,6 +148,7 @@ impl From<RepairError> for Failure {
             RepairError::ForeignType(_) | RepairError::External => FailureKind::Refused,
             RepairError::Rejected(_) => FailureKind::Invalid,
             RepairError::Load(_) => FailureKind::Failed,
+            RepairError::NoReminder(_) => FailureKind::NotFound,
             RepairError::Save(_) => FailureKind::Unknown,
         };
         kind.of(&error)

@@ -165,6 +165,8 @@ pub enum Change {
         /// Whether their states are deleted too.
         with_states: bool,
     },
+    /// Cancels a reminder. Contains the type and the name of its actor, and its own name.
+    CancelReminder(Label, Label, Label),
 }
 
 /// Describes the change for the log, without the value of a key.
@@ -207,6 +209,10 @@ impl fmt::Display for Change {
             Self::DeleteState(actor_type, name) => {
                 write!(f, "delete the state {name:?} of {actor_type:?}")
             }
+            Self::CancelReminder(actor_type, name, reminder) => write!(
+                f,
+                "cancel the reminder {reminder:?} of {name:?} of {actor_type:?}"
+            ),
             Self::Retire {
                 actor_type,
                 with_states,
@@ -351,6 +357,23 @@ pub struct ActorState {
     pub decoded: Result<(u32, Value), Label>,
     /// The load error, if the node runs this actor type but cannot decode the state as that type.
     pub problem: Option<Label>,
+    /// Its reminders, in the order in which they fire.
+    #[serde(default)]
+    pub reminders: Vec<Reminder>,
+}
+
+/// A stored reminder of an actor.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Reminder {
+    /// Its name.
+    pub name: Label,
+    /// The time of its next attempt, in milliseconds since the Unix epoch.
+    pub due_ms: u64,
+    /// The number of attempts that have failed.
+    pub failures: u32,
+    /// Its message as MessagePack, unless that is stored without names.
+    pub message: Option<Value>,
 }
 
 impl ActorState {

@@ -1,11 +1,12 @@
 //! `actor`: lists actors, and shows, repairs, checks and converts their stored states.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde_json::json;
 use steadfast::__private::control::{
-    Change, Child, Command, Cursor, Failure, FailureKind, Response,
+    Change, Child, Command, Cursor, Failure, FailureKind, Reminder, Response,
 };
 use steadfast::Label;
 use steadfast::cluster::StateReport;
@@ -45,6 +46,12 @@ pub(super) fn run(remote: &Remote<'_>, command: ActorCommand) -> Result<(), Fail
         ActorCommand::Delete(actor) => {
             let (actor_type, name) = actor.split()?;
             repair(remote, Change::DeleteState(actor_type, name))
+        }
+        ActorCommand::Reminders(actor) => reminders(remote, &actor),
+        ActorCommand::CancelReminder { actor, reminder } => {
+            let (actor_type, name) = actor.split()?;
+            let reminder = label(&reminder, actor.escaping.escaped)?;
+            repair(remote, Change::CancelReminder(actor_type, name, reminder))
         }
         ActorCommand::Retire { actor_type, states } => remote.change(Change::Retire {
             actor_type: actor_type.into(),
@@ -199,13 +206,56 @@ fn show(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
     print(remote, &document)
 }
 
+/// The end of the year 9999, after which RFC 3339 has no times.
+const DATE_MAX_MS: u64 = 253_402_300_799_999;
+
+fn reminders(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
+    let (actor_type, name) = actor.split()?;
+    let Response::ActorState(state) = remote.client.call(Command::ActorState(actor_type, name))?
+    else {
+        return Err(unexpected());
+    };
+    // A node of an earlier release lists no reminders, whether or not there are any.
+    if state.reminders.is_empty() && state.stored.first() > Some(&3) {
+        return Err(FailureKind::Failed
+            .because("this node cannot read the state's format: use one with a later release"));
+    }
+    let message = |it: &Reminder| json!(it.message.as_deref().and_then(state::to_json));
+    let object = |it: &Reminder| {
+        json!({
+            "name": it.name,
+            "due_ms": it.due_ms,
+            "failures": it.failures,
+            "message": message(it),
+        })
+    };
+    let row = |it: &Reminder| {
+        let due = UNIX_EPOCH + Duration::from_millis(it.due_ms.min(DATE_MAX_MS));
+        [
+            escape(&*it.name),
+            humantime::format_rfc3339_seconds(due).to_string(),
+            it.failures.to_string(),
+            sanitize_json(&message(it).to_string()),
+        ]
+    };
+    remote.output.print(
+        || json!({ "reminders": Vec::from_iter(state.reminders.iter().map(object)) }),
+        || {
+            table(
+                ["NAME", "DUE", "FAILURES", "MESSAGE"],
+                state.reminders.iter().map(row),
+            )
+        },
+    )
+}
+
 #[derive(Serialize)]
 struct Repaired {
     message: String,
     previous: Option<Document>,
 }
 
-/// Replaces or deletes a state. The previous one is printed even if the command then fails.
+/// Edits a state. The previous one is printed even if the command then fails.
 fn repair(remote: &Remote<'_>, change: Change) -> Result<(), Failure> {
     // Validate the change as a plan first. Unlike a change, a plan is not logged, so a rejection
     // that quotes values of the state stays out of the log.
