@@ -50,6 +50,7 @@ struct Wallet {
 #[derive(Serialize, Deserialize)]
 enum Order {
     Add(u64),
+    AddTomorrow(u64),
     Hang,
     /// Blocks the thread until the test ends that, and then requests a checkpoint.
     BlockAndAdd(u64),
@@ -72,6 +73,10 @@ impl Actor for Wallet {
     async fn handle(&mut self, order: Order, context: &mut ActorContext<Self>) -> ActorResult<u64> {
         match order {
             Order::Add(amount) => self.balance += amount,
+            Order::AddTomorrow(amount) => {
+                let day = Duration::from_secs(86_400);
+                context.remind("interest", day, Order::Add(amount))?;
+            }
             Order::Hang => {
                 self.census.is_stuck.store(true, Ordering::SeqCst);
                 std::future::pending::<()>().await;
@@ -606,4 +611,53 @@ fn offline_commands_warn_of_a_default_name_and_of_other_files() {
     run.expect(0, "was not empty");
     let run = site.run("bootstrap --node 1 --data data --cluster shop");
     assert_eq!(run.text.as_bytes(), run.stdout);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> ActorResult {
+    for table in [None, Some(Table::default())] {
+        let site = Site::new();
+        let system = site.start(table).await;
+        system
+            .actor::<Wallet>("ann")?
+            .call(Order::AddTomorrow(7))
+            .await?;
+        let has_reminder = async || {
+            let listed = site.run("actor reminders wallet/ann --format json").json();
+            let alarm = system
+                .store()?
+                .get("steadfast-cluster/alarms/wallet/ann")
+                .await?;
+            assert_eq!(
+                listed["reminders"][0]["name"] == "interest",
+                alarm.is_some()
+            );
+            ActorResult::Ok(alarm.is_some())
+        };
+        site.run("actor reminders wallet/ann")
+            .expect(0, r#"{"Add":7}"#);
+        site.replace("wallet/ann", wallet(5)).expect(0, "");
+        let cancel = |name| {
+            site.run(&format!(
+                "actor cancel-reminder wallet/ann --reminder {name} -y"
+            ))
+        };
+        cancel("rent").expect(3, "no reminder");
+        assert!(has_reminder().await?);
+        let cancelled = cancel("interest");
+        assert!(!has_reminder().await?);
+        site.replace("wallet/ann", &cancelled.stdout).expect(0, "");
+        assert!(has_reminder().await?);
+        assert_eq!(add(&system, "ann", 0).await?, 5);
+        site.run("actor delete wallet/ann -y").expect(0, "");
+        assert_eq!(
+            system
+                .store()?
+                .get("steadfast-cluster/alarms/wallet/ann")
+                .await?,
+            None
+        );
+        system.stop().await;
+    }
+    Ok(())
 }

@@ -37,7 +37,7 @@ struct Database {
     rows: Mutex<BTreeMap<String, Row>>,
 }
 
-struct Connection;
+pub(super) struct Connection;
 
 impl Connection {
     fn transact<T>(

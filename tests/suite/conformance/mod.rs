@@ -15,6 +15,8 @@
 
 mod actor_databases;
 mod actor_load;
+mod actor_reminders;
+mod actor_replies;
 mod actor_states;
 mod actor_stops;
 mod actors;

@@ -1,0 +1,252 @@
+//! The reminders of cluster actors.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::prelude::*;
+use steadfast::store::{KeyRange, Read};
+use steadfast_sim::fault::Target;
+use steadfast_sim::{Test, TestError, World};
+
+use super::actor_databases::Connection;
+use super::actors::is_reported;
+use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems};
+use super::harness::{SECOND, SharedLog};
+
+const ALARMS: &str = "steadfast-cluster/alarms/";
+
+/// Replies with the number of times that it has rung.
+#[derive(Default, Serialize, Deserialize)]
+struct Bell(u32);
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Set(String, Duration, Box<Self>),
+    Cancel(String),
+    Ring(String),
+    /// Stores the state, and then panics.
+    Panic,
+    Delete,
+    Read,
+}
+
+fn ring(name: &str, seconds: u32) -> Request {
+    Request::Set(
+        name.into(),
+        SECOND * seconds,
+        Box::new(Request::Ring(name.into())),
+    )
+}
+
+impl Actor for Bell {
+    type Message = Request;
+    type Reply = u32;
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.key() == "eager" {
+            context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
+        }
+        Ok(())
+    }
+
+    async fn handle(
+        &mut self,
+        request: Request,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<u32> {
+        match request {
+            Request::Set(name, delay, message) => context.remind(name, delay, *message)?,
+            Request::Cancel(name) => context.cancel_reminder(&name),
+            Request::Ring(name) => {
+                self.0 += 1;
+                shared::<SharedLog<String>>().write(name);
+            }
+            Request::Panic => {
+                shared::<SharedLog<String>>().write("panic".to_owned());
+                context.checkpoint_now(self).await?;
+                panic!("requested");
+            }
+            Request::Delete => context.delete(),
+            Request::Read => {}
+        }
+        Ok(self.0)
+    }
+}
+
+impl ClusterActor for Bell {
+    const NAME: &str = "bells";
+}
+
+fn in_store() -> ActorType<Bell> {
+    ActorType::new().passivate_after(SECOND)
+}
+
+fn in_database() -> ActorType<Bell> {
+    in_store().checkpoints(Connection)
+}
+
+fn bells(name: &'static str, settings: fn() -> ActorType<Bell>) -> Test {
+    short(name, 60)
+        .end_early()
+        .system(move |builder| builder.actors_with(settings()))
+}
+
+async fn rung_within(world: &World, time: Duration) -> Vec<String> {
+    world.sleep(time).await;
+    world.shared_state::<SharedLog<String>>().take()
+}
+
+async fn count_alarms(system: &System) -> Result<usize, TestError> {
+    Ok(system
+        .store()?
+        .read(Read::new(KeyRange::prefix(ALARMS)))
+        .await?
+        .count)
+}
+
+#[test]
+fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
+    for settings in [in_store, in_database] {
+        bells("reminders", settings).run(async |world| {
+            let system = &systems(&world).await[0];
+            let bell = system.actor::<Bell>("a")?;
+            for request in [
+                ring("deleted", 3),
+                Request::Delete,
+                ring("cancelled", 3),
+                ring("later", 3),
+                ring("sooner", 50),
+                Request::Cancel("cancelled".into()),
+                ring("later", 10),
+                ring("sooner", 5),
+            ] {
+                bell.call(request).await?;
+            }
+            for name in ["sooner", "later"] {
+                assert_eq!(rung_within(&world, SECOND * 4).await, [""; 0]);
+                assert_eq!(system.cluster()?.children(), []);
+                assert_eq!(rung_within(&world, TENTH * 14).await, [name]);
+            }
+            assert_eq!(bell.call(Request::Read).await?, 2);
+            assert_eq!(count_alarms(system).await?, 0);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
+    let crash = |node| on_note(1, CRASH, Target::Node(NodeId(node)), LIMIT);
+    let test = bells("backlog", ActorType::new).faults(move |_| (1..=3).map(crash).collect());
+    test.run(async |world| {
+        let system = systems(&world).await.remove(0);
+        for key in 0..12 {
+            system
+                .actor::<Bell>(key.to_string())?
+                .call(ring("due", 8))
+                .await?;
+            system
+                .cluster()?
+                .stop_child(Bell::NAME, key.to_string(), LIMIT)
+                .await?;
+        }
+        world.note("fault");
+        assert_eq!(rung_within(&world, LIMIT * 3).await, ["due"; 12]);
+        let system = world.system(NodeId(1)).await;
+        assert_eq!(system.cluster()?.children(), []);
+        Ok(())
+    });
+}
+
+#[test]
+fn failing_reminder_backs_off_and_blocks_nothing() {
+    bells("failing", in_store).nodes(1).run(async |world| {
+        let bell = systems(&world).await[0].actor::<Bell>("a")?;
+        bell.call(ring("good", 2)).await?;
+        bell.call(Request::Set(
+            "bad".into(),
+            Duration::ZERO,
+            Box::new(Request::Panic),
+        ))
+        .await?;
+        // The attempts are 1, 2, 4 and 8 seconds apart, plus the delays of the restarts.
+        let rung = rung_within(&world, SECOND * 13).await;
+        assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
+        assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
+        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
+    bells("eager", in_store).nodes(1).run(async |world| {
+        systems(&world).await[0]
+            .actor::<Bell>("eager")?
+            .call(Request::Read)
+            .await?;
+        assert_eq!(rung_within(&world, SECOND * 6).await, ["start"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn conversion_restores_a_missing_alarm_and_an_instance_removes_a_stale_one() {
+    bells("alarms", in_database).nodes(1).run(async |world| {
+        let system = &systems(&world).await[0];
+        system.actor::<Bell>("a")?.call(ring("due", 5)).await?;
+        system.store()?.delete(KeyRange::prefix(ALARMS)).await?;
+        system
+            .store()?
+            .put(format!("{ALARMS}bells/stale"), "")
+            .await?;
+        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+        system.cluster()?.convert_states(Bell::NAME, LIMIT).await?;
+        assert_eq!(rung_within(&world, SECOND).await, ["due"]);
+        assert_eq!(count_alarms(system).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn undecodable_reminder_is_reported_and_kept() {
+    bells("undecodable", in_store).nodes(1).run(async |world| {
+        let system = &systems(&world).await[0];
+        let (bell, store) = (system.actor::<Bell>("a")?, system.store()?);
+        let rename = async |from: &[u8], to: &[u8]| {
+            system.cluster()?.stop_child(Bell::NAME, "a", LIMIT).await?;
+            let entry = store.get("steadfast-actors/bells/a").await?.unwrap();
+            let mut value = entry.value.to_vec();
+            let at = value.windows(4).position(|it| it == from).unwrap();
+            value[at..at + 4].copy_from_slice(to);
+            Ok::<_, TestError>(store.put(entry.key, value).await?)
+        };
+        bell.call(ring("due", 1)).await?;
+        rename(b"Ring", b"Toll").await?;
+        let report = system.cluster()?.check_states(Bell::NAME, LIMIT).await?;
+        assert_eq!(report.unreadable, 1);
+        world.sleep(SECOND * 5).await;
+        assert!(is_reported(&world, "its reminder \"due\" is not a"));
+        assert_eq!(bell.call(Request::Read).await?, 0);
+        rename(b"Toll", b"Ring").await?;
+        assert_eq!(rung_within(&world, LIMIT).await, ["due"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn reminder_that_cannot_be_stored_is_refused() {
+    bells("refused", in_store).nodes(1).run(async |world| {
+        let system = &systems(&world).await[0];
+        let named = |len| Request::Set("n".repeat(len), LIMIT, Box::new(Request::Read));
+        let local = system.spawn(Bell::default).await?;
+        let bell = system.actor::<Bell>("a")?;
+        // With its message and its overhead, this reminder has exactly 64 KiB.
+        bell.call(named(65_505)).await?;
+        for (actor, cause) in [(local, "use `send_after`"), (bell, "exceed 65536 bytes")] {
+            let error = actor.call(named(0)).await.unwrap_err();
+            assert!(error.to_string().contains(cause), "{error}");
+        }
+        Ok(())
+    });
+}

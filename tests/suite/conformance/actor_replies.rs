@@ -1,0 +1,224 @@
+//! Typed and deferred replies, published actors, and watches.
+
+use futures_util::future::{join, join_all};
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{Down, Encoding, Message, ReceiverError, Rejection};
+use steadfast::prelude::*;
+use steadfast::registry::Metadata;
+use steadfast_sim::Test;
+use steadfast_sim::fault::Target;
+
+use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, short, systems, this_node};
+use super::harness::{SECOND, assert_matches};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Desk<const NAMED: bool = false> {
+    bytes: Vec<u8>,
+    // Deliberately without `#[serde(skip)]`, which must not prevent a checkpoint.
+    waiters: Vec<ReplyTo<String>>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Grow(u64, ReplyTo<usize>),
+    Identify(ReplyTo<ProcessId>),
+    Wait(ReplyTo<String>),
+    Release(String),
+    Watch(ProcessId),
+    Unwatch(ProcessId),
+    Forget,
+    Fail,
+}
+
+impl Message for Request {
+    const NAME: &str = "request";
+}
+
+impl<const NAMED: bool> Actor for Desk<NAMED> {
+    type Message = Request;
+    type Reply = ();
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.key().is_empty() {
+            let metadata = Metadata::new().with("node", i64::from(this_node()));
+            context
+                .publish("names", this_node().to_string(), metadata)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, request: Request, context: &mut ActorContext<Self>) -> ActorResult {
+        context.checkpoint();
+        match request {
+            Request::Grow(len, reply) => {
+                self.bytes.extend((0..len).map(|_| 0));
+                context.reply(reply, self.bytes.len());
+            }
+            Request::Identify(reply) => context.reply(reply, context.id()),
+            Request::Wait(reply) => self.waiters.push(reply),
+            Request::Release(text) => {
+                for waiter in self.waiters.drain(..) {
+                    context.reply(waiter, text.clone());
+                }
+            }
+            Request::Watch(process) => {
+                context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?
+            }
+            Request::Unwatch(process) => context.unwatch(process),
+            Request::Forget => self.waiters.clear(),
+            Request::Fail => return Err("requested".into()),
+        }
+        Ok(())
+    }
+}
+
+impl<const NAMED: bool> ClusterActor for Desk<NAMED> {
+    const NAME: &str = if NAMED { "named-desks" } else { "desks" };
+    const ENCODING: Encoding = if NAMED {
+        Encoding::Named
+    } else {
+        Encoding::Positional
+    };
+}
+
+fn desks(name: &'static str) -> Test {
+    short(name, 30).end_early().system(|builder| {
+        let desks = ActorType::<Desk>::new().passivate_after(SECOND);
+        builder
+            .names("names")
+            .actors_with(desks)
+            .actors::<Desk<true>>()
+    })
+}
+
+/// Checks each way in which the deferred replies of one actor end, through all its addresses.
+async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<ActorRef<Desk<NAMED>>>) {
+    let failed = |cause| Err(ActorError::Failed(cause));
+    for (event, expected) in [
+        (Some(Request::Release("done".into())), Ok("done".into())),
+        (Some(Request::Forget), failed(ReceiverError::NoReply)),
+        (
+            Some(Request::Fail),
+            failed(ReceiverError::Exited("requested".into())),
+        ),
+        (None, failed(ReceiverError::Stopped)),
+    ] {
+        let end = async {
+            // This outlasts the time after which an idle actor is passivated.
+            system.sleep(SECOND * 3).await;
+            match event {
+                Some(request) => addresses[0].send(request).await.unwrap(),
+                None => addresses[0].stop().await.unwrap(),
+            }
+        };
+        let waits = addresses
+            .iter()
+            .map(async |it| it.within(SECOND * 4).ask(Request::Wait).await);
+        let (replies, ()) = join(join_all(waits), end).await;
+        assert_eq!(replies, vec![expected; addresses.len()]);
+        system.sleep(SECOND).await;
+    }
+}
+
+#[test]
+fn deferred_reply_arrives_or_fails_promptly_on_every_route() {
+    desks("deferred").run(async |world| {
+        let all = systems(&world).await;
+        let mut published = vec![all[0].spawn(<Desk>::default).await?];
+        published.extend(all.iter().map(|it| it.actor_named("names", "1").unwrap()));
+        let positional = all.iter().map(|it| it.actor::<Desk>("a").unwrap());
+        let named = all.iter().map(|it| it.actor::<Desk<true>>("a").unwrap());
+        let in_cluster = join(
+            check_deferred(&all[0], positional.collect()),
+            check_deferred(&all[0], named.collect()),
+        );
+        join(check_deferred(&all[0], published), in_cluster).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn typed_reply_is_withheld_if_its_checkpoint_fails() {
+    desks("withheld").run(async |world| {
+        for (len, system) in (1..).zip(systems(&world).await) {
+            let desk = system.actor::<Desk>("a")?;
+            let error = desk
+                .ask(|reply| Request::Grow(140_000, reply))
+                .await
+                .unwrap_err();
+            assert!(error.to_string().contains("but the limit is"), "{error}");
+            assert_eq!(desk.ask(|reply| Request::Grow(1, reply)).await?, len);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_with_typed_replies_is_its_own_model() {
+    short("asking", 20)
+        .seeds(0..1)
+        .run_actor_asking::<Desk, _>(|_, reply| Request::Grow(1, reply));
+}
+
+#[test]
+fn name_follows_a_restart_but_an_entry_does_not() {
+    desks("published").run(async |world| {
+        let all = systems(&world).await;
+        all[1].spawn(<Desk>::default).await?;
+        let by_name = all[0].actor_named::<Desk>("names", "2")?;
+        let first = by_name.ask(Request::Identify).await?;
+        let found = all[0]
+            .registry()?
+            .select("names", &Query::all().is("node", 2))?;
+        let by_entry = all[0].actor_at::<Desk>(&found[0])?;
+        assert_eq!(by_entry.ask(Request::Identify).await?, first);
+
+        let plain = all[0].cluster()?.address("names", "2");
+        let sent = plain.send(LIMIT, Request::Forget).await;
+        assert_matches!(
+            sent,
+            Err(ActorError::NotDelivered(Rejection::UnknownType(_)))
+        );
+
+        assert_matches!(
+            by_entry.call(Request::Fail).await,
+            Err(ActorError::Failed(_))
+        );
+        world.sleep(SECOND).await;
+        assert_ne!(by_name.ask(Request::Identify).await?, first);
+        let stale = by_entry.ask(Request::Identify).await;
+        assert_eq!(stale, Err(ActorError::NotDelivered(Rejection::NoReceiver)));
+        Ok(())
+    });
+}
+
+#[test]
+fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
+    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(3)), LIMIT)];
+    desks("watches").faults(crash).run(async |world| {
+        let all = systems(&world).await;
+        let watcher = all[0].spawn(<Desk>::default).await?;
+        let exiting = all[1].spawn(<Desk>::default).await?;
+        let crashing = all[2].spawn(<Desk>::default).await?;
+        let wait_after = async |request| {
+            let (down, sent) = join(watcher.ask(Request::Wait), watcher.send(request)).await;
+            sent.and(down)
+        };
+        let process = exiting.ask(Request::Identify).await?;
+        watcher.call(Request::Watch(process)).await?;
+        watcher.call(Request::Unwatch(process)).await?;
+        let events = async {
+            exiting.stop().await.unwrap();
+            world.sleep(TENTH * 5).await;
+            world.note("fault");
+        };
+        let watch = Request::Watch(crashing.ask(Request::Identify).await?);
+        assert_eq!(join(wait_after(watch), events).await.0?, "Unreachable");
+        assert_eq!(
+            wait_after(Request::Watch(process)).await?,
+            "Exited(NoProcess)"
+        );
+        Ok(())
+    });
+}
