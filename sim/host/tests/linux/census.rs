@@ -104,12 +104,8 @@ fn tasks_of_a_node_are_counted_beside_a_process_host() {
 
 #[test]
 fn leaked_task_with_an_unchanged_library_is_named_by_its_spawn() {
-    #[tokio::main]
-    async fn cache() -> Checked {
-        let listener = ::tokio::net::TcpListener::bind("0.0.0.0:6379").await?;
-        mini_redis::server::run(listener, pending::<()>()).await
-    }
-    let test = with_app("task").process_host("cache", Process::new(cache));
+    let cache = Process::new(super::libraries::redis::server);
+    let test = with_app("task").process_host("cache", cache);
     assert_fails(test, &["census.rs:", "census::subscribe", "leak: 3, 6, 9"]);
 }
 

@@ -2,7 +2,7 @@
 
 mod grpc;
 pub(super) mod http;
-mod redis;
+pub(super) mod redis;
 mod sqlite;
 mod tls;
 

@@ -1,19 +1,75 @@
-//! The `redis` client and mini-redis.
+//! The `redis` client and a small server of its protocol on the real tokio.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use redis::{AsyncCommands as _, Commands as _};
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::check::linearizability::Kv;
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::{Clients, Test, TestError};
-use steadfast_tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 
 use super::{ROUNDS, payload, repeat, under_faults};
 use crate::linux::{Checked, MILLISECOND, SECOND, assert_fails, seeds, test};
 
+type Values = Arc<Mutex<BTreeMap<String, String>>>;
+
+/// Serves `GET` and `SET` from memory until `SIGINT`.
 #[tokio::main]
-async fn server() -> Checked {
-    let listener = tokio::net::TcpListener::bind("0.0.0.0:6379").await?;
-    mini_redis::server::run(listener, tokio::signal::ctrl_c()).await
+pub(crate) async fn server() -> Checked {
+    let listener = TcpListener::bind("0.0.0.0:6379").await?;
+    let (values, mut connections) = (Values::default(), JoinSet::new());
+    let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => {
+                connections.spawn(serve(BufReader::new(accepted?.0), values.clone()));
+            }
+            Some(ended) = connections.join_next() => println!("disconnected: {:?}", ended?),
+            received = &mut interrupt => return Ok(received?),
+        }
+    }
+}
+
+async fn serve(mut stream: BufReader<TcpStream>, values: Values) -> Checked {
+    while !stream.fill_buf().await?.is_empty() {
+        let mut words = Vec::new();
+        for _ in 0..read_length(&mut stream, '*').await? {
+            let mut word = vec![0; read_length(&mut stream, '$').await?];
+            stream.read_exact(&mut word).await?;
+            stream.read_exact(&mut [0; "\r\n".len()]).await?;
+            words.push(String::from_utf8(word)?);
+        }
+        let response = match &words[..] {
+            [name, key] if name == "GET" => match values.lock().await.get(key) {
+                Some(value) => bulk_string(value),
+                None => "$-1\r\n".to_owned(),
+            },
+            [name, key, value] if name == "SET" => {
+                values.lock().await.insert(key.clone(), value.clone());
+                "+OK\r\n".to_owned()
+            }
+            _ => "-ERR unknown command\r\n".to_owned(),
+        };
+        stream.write_all(response.as_bytes()).await?;
+    }
+    Ok(())
+}
+
+/// Reads the header of an array or a string.
+async fn read_length(stream: &mut BufReader<TcpStream>, marker: char) -> Result<usize, TestError> {
+    let mut line = String::new();
+    stream.read_line(&mut line).await?;
+    let digits = line.strip_prefix(marker).ok_or("a header is missing")?;
+    Ok(digits.trim_end().parse()?)
+}
+
+fn bulk_string(text: &str) -> String {
+    format!("${}\r\n{text}\r\n", text.len())
 }
 
 #[test]
@@ -54,10 +110,7 @@ fn blocking_client_reads_its_writes() {
 /// Sends a command from the simulator's own process, and returns the string in the response.
 async fn command(words: &[&str]) -> Result<Option<String>, TestError> {
     let mut stream = steadfast_tokio::net::TcpStream::connect("server:6379").await?;
-    let strings: String = words
-        .iter()
-        .map(|word| format!("${}\r\n{word}\r\n", word.len()))
-        .collect();
+    let strings: String = words.iter().map(|word| bulk_string(word)).collect();
     stream
         .write_all(format!("*{}\r\n{strings}", words.len()).as_bytes())
         .await?;
