@@ -68,7 +68,7 @@ impl Examiner<'_> {
         calm.episodes.clear();
         let first = self.take_census(calm.clone());
         let excess = self.seeds_with_excess()?.into_iter();
-        let excess = excess.map(|(seed, host)| sparing(plan(seed), host));
+        let excess = excess.map(|(seed, host)| without_restarts(plan(seed), host));
         let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
         let others = plans
             .filter(|it| *it != calm)
@@ -250,7 +250,7 @@ impl Examiner<'_> {
 }
 
 /// Keeps the faults of a plan from restarting `host`, which would reset its counts.
-fn sparing(mut plan: Plan, host: NodeId) -> Plan {
+fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
     for episode in std::mem::take(&mut plan.episodes) {
         let fault = episode.fault.decode();
         if !matches!(
