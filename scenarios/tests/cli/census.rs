@@ -125,8 +125,10 @@ fn leak_that_needs_a_fault_grows_with_its_repetitions() {
 command = "/usr/bin/python3 -SB server.py pass"
 ready = { port = 80 }
 [faults]
+select.counted = "echo app"
 schedule = [
   { kind = "kill", host = "app", at = "1ms", for = "1ms" },
+  { kind = "kill", host = "counted", at = "20ms", for = "1ms" },
   { kind = "kill", host = "db", at = "100ms", for = "600ms" },
 ]"#;
     if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or leak()", more) {

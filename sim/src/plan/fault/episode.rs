@@ -313,6 +313,11 @@ pub(crate) fn describe_node(node: NodeId) -> String {
 }
 
 impl Episode {
+    /// Returns whether the episode crashes, kills or stops `node`. A placeholder matches no node.
+    pub(crate) fn ends_program_of(&self, node: NodeId) -> bool {
+        self.fault.ends_program() && self.target.covers_node(node)
+    }
+
     /// Creates an episode that is active during `time`, measured from the start of the run.
     ///
     /// ```

@@ -26,7 +26,9 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
-use super::runtime::ownership::census_run::{is_census, records_max, without_census};
+use super::runtime::ownership::census_run::{
+    is_census, protected_host, records_max, without_census,
+};
 use super::runtime::ownership::{check_encodings, conclude_findings};
 use super::runtime::{
     Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, read_logs,
@@ -129,6 +131,7 @@ fn simulate(
         let mut state = State::new(plan, journal, &time, &nodes);
         state.model = model;
         state.reseed = reseed;
+        state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();
         state.ignores_lost_panics = scenario.ignores_lost_panics();
         state.journal.ownership.counts.changes = state.annotator.as_ref().map(|_| Vec::new());

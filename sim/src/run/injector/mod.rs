@@ -133,6 +133,8 @@ pub(crate) struct Injector {
     generation: u64,
     /// The node that most recently became the leader of a replicated store.
     leader: Option<NodeId>,
+    /// An episode that would end the program of this node does not start.
+    pub(crate) protected: Option<NodeId>,
     nodes: u32,
     pub(crate) moments: Moments,
     pub(crate) traffic: Traffic,
@@ -171,6 +173,7 @@ impl Injector {
             frozen: false,
             generation: 1,
             leader: None,
+            protected: None,
             nodes: plan.topology.nodes,
             moments: Moments::new(plan),
             traffic: Traffic::new(plan),
@@ -283,6 +286,9 @@ impl Injector {
         state.episode.target = self
             .traffic
             .resolve(target, Key::new(state.key, "traffic"))?;
+        if (self.protected).is_some_and(|node| state.episode.ends_program_of(node)) {
+            return None;
+        }
         state.stage = Stage::Active { fired: now };
         self.generation += 1;
         Some(state.episode.clone())
@@ -338,6 +344,7 @@ impl Injector {
         *self = Self {
             generation: self.generation + 1,
             leader: self.leader,
+            protected: self.protected,
             ..Self::new(plan)
         };
     }

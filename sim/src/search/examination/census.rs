@@ -7,11 +7,10 @@ use steadfast::runtime::NodeId;
 
 use super::{Examination, Examiner, observations};
 use crate::fault::AnyFault;
-use crate::fault::ExtendedFault::{FailedSync, FailedWrite, Kill, Stop};
-use crate::fault::Target;
+use crate::fault::ExtendedFault::{FailedSync, FailedWrite};
 use crate::plan::Plan;
 use crate::record::Syntax;
-use crate::run::runtime::ownership::census_run::with_census;
+use crate::run::runtime::ownership::census_run::{with_census, without_restarts};
 use crate::run::runtime::ownership::{Observation, is_orphan};
 use crate::sweep::{PlannedRun, Source, Watchdog};
 use crate::trace::render::OneLine;
@@ -247,29 +246,4 @@ impl Examiner<'_> {
         seeds.extend(at_disk_error);
         Ok(seeds)
     }
-}
-
-/// Keeps the faults of a plan from restarting `host`, which would reset its counts.
-fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
-    for episode in std::mem::take(&mut plan.episodes) {
-        let fault = episode.fault.decode();
-        if !matches!(
-            fault,
-            AnyFault::Crash { .. } | AnyFault::Extended(Kill | Stop)
-        ) {
-            plan.episodes.push(episode);
-            continue;
-        }
-        // A selector usually chooses among the servers that `host` uses.
-        let covered = plan
-            .topology
-            .ids()
-            .filter(|it| *it != host && episode.target.covers_node(*it));
-        for node in covered.chain(episode.target.selector()) {
-            let mut episode = episode.clone();
-            episode.target = Target::Node(node);
-            plan.episodes.push(episode);
-        }
-    }
-    plan
 }

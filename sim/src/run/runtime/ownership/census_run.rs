@@ -9,11 +9,15 @@ use madsim::task::AbortHandle;
 use steadfast::runtime::NodeId;
 
 use crate::check::ownership::Holding;
+use crate::fault::{Episode, Target};
 use crate::plan::{Operation, Plan};
 use crate::sync::Mutex;
 
 /// The action of that operation. It cannot be mistaken for one of a client.
 const ACTION: &str = "@census";
+
+/// The action of an operation whose node no episode may crash, kill or stop.
+const PROTECT: &str = "@protect";
 
 /// The factor by which a census run may exceed the test's limit of trace records.
 const RECORDS_FACTOR: u64 = 8;
@@ -21,19 +25,52 @@ const RECORDS_FACTOR: u64 = 8;
 /// Returns the plan of a census run.
 pub(crate) fn with_census(mut plan: Plan) -> Plan {
     if !is_census(&plan) {
-        plan.operations.push(Operation {
-            at: plan.limits.safety,
-            node: NodeId(1),
-            action: ACTION.into(),
-            value: u64::from(u32::MAX),
-        });
+        add_operation(&mut plan, ACTION, NodeId(1));
     }
     plan
 }
 
+fn add_operation(plan: &mut Plan, action: &'static str, node: NodeId) {
+    plan.operations.push(Operation {
+        at: plan.limits.safety,
+        node,
+        action: action.into(),
+        value: u64::from(u32::MAX),
+    });
+}
+
+/// Keeps the episodes of a plan from restarting `host`, which would reset its counts.
+pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
+    for episode in std::mem::take(&mut plan.episodes) {
+        if !episode.ends_program_of(host) {
+            plan.episodes.push(episode);
+            continue;
+        }
+        let others = (plan.topology.ids()).filter(|it| *it != host && episode.ends_program_of(*it));
+        for node in others.chain(episode.target.selector()) {
+            plan.episodes.push(Episode {
+                target: Target::Node(node),
+                ..episode.clone()
+            });
+        }
+    }
+    // Only the run can determine whether a placeholder, such as the busiest node, is `host`.
+    let has_restarts = plan.episodes.iter().any(|it| it.fault.ends_program());
+    if has_restarts && plan.topology.ids().any(|it| it == host) {
+        add_operation(&mut plan, PROTECT, host);
+    }
+    plan
+}
+
+/// Returns the host that [`without_restarts`] has left to the injector.
+pub(crate) fn protected_host(plan: &Plan) -> Option<NodeId> {
+    Some(plan.operations.iter().find(|it| it.action == PROTECT)?.node)
+}
+
 /// Returns the plan that the test's code sees.
 pub(crate) fn without_census(mut plan: Plan) -> Plan {
-    plan.operations.retain(|it| it.action != ACTION);
+    plan.operations
+        .retain(|it| it.action != ACTION && it.action != PROTECT);
     plan
 }
 
@@ -56,4 +93,31 @@ pub(crate) struct CensusHooks {
     pub(crate) client_tasks: Mutex<Option<Vec<AbortHandle>>>,
     /// Returns the resources of all processes.
     pub(crate) inventory: OnceLock<fn() -> Vec<Holding>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::fault::Fault;
+
+    #[test]
+    fn crashes_of_other_hosts_and_of_placeholders_remain() {
+        let crash = |target| {
+            let time = Duration::ZERO..Duration::from_secs(1);
+            Episode::during(Fault::Crash { wipe_disk: false }, target, time)
+        };
+        let mut plan = Plan::new("census", 0, 2);
+        plan.episodes = [Target::All, Target::Node(Target::BUSIEST)]
+            .map(crash)
+            .into();
+        let plan = without_restarts(plan, NodeId(1));
+        assert_eq!(
+            plan.episodes,
+            [NodeId(2), Target::BUSIEST].map(Target::Node).map(crash)
+        );
+        assert_eq!(protected_host(&plan), Some(NodeId(1)));
+        assert_eq!(without_census(plan).operations, []);
+    }
 }
