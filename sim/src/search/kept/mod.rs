@@ -136,8 +136,8 @@ pub fn replay_stored(
     }
 }
 
-/// Makes the following runs fail on orphans and swallowed errors if the stored one has, even without
-/// `check_tasks`.
+/// Makes the following runs fail on orphans, swallowed errors and repeated panics if the stored one
+/// has, even without `check_tasks`.
 pub fn check_as_recorded(scenario: &dyn Scenario, stored: &StoredRun) {
     if let Some(policy) = scenario.policy() {
         policy.set_kept(stored.failure().map(|it| &*it.outcome));

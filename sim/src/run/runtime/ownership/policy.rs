@@ -74,8 +74,11 @@ impl Policy {
 
     /// Prepares the runs of a kept failure with this [`Outcome::key`], or else those of the seeds.
     pub(crate) fn set_kept(&self, key: Option<&str>) {
-        let invariants = [program::NO_ORPHANED_TASK, program::NO_SWALLOWED_ERROR];
-        let is_finding = key.is_some_and(|key| invariants.iter().any(|it| key.ends_with(it)));
+        let violates = |invariant| key.is_some_and(|key| key.ends_with(invariant));
+        // With `denies_panics`, a panic fails without the other checks, which would change the run.
+        let is_finding = violates(program::NO_ORPHANED_TASK)
+            || violates(program::NO_SWALLOWED_ERROR)
+            || violates(program::NO_REPEATED_PANICS) && !self.denies_panics;
         self.replays_finding.store(is_finding, Ordering::Relaxed);
     }
 
@@ -170,6 +173,24 @@ pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
             observe(shared, Observation::UnreadError(finding));
         } else {
             observe(shared, Observation::Finding(finding));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kept_panics_fail_without_check_tasks() {
+        for denies_panics in [false, true] {
+            let policy = Policy {
+                denies_panics,
+                ..Policy::default()
+            };
+            policy.set_kept(Some(program::NO_REPEATED_PANICS));
+            assert!(policy.invariant(Problem::Panic, 1).is_some());
+            assert_eq!(policy.lingers(), !denies_panics);
         }
     }
 }
