@@ -96,6 +96,7 @@ impl Ownership {
     }
 
     pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> + use<> {
+        self.flush_swallowed(0);
         std::mem::take(&mut self.found).into_values()
     }
 

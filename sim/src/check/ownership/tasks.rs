@@ -1,5 +1,6 @@
 //! The owner, the connection and the result of each tokio task.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -171,8 +172,12 @@ impl Task {
     }
 }
 
+/// The number of swallowed errors that a late line of a log can still withdraw.
+const SWALLOWED_MAX: usize = 4_096;
+
 /// The error of a task, which has yet to be read.
 pub(super) struct Unread {
+    number: u64,
     pub(super) group: Group,
     source: Source,
     /// The problem if it never is.
@@ -198,6 +203,9 @@ pub(super) struct SiteHistory {
 pub(crate) struct Tasks {
     pub(super) running: SortedMap<u64, Task>,
     pub(super) unread: SortedMap<u64, Unread>,
+    /// The latest errors that can no longer be read, oldest first. They are not yet findings, which
+    /// keep only their first message.
+    swallowed: VecDeque<Unread>,
     /// The finished tasks in a `JoinSet`, with the times of their ends.
     pub(super) unjoined: SortedMap<u64, (Group, u64)>,
     /// The spawner, the spawn time and the number of each running task, for range queries.
@@ -437,6 +445,7 @@ impl Ownership {
         };
         let source = task.spawn.source;
         let unread = Unread {
+            number,
             group,
             source,
             problem,
@@ -483,13 +492,11 @@ impl Ownership {
     }
 
     /// Records that a task's error was written to a log just after its end.
-    pub(crate) fn on_late_log(&mut self, number: u64, site: Site) {
-        let key = (Problem::SwallowedError, site);
+    pub(crate) fn on_late_log(&mut self, number: u64) {
         if let Some(unread) = self.tasks.unread.get_mut(&number) {
             unread.problem = Problem::LoggedError;
-        } else if let Some(mut finding) = self.found.remove(&key).filter(|it| it.count > 1) {
-            finding.count -= 1;
-            self.found.insert(key, finding);
+        } else {
+            self.tasks.swallowed.retain(|it| it.number != number);
         }
     }
 
@@ -523,8 +530,18 @@ impl Ownership {
         self.report_unread(unread, reason);
     }
 
-    fn report_unread(&mut self, unread: Unread, reason: &str) {
-        let detail = format!("{} ({reason})", unread.message);
-        self.report(unread.problem, &unread.group.site, unread.source, &detail);
+    fn report_unread(&mut self, mut unread: Unread, reason: &str) {
+        unread.message += &format!(" ({reason})");
+        self.tasks.swallowed.push_back(unread);
+        self.flush_swallowed(SWALLOWED_MAX);
+    }
+
+    /// Adds the swallowed errors to the findings, except the `kept` latest.
+    pub(super) fn flush_swallowed(&mut self, kept: usize) {
+        while self.tasks.swallowed.len() > kept
+            && let Some(it) = self.tasks.swallowed.pop_front()
+        {
+            self.report(it.problem, &it.group.site, it.source, &it.message);
+        }
     }
 }

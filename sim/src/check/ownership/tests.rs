@@ -91,6 +91,19 @@ fn error_is_swallowed_unless_it_is_joined_or_logged() {
 }
 
 #[test]
+fn late_log_withdraws_only_the_error_of_its_task() {
+    let mut checker = checker();
+    let [logged, _] = ["logged", "lost"].map(|message| {
+        let failed = TaskEvent::Ended(TaskChange::Failed(message.into()));
+        spawn(&mut checker, 0, &[TaskEvent::Detached, failed])
+    });
+    checker.on_late_log(logged);
+    let finding = checker.take_findings().next().unwrap();
+    assert_eq!(finding.count, 1);
+    assert!(finding.detail.starts_with("lost"), "{finding}");
+}
+
+#[test]
 fn backtrace_can_only_add_a_warning() {
     use Operation::{Handoff, Queue, Timer};
     let cases = [

@@ -140,7 +140,6 @@ impl Drop for RuntimeTasks {
 #[derive(Debug)]
 struct TaskError {
     number: u64,
-    site: Site,
     message: String,
 }
 
@@ -214,10 +213,7 @@ impl ProcessTasks {
                     on_task(state, now, *number, TaskEvent::Logged(line));
                 }
             } else if let Some(error) = self.errors.take(now, |it| line.accounts_for(&it.message)) {
-                state
-                    .journal
-                    .ownership
-                    .on_late_log(error.number, error.site);
+                state.journal.ownership.on_late_log(error.number);
             } else {
                 self.lines.add(now, line);
             }
@@ -226,21 +222,19 @@ impl ProcessTasks {
 
     /// Looks for the error of a task among the lines of the threads that run no tasks.
     fn on_error(&mut self, state: &mut State, now: u64, number: u64, message: &str) {
-        let ownership = &state.journal.ownership;
-        let site = ownership
-            .tasks
-            .get(Some(number))
-            .and_then(|it| it.site.clone());
-        let Some(site) = site.filter(|_| !ownership.may_have_logged(now, number, message)) else {
+        if state
+            .journal
+            .ownership
+            .may_have_logged(now, number, message)
+        {
             return;
-        };
+        }
         match self.lines.take(now, |it| it.accounts_for(message)) {
             Some(line) => on_task(state, now, number, TaskEvent::Logged(line)),
             None => self.errors.add(
                 now,
                 TaskError {
                     number,
-                    site,
                     message: message.to_owned(),
                 },
             ),
