@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 
-use super::tracked::with_state;
+use super::tracked::{CURRENT, with_state};
 use super::{Site, current_task, new_task, on_spawn, on_task};
 use crate::check::ownership::{LogLine, Member, Sink, TaskEvent};
 use crate::plan::SimulationModel;
@@ -31,32 +31,13 @@ const UNMATCHED_MAX: usize = 256;
 const LOGGING_TIME: u64 = 1_000_000_000;
 
 thread_local! {
-    /// The number of the task that the thread polls. The simulator reads it at each line of output.
-    static POLLED: Cell<u64> = const { Cell::new(NO_TASK) };
     static IS_ANNOUNCED: Cell<bool> = const { Cell::new(false) };
 }
 
-const NO_TASK: u64 = u64::MAX;
-
-/// A guard during which the output of the thread belongs to a task. Holds the outer task.
-pub(super) struct Polling(u64);
-
-impl Polling {
-    pub(super) fn new(task: u64) -> Self {
-        announce_thread();
-        Self(POLLED.replace(task))
-    }
-}
-
-impl Drop for Polling {
-    fn drop(&mut self) {
-        POLLED.set(self.0);
-    }
-}
-
-fn announce_thread() {
+/// Enables the simulator to attribute the output of the calling thread to its tasks.
+pub(super) fn announce_thread() {
     if !IS_ANNOUNCED.replace(true) {
-        let address = POLLED.with(|it| it.as_ptr().expose_provenance());
+        let address = CURRENT.with(|it| it.as_ptr().expose_provenance());
         send(&Message::Thread(address as u64));
     }
 }
@@ -74,7 +55,7 @@ enum Message {
     Event(u64, TaskEvent),
     /// The number of all tasks of a runtime has changed by this much.
     Alive(isize),
-    /// The calling thread runs tasks, and has its [`POLLED`] at this address.
+    /// The calling thread runs tasks, and has its [`CURRENT`] at this address.
     Thread(u64),
 }
 
@@ -167,7 +148,7 @@ pub struct ProcessTasks {
     /// The checker's numbers of the running tasks, and of those whose handles exist.
     running: SortedMap<u64, u64>,
     handles: SortedMap<u64, u64>,
-    /// The address of [`POLLED`] in each thread that runs tasks.
+    /// The address of [`CURRENT`] in each thread that runs tasks.
     threads: SortedMap<i32, u64>,
     /// Any other thread may write the log. Each of its lines accounts for one error.
     lines: Unmatched<LogLine>,

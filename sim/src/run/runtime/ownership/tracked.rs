@@ -12,7 +12,7 @@ use pin_project_lite::pin_project;
 use steadfast::__private::audit::{error_in, message_in};
 use steadfast::Label;
 
-use super::process::{Polling, send_event, send_spawn};
+use super::process::{announce_thread, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};
 use super::{new_task, on_spawn, on_task};
 use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
@@ -22,8 +22,12 @@ use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
 use crate::trace::annotation::{ProgramEvent, TaskChange};
 
+const NO_TASK: u64 = u64::MAX;
+
 thread_local! {
-    static CURRENT: Cell<Option<u64>> = const { Cell::new(None) };
+    /// The number of the task that the thread polls, or [`NO_TASK`]. The simulator reads it from the
+    /// memory of a process, so it cannot be an `Option`, whose layout is unspecified.
+    pub(super) static CURRENT: Cell<u64> = const { Cell::new(NO_TASK) };
 
     /// The connection that the current task used last.
     static LAST_USED: Cell<Option<EndpointId>> = const { Cell::new(None) };
@@ -62,7 +66,7 @@ pub(crate) fn on_warning(runtime: &SimRuntime, text: &str) {
 /// Returns the number of the tracked task that is being polled.
 #[inline]
 pub(crate) fn current_task() -> Option<u64> {
-    CURRENT.get()
+    Some(CURRENT.get()).filter(|it| *it != NO_TASK)
 }
 
 /// Returns `true` if the current task's last use of a connection was also of `end`. That is the usual
@@ -74,7 +78,7 @@ pub(crate) fn is_repeated_use(end: EndpointId) -> bool {
 
 /// A guard that restores the current task, also after a panic.
 struct Entered<'a> {
-    outer: Option<u64>,
+    outer: u64,
     outer_last_used: Option<EndpointId>,
     last_used: &'a mut Option<EndpointId>,
 }
@@ -201,11 +205,13 @@ impl Running {
     fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         let number = self.number;
         let _entered = Entered {
-            outer: CURRENT.replace(Some(number)),
+            outer: CURRENT.replace(number),
             outer_last_used: LAST_USED.replace(self.last_used),
             last_used: &mut self.last_used,
         };
-        let _polling = self.instance.is_none().then(|| Polling::new(number));
+        if self.instance.is_none() {
+            announce_thread();
+        }
         let _subscriber = enter_subscriber();
         if let Some(NodeInstance { shared, .. }) = self.instance.as_deref() {
             let now = shared.now();
