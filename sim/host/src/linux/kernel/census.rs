@@ -128,6 +128,9 @@ pub(super) fn on_error(kernel: &Kernel, error: Errno) {
 
 /// Remembers a thread that ends, whose stack remains until it is joined.
 pub(super) fn on_thread_exit(Call { kernel, thread, .. }: Call<'_>) {
+    if let Some(tasks) = &mut *kernel.record.tasks.borrow_mut() {
+        tasks.on_thread_exit(thread.id);
+    }
     let mut ended = kernel.record.ended.borrow_mut();
     if let Ok(registers) = thread.tracee.registers()
         && ended.len() < UNJOINED_MAX

@@ -177,6 +177,11 @@ impl ProcessTasks {
         }
     }
 
+    /// Forgets a thread that has ended.
+    pub fn on_thread_exit(&mut self, thread: i32) {
+        self.threads.remove(&thread);
+    }
+
     /// Attributes a line of a thread's output to a task. `read` returns a word of the process.
     pub fn on_line(
         &mut self,
