@@ -275,9 +275,8 @@ impl Survey<'_> {
         let Sample {
             group, population, ..
         } = sample;
-        // A thread that sleeps for longer than the whole wait never ends.
-        let is_long_job = !sample.tasks.is_empty() && self.waited() >= WAIT_MAX;
-        if self.awaits_keepalive(sample) || is_long_job && self.awaits_timer(sample) {
+        let is_long_job = self.waited() >= WAIT_MAX && self.awaits_timer(sample);
+        if self.awaits_keepalive(sample) || is_long_job {
             return None;
         }
         // After a shorter wait, the timer may be that of a loop. Its task may also hold resources.
@@ -324,6 +323,7 @@ impl Survey<'_> {
             let early = self.run.clients_started_at..self.run.wait_end(self.now);
             let early = members.iter().filter(|it| early.contains(&it.created_at));
             let timed = early.clone().filter(is_idle).filter(|it| it.has_timeout);
+            // A thread that sleeps for longer than the whole wait never ends.
             return self.waited() < WAIT_MAX && 2 * timed.count() > early.count();
         }
         let has_timeout = |task: &&Task| {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::unistd::Pid;
 use steadfast_sim::__private::host::{
     Holding, Member, ProcessProblem, ProcessTasks, Resource, Sink, is_alive, node, on_disk_error,
     report_process, run_time, unmonitored,
@@ -405,15 +406,14 @@ fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
     resources
 }
 
+/// Returns the operating system's ID of a process, unless it has ended.
+fn real_process(kernel: &Kernel) -> Option<Pid> {
+    Some(kernel.threads.borrow().values().next()?.tracee.process())
+}
+
 /// Returns the ended threads whose stacks remain. The C library also caches a few for reuse.
 fn unjoined(kernel: &Kernel) -> Vec<Member> {
-    let Some(process) = kernel
-        .threads
-        .borrow()
-        .values()
-        .next()
-        .map(|it| it.tracee.process())
-    else {
+    let Some(process) = real_process(kernel) else {
         return Vec::new();
     };
     let memory = Memory::new(process);
@@ -443,7 +443,7 @@ fn has_timeout(thread: &Thread) -> bool {
 
 fn describe_child(kernel: &Kernel) -> Option<String> {
     let creator = kernel.record.creator.as_ref()?;
-    let process = kernel.threads.borrow().values().next()?.tracee.process();
+    let process = real_process(kernel)?;
     let mut line =
         unmonitored(|| std::fs::read(format!("/proc/{process}/cmdline"))).unwrap_or_default();
     line.truncate(COMMAND_MAX);
