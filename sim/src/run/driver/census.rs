@@ -111,6 +111,8 @@ impl Director<'_> {
         let start = self.shared.now();
         let early = |run: &mut CensusRun, end| run.early.push(end);
         self.update(|run| early(run, start));
+        // A crash would reset the counts.
+        self.shared.lock().survives_disk_failures = true;
         self.repeat(EARLY_LEVEL, EARLY_MAX, u64::MAX, early).await?;
         let (short, factor) = if self.has_processes() {
             (SHORT_WAIT_EVENTS, PROCESS_WAIT_FACTOR)

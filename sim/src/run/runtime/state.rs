@@ -91,6 +91,8 @@ pub(crate) struct State {
     pub(crate) must_poll_phases: bool,
     /// Whether the run continues after unobserved panics.
     pub(crate) ignores_lost_panics: bool,
+    /// Whether a program that outlasts a failed write or sync continues without a crash.
+    pub(crate) survives_disk_failures: bool,
     /// Task panics that were still unobserved when last checked.
     panics: Vec<TaskPanic>,
     /// The result of the current phase's workload.
@@ -157,6 +159,7 @@ impl State {
             must_check_systems: false,
             must_poll_phases: true,
             ignores_lost_panics: false,
+            survives_disk_failures: false,
             panics: Vec::new(),
             workload: None,
             workload_waker: WakerId::default(),

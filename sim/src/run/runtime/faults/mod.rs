@@ -358,11 +358,10 @@ fn crash_after_disk_failure(
     id: NodeId,
     commands: &mut Vec<NodeCommand>,
 ) {
-    // A crash would reset the counts of a census.
-    let is_counted = state.journal.ownership.is_repeating() && state.node(id).instance.is_some();
+    let survives = state.survives_disk_failures && state.node(id).instance.is_some();
     let node = state.node_mut(id);
     let has_ended = node.faults.failed_write.is_empty() && node.faults.failed_sync.is_empty();
-    if has_ended && std::mem::take(&mut node.disk.has_failed) && !is_counted {
+    if has_ended && std::mem::take(&mut node.disk.has_failed) && !survives {
         end_program(
             state,
             now,
