@@ -36,6 +36,8 @@ pub(crate) struct SummaryOptions {
     pub(crate) planned: Option<u64>,
     /// Whether a signal interrupted the sweep.
     pub(crate) was_interrupted: bool,
+    /// Whether that signal prevented or ended the census of a test file.
+    pub(crate) was_census_interrupted: bool,
     /// The exit code of an error in the sweep itself.
     pub(crate) error: Option<ExitCode>,
     /// The reachability assertions that held in no run.
@@ -261,9 +263,10 @@ impl Summary {
 
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(crate) fn shortfall(&self) -> Option<String> {
-        // A signal can also arrive after the last seed, while leaks are counted.
-        let is_cut_short = self.options.was_interrupted && !self.notes.is_empty();
-        let planned = self.interrupted_of.or(is_cut_short.then_some(0))?;
+        let planned = self.interrupted_of.or(self
+            .options
+            .was_census_interrupted
+            .then_some(self.total.runs))?;
         let has_failed = self.options.error.is_some() && !self.inconclusive;
         let word = if self.options.was_interrupted || has_failed {
             "INTERRUPTED"

@@ -147,6 +147,7 @@ pub(super) fn run_seeds(
     let options = SummaryOptions {
         planned,
         was_interrupted: interruption.is_requested(),
+        was_census_interrupted: sweep.was_census_interrupted,
         error: error.map(|error| error.code),
         never_held: totals.never_held(),
         hides_assertions: arguments.quick && !arguments.verbose,
@@ -172,6 +173,7 @@ struct SeedSweep<'a> {
     operations: Option<OperationLog>,
     /// The findings of a test file until its leaks have been counted.
     pending: Option<Findings>,
+    was_census_interrupted: bool,
     /// Time since the last batch.
     since: Stopwatch,
 }
@@ -213,6 +215,7 @@ impl<'a> SeedSweep<'a> {
             reachability: Reachability::collect(),
             operations: arguments.has_test_file().then(OperationLog::collect),
             pending: None,
+            was_census_interrupted: false,
             since: Stopwatch::start(),
         })
     }
@@ -326,6 +329,7 @@ impl<'a> SeedSweep<'a> {
             notes: examined.notes,
         };
         if self.results.groups.len() == 0 && (seed.is_none() || is_interrupted()) {
+            self.was_census_interrupted = is_interrupted() && !self.arguments.no_census;
             findings.is_undecided = self.results.findings.is_undecided;
             findings.notes = self.pending.take().unwrap_or_default().notes;
         }
