@@ -29,7 +29,7 @@ use super::panic::{Caught, Quiet, catch};
 use super::runtime::ownership::census_run::{
     is_census, protected_host, records_max, without_census,
 };
-use super::runtime::ownership::{check_encodings, conclude_findings};
+use super::runtime::ownership::{check_encodings, conclude_findings, observe_pass};
 use super::runtime::{
     Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, read_logs,
 };
@@ -150,6 +150,7 @@ fn simulate(
         check_encodings(&shared);
         conclude_findings(&shared, now);
         shared.lock().conclude(now);
+        observe_pass(&shared, plan);
         director.kill_all();
         // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire
         // all alarms, to no effect, to break the reference cycle.

@@ -48,6 +48,54 @@ enum Census {
     },
 }
 
+impl Census {
+    /// Returns the result of a plan that has already passed, as in the replay of a fixed leak.
+    fn recorded(plan: &Plan, observations: &[(u64, Observation)]) -> Option<Self> {
+        let mut latest = observations.iter().rev().map(|(_, it)| it);
+        latest.find(|it| matches!(it, Observation::CensusPassed(passed) if **passed == *plan))?;
+        latest.find_map(|it| {
+            let Observation::CensusEnded { failure, omission } = it else {
+                return None;
+            };
+            Some(Self::without_leak(plan, failure.clone(), omission.clone()))
+        })
+    }
+
+    /// Classifies a run by the fields of its [`Observation::CensusEnded`].
+    fn without_leak(plan: &Plan, failure: Option<String>, omission: Option<String>) -> Self {
+        let seed = plan.seed;
+        let faults = if plan.episodes.is_empty() {
+            "without"
+        } else {
+            "with"
+        };
+        // A server may refuse all work from a failed write until its restart.
+        let has_failed_disk = plan.episodes.iter().any(|it| {
+            matches!(
+                it.fault.decode(),
+                AnyFault::Extended(FailedWrite | FailedSync)
+            )
+        });
+        let is_expected = failure.is_none() || has_failed_disk;
+        let ending = if failure.is_some() {
+            "failed"
+        } else {
+            "was inconclusive"
+        };
+        failure.or(omission).map_or(Self::Level, |cause| {
+            let reason = format!(
+                "leaks were not fully checked, because repeating the clients of seed {seed} \
+                 {faults} faults {ending}: {}",
+                OneLine(&cause)
+            );
+            Self::Incomplete {
+                reason,
+                is_expected,
+            }
+        })
+    }
+}
+
 impl Examiner<'_> {
     /// Makes census runs up to the first that finds a leak. The first has no faults, because most
     /// leaks need none.
@@ -117,8 +165,10 @@ impl Examiner<'_> {
 
     fn take_census(&self, plan: Plan) -> Result<Census, String> {
         let plan = with_census(plan);
-        let seed = plan.seed;
-        let earlier = observations(self.policy)?.len();
+        let earlier = observations(self.policy)?;
+        if let Some(census) = Census::recorded(&plan, &earlier) {
+            return Ok(census);
+        }
         let planned = self.run(Source::Plan(&plan), for_census(self.watchdog))?;
         let report = &planned.run.report;
         if is_orphan(&report.outcome) {
@@ -130,7 +180,7 @@ impl Examiner<'_> {
             (None, Syntax::TestFile) => "it crashed or reached the limit of --watchdog".to_owned(),
         });
         let mut omission = None;
-        for (_, observation) in observations(self.policy)?.into_iter().skip(earlier) {
+        for (_, observation) in observations(self.policy)?.into_iter().skip(earlier.len()) {
             if matches!(&observation, Observation::Finding(it) if it.problem.is_leak()) {
                 return Ok(Census::Leaks);
             } else if let Observation::CensusEnded {
@@ -141,35 +191,7 @@ impl Examiner<'_> {
                 (failure, omission) = (failed, omitted);
             }
         }
-        let faults = if plan.episodes.is_empty() {
-            "without"
-        } else {
-            "with"
-        };
-        // A server may refuse all work from a failed write until its restart.
-        let has_failed_disk = plan.episodes.iter().any(|it| {
-            matches!(
-                it.fault.decode(),
-                AnyFault::Extended(FailedWrite | FailedSync)
-            )
-        });
-        let is_expected = failure.is_none() || has_failed_disk;
-        let ending = if failure.is_some() {
-            "failed"
-        } else {
-            "was inconclusive"
-        };
-        Ok(failure.or(omission).map_or(Census::Level, |cause| {
-            let reason = format!(
-                "leaks were not fully checked, because repeating the clients of seed {seed} \
-                 {faults} faults {ending}: {}",
-                OneLine(&cause)
-            );
-            Census::Incomplete {
-                reason,
-                is_expected,
-            }
-        }))
+        Ok(Census::without_leak(&plan, failure, omission))
     }
 
     /// Returns the seeds that ended with the most live tasks, one for each number.
@@ -213,6 +235,7 @@ impl Examiner<'_> {
                 | Observation::UnreadError(_)
                 | Observation::LiveTasks(_)
                 | Observation::Suspects(..)
+                | Observation::CensusPassed(_)
                 | Observation::CensusEnded { .. } => {}
             }
         }
@@ -245,5 +268,27 @@ impl Examiner<'_> {
             .filter(|it| !seeds.contains(it));
         seeds.extend(at_disk_error);
         Ok(seeds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_passed_plan_is_reused_and_it_keeps_its_own_gap() {
+        let plan = |seed| with_census(Plan::new("census", seed, 1));
+        let ended = |failure| Observation::CensusEnded {
+            failure,
+            omission: None,
+        };
+        let observations = [
+            (0, ended(Some("it timed out".to_owned()))),
+            (0, Observation::CensusPassed(Box::new(plan(0)))),
+            (1, ended(None)),
+        ];
+        let recorded = |seed| Census::recorded(&plan(seed), &observations);
+        assert!(matches!(recorded(0), Some(Census::Incomplete { .. })));
+        assert!(recorded(1).is_none());
     }
 }

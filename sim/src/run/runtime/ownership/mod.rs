@@ -30,7 +30,9 @@ pub(crate) use actors::check_encodings;
 pub(super) use actors::{on_event, on_evidence};
 pub use census::Census;
 pub use policy::Policy;
-pub(crate) use policy::{Observation, checked_invariant, conclude_findings, is_orphan, observe};
+pub(crate) use policy::{
+    Observation, checked_invariant, conclude_findings, is_orphan, observe, observe_pass,
+};
 pub(crate) use tracked::track_program;
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
 pub(super) use tracked::{current_task, is_repeated_use, on_warning};

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
 use crate::check::ownership::{Finding, Group, Problem, REPEATS_MIN, Site, Suspicion};
+use crate::plan::{Plan, SimulationModel};
 use crate::record::{Origin, Outcome, Syntax, Violation};
 use crate::run::invariants::program;
 use crate::run::os::SharedList;
@@ -36,6 +37,8 @@ pub(crate) enum Observation {
         failure: Option<String>,
         omission: Option<String>,
     },
+    /// That run had this plan and the latest model, and has passed although a leak would fail it.
+    CensusPassed(Box<Plan>),
 }
 
 /// A test's settings for findings, shared by the processes of its runs.
@@ -142,6 +145,19 @@ pub(crate) fn observe(shared: &Shared, observation: Observation) {
         let text = format!("cannot write a warning to the temporary directory: {error}");
         // `Outcome` is exhaustive, and this variant covers the failures of the simulator itself.
         shared.lock().end(Outcome::Panicked { text, place: None });
+    }
+}
+
+/// Notes a census run that has passed, so that the examination after a replay need not repeat it.
+pub(crate) fn observe_pass(shared: &Shared, plan: &Plan) {
+    let state = shared.lock();
+    let is_reusable = state.journal.outcome().is_none()
+        && !state.journal.is_full()
+        && state.model == SimulationModel::default()
+        && state.journal.ownership.is_repeating();
+    drop(state);
+    if is_reusable && (shared.policy.as_ref()).is_some_and(|it| it.denies_findings()) {
+        observe(shared, Observation::CensusPassed(Box::new(plan.clone())));
     }
 }
 
