@@ -60,6 +60,10 @@ sweep seeds="0..2000" *args:
 replay *args: build
     {{steadfast}} replay {{args}}
 
+# Print the library's code that a sweep does not reach (needs Python and rustup's llvm-tools).
+unreached seeds="0..200" *args:
+    tests/coverage/unreached.py --seeds {{quote(seeds)}} --shrink 0 --watchdog 600 {{args}}
+
 # Plant bugs in the library and report which ones the scenarios catch.
 mutants *args:
     cargo run -p steadfast-mutants -- {{args}}
