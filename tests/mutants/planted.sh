@@ -1,8 +1,8 @@
 #!/bin/sh
 # Plants bugs in the library, one at a time, and shows that a scenario catches each within 100
 # seeds. guarantees.patch has one for each entry of docs/guarantees.md, which the checker of that
-# guarantee must catch; store.patch has those of the Raft store. STEADFAST_PLANTED switches a bug
-# on. An argument names a command that was built with the patches.
+# guarantee must catch; store.patch has those of the Raft store, and runtime.patch one of the inbox.
+# STEADFAST_PLANTED switches a bug on. An argument names a command that was built with the patches.
 set -eu
 cd "$(dirname "$0")/../.."
 out=$PWD/target/planted
@@ -75,5 +75,6 @@ large_message_skips_the_window store_slow_link
 transfer_has_a_deadline store_large_state
 compaction_ignores_bytes store_large_state
 leases_restart_at_full_ttl store_lease_churn
+dropped_receive_takes_a_message runtime_contract workload
 BUGS
 exit $missed
