@@ -126,10 +126,11 @@ command = "/usr/bin/python3 -SB server.py pass"
 ready = { port = 80 }
 [faults]
 select.counted = "echo app"
+select.other = "echo db"
 schedule = [
   { kind = "kill", host = "app", at = "1ms", for = "1ms" },
   { kind = "kill", host = "counted", at = "20ms", for = "1ms" },
-  { kind = "kill", host = "db", at = "100ms", for = "600ms" },
+  { kind = "kill", host = "other", at = "100ms", for = "600ms" },
 ]"#;
     if let Some(output) = test(&Steadfast::new(), "reaches(b'db') or leak()", more) {
         output.assert_stderr_contains("descriptors of python3 leak");

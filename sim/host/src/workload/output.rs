@@ -136,12 +136,12 @@ impl Reader {
         stream: Stream,
         line: &str,
     ) -> bool {
+        if stream == Stream::Output {
+            selector::collect(runtime, name, line);
+        }
         // The repetitions of a census run are no part of the history.
         if host::is_repeating(runtime) {
             return false;
-        }
-        if stream == Stream::Output {
-            selector::collect(runtime, name, line);
         }
         if stream != Stream::Assertions && !line.contains(['{', '"']) {
             return false;
