@@ -31,6 +31,10 @@ struct FirstSteps;
 struct Actors;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/actor-timers.md")]
+struct ActorTimers;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/actor-states.md")]
 struct ActorStates;
 
