@@ -121,6 +121,16 @@ level forbids; in a large history, the search for a shorter one is cut off. The 
 takes about linear time and has no false positives. It can miss only a violation of
 snapshot-isolation that depends on the order of two appends that no read contains.
 
+In a set, a value whose add ended with info may be missing from a final read. That
+holds even if an earlier read returned it, because reads may see uncommitted data. A
+process must not read a value before its own add, unless another process adds it too.
+The order between processes is not checked.
+
+In a queue, the message of an enqueue or acknowledgement that ended with info need not
+be delivered. Any other such dequeue may have removed one unknown message; print fail
+instead if the queue must deliver that message again. Such a drain may have removed any
+number. To avoid this, print a dequeue for each message, and then an empty drain.
+
 In a file, transactions have no final reads. Any drain after the last acknowledged
 enqueue is final. The last successful read of a set is final, and so is the last read
 of each other process if it starts after the last add. If that process also read before

@@ -55,6 +55,27 @@ pub(crate) enum Command {
     Run(run::RunArguments),
     /// Test programs in any language under faults, as described by a TOML file
     ///
+    /// Besides a violation of its model, a run with a history fails if:
+    ///
+    /// - a client prints no operation although it has a `history`, or a host prints one;
+    /// - an operation never gets a completion;
+    /// - no operation succeeds although no fault had an effect; or
+    /// - `check` uses a key, and none of its operations on that key is `ok`. A refused
+    ///   `cas` or `acquire` is an `ok` with the value `false`.
+    ///
+    /// The verdict of a `checker` is the last word of its standard output, in any letter
+    /// case, because an exit code could not distinguish a violation from a crash. With
+    /// `true` and exit code 0, the run passes. With `false`, it fails and is shrunk like
+    /// any other, and the report quotes the last lines of the output. Anything else is no
+    /// verdict. The same holds if the checker cannot start, prints more than 1 MiB, or
+    /// exceeds `timeout` or `spin_limit`. A program that is not installed is a usage error.
+    ///
+    /// If a selector prints several hosts, the seed chooses one. If it selects the only
+    /// host in `peers`, the fault is skipped, and the trace notes that. If it prints
+    /// anything but hosts, the run fails. A selector that fails, prints nothing or takes
+    /// more than 10 s is repeated until the faults end. If every attempt fails, so does the
+    /// run, unless a fault had an effect or a host joined late, exited or was upgraded.
+    ///
     /// A sweep that finds no bug is inconclusive, with exit code 14, if:
     ///
     /// - it has no runs, or none of its faults had an effect;
