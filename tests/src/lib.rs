@@ -79,10 +79,6 @@ struct Tokio;
 struct SimulatedDisk;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/metrics.md")]
-struct Metrics;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/monitoring.md")]
 struct Monitoring;
 
