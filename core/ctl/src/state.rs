@@ -163,7 +163,9 @@ impl Serialize for Json<&Value> {
             }
             Value::F64(float) if float.is_finite() => return float.serialize(output),
             Value::F64(float) if is_named(*float) => ("$float", float.to_string()),
-            Value::String(text) if text.is_str() => return text.as_str().serialize(output),
+            Value::String(text) if text.is_str() => {
+                return output.serialize_str(text.as_str().unwrap_or_default());
+            }
             Value::Binary(bytes) => ("$bytes", hex(bytes)),
             Value::Array(items) => return output.collect_seq(items.iter().map(Json)),
             Value::Map(entries) => {
