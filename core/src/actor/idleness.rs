@@ -27,20 +27,20 @@ pub(super) struct Idleness {
     /// The number of checks since the last message, which spares each message a timer.
     checks: u8,
     awaited_until: Timestamp,
-    /// Whether the actor has handled only reminders since its activation.
+    /// Whether the instance has started with a due reminder, and has handled no other message.
     is_only_reminded: bool,
 }
 
 impl Idleness {
-    /// `is_first` is `true` for the first instance since the actor was activated.
-    pub(super) fn new(now: Timestamp, limit: Duration, is_first: bool) -> Self {
+    /// `reminder` is the time until the first reminder that the instance has loaded.
+    pub(super) fn new(now: Timestamp, limit: Duration, reminder: Option<Duration>) -> Self {
         let interval = (limit / 2).max(CHECK_INTERVAL_MIN);
         Self {
             check_at: now + interval,
             interval,
             checks: 0,
             awaited_until: now + FIRST_WAIT_MIN,
-            is_only_reminded: is_first,
+            is_only_reminded: reminder.is_some_and(|wait| wait <= LINGER),
         }
     }
 

@@ -117,11 +117,10 @@ pub(super) fn start<A: ClusterActor>(
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);
-    let is_first = !args.fence.is_of_restart();
-    let absence = if is_first {
-        Absence::New
-    } else {
+    let absence = if args.fence.is_of_restart() {
         Absence::Unknown
+    } else {
+        Absence::New
     };
     let slot = Slot::new(
         shared.saver.clone(),
@@ -163,7 +162,7 @@ pub(super) fn start<A: ClusterActor>(
     let body = async move {
         match loading.await? {
             Ok(mut instance) => {
-                let result = instance.run(is_first).await;
+                let result = instance.run().await;
                 instance.runner.context.end_replies(&result);
                 result.map(|()| Ending::Returned(Ok(Value::from(Vec::new()))))
             }
@@ -321,13 +320,14 @@ impl<A: ClusterActor> Instance<A> {
         Ok(())
     }
 
-    async fn run(&mut self, is_first: bool) -> Result<(), ExitReason> {
+    async fn run(&mut self) -> Result<(), ExitReason> {
         // Such an instance may outlive the processes that its handler depends on.
         let is_late = self.runner.context.node().stopping().limit().is_some();
+        let reminder = self.runner.context.next_reminder();
         Box::pin(self.start()).await?;
         self.runner.context.require_finish();
         let runtime = self.runner.context.runtime().clone();
-        let mut idleness = Idleness::new(runtime.now(), self.shared.idle_limit, is_first);
+        let mut idleness = Idleness::new(runtime.now(), self.shared.idle_limit, reminder);
         let mut timer = Timer::default();
         loop {
             let input = poll_fn(|task| match self.poll_input(task) {
