@@ -376,6 +376,13 @@ impl<A: Actor> ActorRef<A> {
                 RemoteError::Failed(ReceiverError::Exited(*reason))
             }
             NoResult::Stopped => RemoteError::Failed(ReceiverError::Stopped),
+            NoResult::Ignored => RemoteError::Failed(ReceiverError::Ignored),
+            NoResult::Forwarded => {
+                let problem = "a `ReplyTo` cannot be passed from or to a cluster actor";
+                self.failure(RemoteError::Failed(ReceiverError::InvalidResult(
+                    problem.into(),
+                )))
+            }
             NoResult::Unhandled => rejected(Rejection::NoReceiver),
             NoResult::Overloaded => rejected(Rejection::Overloaded),
         })

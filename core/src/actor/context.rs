@@ -1,7 +1,7 @@
 //! The context of an actor's handler and hooks.
 
 use std::fmt;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::task::{self, Poll};
 use std::time::Duration;
 
@@ -121,7 +121,7 @@ pub struct ActorContext<A: Actor> {
     /// `None` while a handler serves as the model of a test.
     process: Option<Process<A>>,
     pub(super) identity: Option<Box<Identity>>,
-    timers: Option<Box<Timers<A::Message>>>,
+    pub(super) timers: Option<Box<Timers<A::Message>>>,
     pub(super) replies: Option<Box<Replies>>,
     pub(super) save: Save,
     pub(super) is_stopping: bool,
@@ -295,7 +295,8 @@ impl<A: Actor> ActorContext<A> {
     /// [checkpoint](Self::checkpoint). If either fails, the caller gets an error instead. The reply is
     /// dropped if the caller has stopped waiting.
     pub fn reply<T: Send + 'static>(&mut self, to: ReplyTo<T>, value: T) {
-        self.replies.get_or_insert_default().push(to, value);
+        let by = self.has_storage().then(|| self.id());
+        self.replies.get_or_insert_default().push(by, to, value);
     }
 
     /// Sends the replies of the handler or hook that has succeeded.
@@ -331,9 +332,14 @@ impl<A: Actor> ActorContext<A> {
         self.timers.as_mut()?.take_own_message()
     }
 
-    pub(super) fn poll_timers(&mut self, task: &mut task::Context<'_>) -> Poll<A::Message> {
+    /// See [`Timers::poll`].
+    pub(super) fn poll_timers(
+        &mut self,
+        mailbox: impl Fn() -> Range<u64>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<A::Message> {
         match (&mut self.timers, &self.process) {
-            (Some(timers), Some(process)) => timers.poll(process.context.runtime(), task),
+            (Some(timers), Some(process)) => timers.poll(process.context.runtime(), mailbox, task),
             _ => Poll::Pending,
         }
     }

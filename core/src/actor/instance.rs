@@ -21,7 +21,7 @@ use super::format::{self, Draft, Layout, Readers};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
-use super::reminders::Reminders;
+use super::reminders::{Place, Reminders};
 use super::reminding::FailedAttempts;
 use super::request::Request;
 use super::runner::{Keeper, Runner};
@@ -30,7 +30,7 @@ use super::saving::Write;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
 use crate::cluster::encoding::Shape;
-use crate::cluster::{Activity, Body, Ending, Report, StartArgs, Timer};
+use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
@@ -191,7 +191,12 @@ async fn load_reminders(
     {
         let value = reminders.join(state.to_vec().into());
         // If this fails, a later instance retries the reminder sooner.
-        drop(Box::pin(storage.slot.save(Some(value), Urgency::Optional)).await);
+        if Box::pin(storage.slot.save(Some(value), Urgency::Optional))
+            .await
+            .is_err()
+        {
+            reminders.pause(storage.slot.directory().runtime().unix_time());
+        }
     }
     storage.reminders = reminders;
     Ok(())
@@ -205,6 +210,7 @@ struct Instance<A: ClusterActor> {
     /// Whether the last input was a reminder. They take turns with messages, so that neither starves.
     was_reminded: bool,
     reminder_timer: Timer,
+    place: Place,
     activity: Arc<Activity>,
 }
 
@@ -256,6 +262,7 @@ impl<A: ClusterActor> Instance<A> {
             runner,
             was_reminded: false,
             reminder_timer: Timer::default(),
+            place: Place::default(),
             is_ready_to_move: false,
             activity,
         })))
@@ -372,21 +379,32 @@ impl<A: ClusterActor> Instance<A> {
         if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
             return Poll::Ready(Ok(Input::PrepareMove));
         }
-        if std::mem::take(&mut self.was_reminded) {
-            // The next reminder gets its turn if there is no message.
-            task.waker().wake_by_ref();
-        } else if self
-            .runner
-            .context
-            .poll_reminder(&mut self.reminder_timer, task)
-            .is_ready()
-            && self.runner.admit_reminder(task)?
-        {
-            self.was_reminded = true;
+        if !std::mem::take(&mut self.was_reminded) && self.takes_reminder(task)? {
             return Poll::Ready(Ok(Input::Reminder));
         }
-        let next = self.runner.poll_next(task);
-        next.map_ok(|request| request.map_or(Input::Finish, Input::Request))
+        match self.runner.poll_next(task) {
+            Poll::Pending if self.takes_reminder(task)? => Poll::Ready(Ok(Input::Reminder)),
+            next @ (Poll::Pending | Poll::Ready(_)) => {
+                next.map_ok(|request| request.map_or(Input::Finish, Input::Request))
+            }
+        }
+    }
+
+    /// Returns `true` if the first reminder is the next input.
+    fn takes_reminder(&mut self, task: &mut task::Context<'_>) -> Result<bool, ExitReason> {
+        let context = &mut self.runner.context;
+        if context
+            .poll_reminder(&mut self.reminder_timer, task)
+            .is_ready()
+        {
+            let (due, now) = (
+                context.storage().reminders.first_due(),
+                context.runtime().unix_time(),
+            );
+            self.was_reminded = self.place.is_reached(due, now, &self.runner.backlog())
+                && self.runner.admit_reminder(task)?;
+        }
+        Ok(self.was_reminded)
     }
 
     /// Returns `true` if a passivation would drop a timer or a caller, or would not last.
@@ -404,7 +422,10 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn handle_reminder(&mut self) -> Result<(), ExitReason> {
         match self.runner.context.fire_reminder() {
-            Some(message) => self.handle(Request::own(message)).await,
+            Some(message) => {
+                self.handle(Request::without_reply(message, Origin::Reminder))
+                    .await
+            }
             None => Ok(self.save_as_requested().await?),
         }
     }

@@ -1,5 +1,6 @@
 //! The order in which an instance takes its inputs, and the end of its intake. Performs no I/O.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::Origin;
@@ -68,6 +69,8 @@ pub(super) struct Intake {
     ending: Option<Box<Ending>>,
     /// The number of queued messages that were already queued at the last failure that counted.
     repeats: usize,
+    /// The number of messages that have left the mailbox.
+    removed: u64,
     /// Whether the current handler has one of those.
     is_in_repeat: bool,
     /// The number of turns since the actor last yielded.
@@ -151,6 +154,12 @@ impl Intake {
     /// Records that calls were rejected.
     pub(super) const fn skip(&mut self, count: usize) {
         self.repeats = self.repeats.saturating_sub(count);
+        self.removed += count as u64;
+    }
+
+    /// Returns the sequence numbers of the `queued` messages.
+    pub(super) const fn numbers(&self, queued: usize) -> Range<u64> {
+        self.removed..self.removed + queued as u64
     }
 
     /// Records that the handler of a message from the mailbox begins.

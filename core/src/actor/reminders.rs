@@ -4,6 +4,7 @@
 //! store. A value with reminders is the byte `4`, a list of [`Reminder`] in postcard, and then the
 //! state in one of the other versions. Earlier releases refuse it, instead of ignoring its reminders.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -61,21 +62,27 @@ impl Reminder {
     }
 }
 
-/// Identifies one attempt to handle a reminder, also for a later instance.
+/// The name and the time of a reminder whose handler has begun.
 pub(super) type Attempt = (Label, AlarmTime);
 
-#[derive(Default)]
 enum Phase {
-    /// The `start` hook runs. It runs for each reminder that activates the actor, so it must not
-    /// postpone that reminder by setting it again.
-    #[default]
-    Starting,
+    /// The `start` hook runs, and has set these reminders. It runs for each reminder that activates the
+    /// actor, so it must not postpone a loaded one by setting it again.
+    Starting(Vec<Label>),
     Running,
     Firing {
         attempt: Attempt,
-        /// Whether the handler has cancelled or replaced the reminder.
+        /// Whether the handler has cancelled the reminder.
         is_removed: bool,
+        /// The reminder that replaces it if the handler succeeds.
+        next: Option<Box<Reminder>>,
     },
+}
+
+impl Default for Phase {
+    fn default() -> Self {
+        Self::Starting(Vec::new())
+    }
 }
 
 #[derive(Default)]
@@ -136,11 +143,29 @@ impl Reminders {
     /// Adds or replaces a reminder. Returns `false` if it keeps an existing one instead.
     pub(super) fn set(&mut self, reminder: Reminder) -> Result<bool, ReminderError> {
         let replaced = self.pending.iter().find(|it| it.name == reminder.name);
-        if let (Some(_), Phase::Starting) = (replaced, &self.phase) {
-            return Ok(false);
-        }
-        if self.size() - replaced.map_or(0, Reminder::size) + reminder.size() > LEN_MAX {
+        let reserved = match &self.phase {
+            Phase::Starting(own) if replaced.is_some() && !own.contains(&reminder.name) => {
+                return Ok(false);
+            }
+            Phase::Firing {
+                next: Some(next), ..
+            } if next.name != reminder.name => next.size(),
+            Phase::Starting(_) | Phase::Running | Phase::Firing { .. } => 0,
+        };
+        if self.size() + reserved - replaced.map_or(0, Reminder::size) + reminder.size() > LEN_MAX {
             return Err(ReminderError::TooLarge);
+        }
+        match &mut self.phase {
+            Phase::Starting(own) if replaced.is_none() => own.push(reminder.name.clone()),
+            Phase::Firing {
+                attempt,
+                is_removed: false,
+                next,
+            } if attempt.0 == reminder.name => {
+                *next = Some(Box::new(reminder));
+                return Ok(true);
+            }
+            Phase::Starting(_) | Phase::Running | Phase::Firing { .. } => {}
         }
         self.remove(&reminder.name);
         self.insert(reminder);
@@ -156,6 +181,7 @@ impl Reminders {
         if let Phase::Firing {
             attempt,
             is_removed,
+            ..
         } = &mut self.phase
         {
             *is_removed |= *attempt.0 == *name;
@@ -175,18 +201,23 @@ impl Reminders {
         self.phase = Phase::Firing {
             attempt: (first.name.clone(), first.due),
             is_removed: false,
+            next: None,
         };
         Some(first.clone())
     }
 
-    /// Removes the reminder whose handler has returned, if there is one.
+    /// Removes or replaces the reminder whose handler has returned, if there is one.
     pub(super) fn consume(&mut self) {
         if let Phase::Firing {
             attempt,
             is_removed: false,
-        } = &self.phase
+            next,
+        } = &mut self.phase
         {
             self.pending.retain(|it| it.name != attempt.0);
+            if let Some(next) = next.take() {
+                self.insert(*next);
+            }
         }
     }
 
@@ -194,14 +225,15 @@ impl Reminders {
     pub(super) fn end_step(&mut self) -> Option<Attempt> {
         match std::mem::replace(&mut self.phase, Phase::Running) {
             Phase::Firing { attempt, .. } => Some(attempt),
-            Phase::Starting | Phase::Running => None,
+            Phase::Starting(_) | Phase::Running => None,
         }
     }
 
     /// Delays a reminder after a failed attempt, so that it blocks neither messages nor the other
     /// reminders. Returns `false` if it has changed since. `now` is the wall-clock time.
     pub(super) fn postpone(&mut self, (name, due): &Attempt, now: Duration) -> bool {
-        let is_same = |it: &Reminder| it.name == *name && it.due == *due;
+        // The failed instance may have delayed it without storing that.
+        let is_same = |it: &Reminder| it.name == *name && it.due <= *due;
         let Some(position) = self.pending.iter().position(is_same) else {
             return false;
         };
@@ -211,6 +243,43 @@ impl Reminders {
         reminder.failures = reminder.failures.saturating_add(1);
         self.insert(reminder);
         true
+    }
+
+    /// Delays all due reminders, because the store has rejected a postponement. Otherwise two failing
+    /// ones would restart the actor in turns, without a pause.
+    pub(super) fn pause(&mut self, now: Duration) {
+        for reminder in &mut self.pending {
+            reminder.due = reminder.due.max(AlarmTime::after(now, RETRY_DELAY));
+        }
+    }
+}
+
+/// The place of the due reminders among an instance's messages. They follow those that were pending when
+/// it noticed them, any of which may have been sent in time to cancel them.
+#[derive(Default)]
+pub(super) struct Place {
+    /// The wall-clock time at which it noticed them.
+    noticed_at: Duration,
+    /// The sequence number of the first later message, in each of its queues.
+    before: [u64; 2],
+}
+
+impl Place {
+    /// Returns `true` if it is the turn of a due reminder. `backlog` has the numbers in each queue.
+    pub(super) fn is_reached(
+        &mut self,
+        due: AlarmTime,
+        now: Duration,
+        backlog: &[Range<u64>; 2],
+    ) -> bool {
+        if !due.remaining(self.noticed_at).is_zero() || now < self.noticed_at {
+            self.noticed_at = now;
+            self.before = backlog.each_ref().map(|queue| queue.end);
+        }
+        backlog
+            .iter()
+            .zip(self.before)
+            .all(|(queue, next)| queue.start >= next)
     }
 }
 

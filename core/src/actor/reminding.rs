@@ -58,7 +58,7 @@ impl<A: ClusterActor> ActorContext<A> {
     /// This requests a [checkpoint](Self::checkpoint), which stores the reminder atomically with the
     /// state, also in a [`CheckpointStore`](super::CheckpointStore).
     ///
-    /// In [`start`](super::Actor::start), an existing reminder of that name is kept, because each
+    /// In [`start`](super::Actor::start), a stored reminder of that name is kept, because each
     /// activation would otherwise postpone it. Cancel it first to replace it there.
     ///
     /// # Delivery
@@ -67,9 +67,11 @@ impl<A: ClusterActor> ActorContext<A> {
     /// the changes that this checkpoint stores take effect exactly once. Other effects may be repeated.
     ///
     /// - If the handler fails, the reminder is retried after 1 second, and then with a delay that
-    ///   doubles up to 10 minutes. The actor handles other messages and reminders meanwhile.
-    /// - Otherwise, the reminders of one actor fire in the order of their times, and take turns with its
-    ///   messages. None fires on a node that is starting or stopping.
+    ///   doubles up to 10 minutes. This does not count towards the restart limit, and the actor handles
+    ///   other messages and reminders meanwhile. A handler that sets its own reminder again replaces it
+    ///   only when it returns `Ok`.
+    /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
+    ///   it had accepted by then. None fires on a node that is starting or stopping.
     /// - In a backlog, each node activates up to 256 actors at a time. An actor counts until it has
     ///   handled a reminder, for at most 5 seconds.
     /// - An actor is not passivated for being idle while a reminder is due within

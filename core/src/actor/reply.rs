@@ -8,6 +8,7 @@ use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use serde::de::{DeserializeOwned, Error as _};
@@ -17,7 +18,7 @@ use super::evidence::{Step, check_named, check_positional};
 use crate::cluster::wire::{self, Payload};
 use crate::cluster::{Encoding, remote_reply, truncated};
 use crate::label::Label;
-use crate::process::{ExitReason, Reply};
+use crate::process::{ExitReason, ProcessId, Reply};
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::StepPart;
 use crate::sync::Mutex;
@@ -34,6 +35,10 @@ pub(super) enum NoResult {
     Overloaded,
     /// The instance had deferred the reply, and has stopped.
     Stopped,
+    /// The handler has dropped the `ReplyTo` of its own message.
+    Ignored,
+    /// The `ReplyTo` was passed from or to a cluster actor.
+    Forwarded,
 }
 
 impl NoResult {
@@ -90,6 +95,12 @@ struct Call {
     /// `None` before the call is sent, and after its response.
     reply: Mutex<Option<Reply<AnyResponse>>>,
     codec: OnceLock<Codec>,
+    /// The instance that was asked, if it is a cluster actor. Another actor's reply would not wait for
+    /// its checkpoint.
+    owner: OnceLock<ProcessId>,
+    /// Whether the `ReplyTo` was dropped or used.
+    is_dropped: AtomicBool,
+    has_value: AtomicBool,
 }
 
 impl Call {
@@ -120,11 +131,15 @@ impl Call {
 /// |---|---|
 /// | The instance stops or moves. Its `stop` hook can still reply. | `Stopped` |
 /// | The actor fails. | `Exited` |
-/// | This value is dropped, as it also is by a kill or by a panic in a later handler. | `NoReply` |
+/// | The handler of its message drops this value. | `Ignored` |
+/// | It is dropped later, as it also is by a kill or by a panic in a later handler. | `NoReply` |
 ///
-/// It belongs to the instance that has received it. Keep it in a field with `#[serde(skip)]`: one that
-/// is stored with a state has no caller when it is loaded. It cannot be sent on to another node. To
-/// delegate a request, ask the other actor in a child process, and send the result back as a message.
+/// Keep it in a field with `#[serde(skip)]`: one that is stored with a state has no caller when it is
+/// loaded.
+///
+/// Local actors on one node can pass it to each other, as long as the first instance runs. If it is passed
+/// from or to a cluster actor, or to another node, the call fails. To delegate such a request, ask the
+/// other actor in a child process, and send the result back as a message.
 #[must_use = "dropping it fails the call"]
 pub struct ReplyTo<T>(Arc<Call>, PhantomData<fn(T)>);
 
@@ -139,6 +154,12 @@ impl<T> ReplyTo<T> {
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.0.is_awaited()
+    }
+}
+
+impl<T> Drop for ReplyTo<T> {
+    fn drop(&mut self) {
+        self.0.is_dropped.store(true, Ordering::Release);
     }
 }
 
@@ -171,6 +192,7 @@ impl<'de, T: Serialize + DeserializeOwned + Send + 'static> Deserialize<'de> for
         let call = Arc::new(Call {
             reply: Mutex::new(reply),
             codec: Codec::of::<T>().into(),
+            ..Call::default()
         });
         RECEIVED.set(Arc::downgrade(&call));
         Ok(Self(call, PhantomData))
@@ -188,6 +210,14 @@ impl Asked {
 
     pub(super) fn is_awaited(&self) -> bool {
         self.0.is_awaited()
+    }
+
+    pub(super) fn set_owner(&self, instance: ProcessId) {
+        self.0.owner.get_or_init(|| instance);
+    }
+
+    pub(super) fn is_ignored(&self) -> bool {
+        self.0.is_dropped.load(Ordering::Acquire) && !self.0.has_value.load(Ordering::Relaxed)
     }
 
     pub(super) fn fail(&self, cause: NoResult) {
@@ -225,8 +255,21 @@ pub(super) struct Replies {
 }
 
 impl Replies {
-    pub(super) fn push<T: Send + 'static>(&mut self, to: ReplyTo<T>, value: T) {
-        self.ready.push((to.0, Box::new(value)));
+    /// `by` is the replying instance, if it is a cluster actor.
+    pub(super) fn push<T: Send + 'static>(
+        &mut self,
+        by: Option<ProcessId>,
+        to: ReplyTo<T>,
+        value: T,
+    ) {
+        let call = to.0.clone();
+        call.has_value.store(true, Ordering::Relaxed);
+        drop(to);
+        if call.owner.get().copied() == by {
+            self.ready.push((call, Box::new(value)));
+        } else {
+            call.respond(Err(NoResult::Forwarded));
+        }
     }
 
     /// Checks and describes the ready replies for the simulator.

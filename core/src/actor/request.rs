@@ -122,6 +122,7 @@ impl<A: Actor> Responder<A> {
                 reply.answer(Ok(value));
                 return Ok(());
             }
+            Some(Channel::Ask(asked)) if asked.is_ignored() => asked.fail(NoResult::Ignored),
             Some(Channel::Ask(asked)) if asked.is_awaited() => {
                 context.replies.get_or_insert_default().defer(&asked);
             }

@@ -1,6 +1,7 @@
 //! The waiting of an instance for its mailbox, its timers and its signals. `intake.rs` and
 //! `overload.rs` decide what it takes.
 
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
@@ -98,7 +99,10 @@ impl<A: Actor> Runner<A> {
         &mut self,
         task: &mut task::Context<'_>,
     ) -> Result<bool, ExitReason> {
-        self.read_signals(task)?;
+        if self.read_signals(task)? {
+            // It may be a request to exit, which `poll_next` must see.
+            task.waker().wake_by_ref();
+        }
         if self.intake.is_exiting() || self.context.own_mailbox().is_closed() {
             return Ok(false);
         }
@@ -135,7 +139,7 @@ impl<A: Actor> Runner<A> {
 
     fn poll_messages(&mut self, task: &mut task::Context<'_>) -> Poll<Option<Request<A>>> {
         let prefers_timers = self.intake.prefers_timers();
-        if prefers_timers && let Poll::Ready(message) = self.context.poll_timers(task) {
+        if prefers_timers && let Poll::Ready(message) = self.poll_timers(task) {
             return Poll::Ready(Some(Request::own(message)));
         }
         // An exit request has counted the messages to handle. If some were shed, later ones would
@@ -158,10 +162,7 @@ impl<A: Actor> Runner<A> {
                 Poll::Ready(None) => return Poll::Ready(self.take_last_own_message()),
                 Poll::Pending => {
                     self.wait();
-                    if prefers_timers {
-                        return Poll::Pending;
-                    }
-                    return self.context.poll_timers(task).map(Request::own).map(Some);
+                    return self.poll_timers(task).map(Request::own).map(Some);
                 }
             };
             let origin = self.intake.received();
@@ -193,6 +194,20 @@ impl<A: Actor> Runner<A> {
             }
             return Poll::Ready(Some(request));
         }
+    }
+
+    fn poll_timers(&mut self, task: &mut task::Context<'_>) -> Poll<A::Message> {
+        self.context
+            .poll_timers(|| self.intake.numbers(self.mailbox.len()), task)
+    }
+
+    /// Returns the sequence numbers of the messages in the mailbox, and of those to itself.
+    pub(super) fn backlog(&self) -> [Range<u64>; 2] {
+        let own = self.context.timers.as_ref().map(|it| it.own_numbers());
+        [
+            self.intake.numbers(self.mailbox.len()),
+            own.unwrap_or_default(),
+        ]
     }
 
     fn take_last_own_message(&mut self) -> Option<Request<A>> {
@@ -230,6 +245,9 @@ impl<A: Actor> Runner<A> {
                 reply.fail(NoResult::Overloaded);
                 return None;
             }
+        }
+        if let (Channel::Ask(asked), Keeper::Host(_)) = (&reply, &self.keeper) {
+            asked.set_owner(self.context.id());
         }
         let span = caller.trace.as_ref().map(|trace| {
             let tracer = &self.context.node().reporter().tracer;

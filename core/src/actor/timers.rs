@@ -1,6 +1,7 @@
 //! The messages that an instance has arranged for itself: at once, at a time, or at an exit.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::task::{Context, Poll};
 
 use crate::cluster::{Jobs, Timer};
@@ -28,6 +29,10 @@ pub(super) struct Timers<M> {
     /// The number of each watched process in `exits`.
     watched: SortedMap<ProcessId, u64>,
     exits: Option<Jobs<(ProcessId, M)>>,
+    /// The exits that have occurred, each with the number of the first later message in the mailbox.
+    exited: VecDeque<(u64, ProcessId, M)>,
+    /// The number of messages to itself that the instance has taken.
+    own_taken: u64,
     last_number: u64,
     timer: Timer,
 }
@@ -39,6 +44,8 @@ impl<M> Default for Timers<M> {
             own: VecDeque::new(),
             watched: SortedMap::new(),
             exits: None,
+            exited: VecDeque::new(),
+            own_taken: 0,
             last_number: 0,
             timer: Timer::default(),
         }
@@ -92,17 +99,37 @@ impl<M: 'static> Timers<M> {
     pub(super) fn unwatch(&mut self, process: ProcessId) {
         if let (Some(number), Some(exits)) = (self.watched.remove(&process), &mut self.exits) {
             exits.remove(number);
+            self.exited.retain(|(_, exited, _)| *exited != process);
         }
     }
 
     pub(super) fn take_own_message(&mut self) -> Option<M> {
-        self.own.pop_front().map(|(_, message)| message)
+        let (_, message) = self.own.pop_front()?;
+        self.own_taken += 1;
+        Some(message)
     }
 
-    /// Takes the message of an exit, or else the one that has been due for longest.
-    pub(super) fn poll(&mut self, runtime: &AnyRuntime, task: &mut Context<'_>) -> Poll<M> {
-        if let Some(exits) = &mut self.exits
+    /// Returns the sequence numbers of the pending messages to itself.
+    pub(super) fn own_numbers(&self) -> Range<u64> {
+        self.own_taken..self.own_taken + self.own.len() as u64
+    }
+
+    /// Takes the message of an exit, or else the one that has been due for longest. `mailbox` returns the
+    /// sequence numbers of the messages there. An exit follows them, because they may be from its process.
+    pub(super) fn poll(
+        &mut self,
+        runtime: &AnyRuntime,
+        mailbox: impl Fn() -> Range<u64>,
+        task: &mut Context<'_>,
+    ) -> Poll<M> {
+        while let Some(exits) = &mut self.exits
             && let Some((_, (process, message))) = exits.next(task.waker())
+        {
+            self.exited.push_back((mailbox().end, process, message));
+        }
+        if let Some((_, process, message)) = self
+            .exited
+            .pop_front_if(|(next, ..)| *next <= mailbox().start)
         {
             self.watched.remove(&process);
             return Poll::Ready(message);

@@ -143,6 +143,9 @@ pub enum ReceiverError {
     /// The actor had deferred its reply, and then stopped or moved to another node.
     #[error("the actor stopped or moved before it replied")]
     Stopped,
+    /// The actor has handled the message, but has neither used nor kept its `ReplyTo`.
+    #[error("the handler dropped its `ReplyTo`: pass that to `context.reply`, or keep it")]
+    Ignored,
 }
 
 /// An error in an operation on cluster children.

@@ -15,7 +15,7 @@ use crate::types::Key;
 
 impl System {
     /// Returns the address of whichever actor has [published](ActorContext::publish) a name, on any
-    /// node.
+    /// node. `A` must be its type.
     ///
     /// The name is resolved on each use, and an operation waits within its timeout while the name has
     /// no holder. A message that arrives just after its holder has exited fails with `NotDelivered`.
@@ -91,8 +91,9 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Monitors a process on any node. When it exits or its node becomes unreachable, this instance
-    /// handles the message that `message` returns. That happens once, and at once if the process has
-    /// already exited. It replaces an earlier watch of the same process.
+    /// handles the message that `message` returns. That happens once, even if the process has already
+    /// exited, and after the messages that the mailbox has accepted by then. It replaces
+    /// an earlier watch of the same process.
     ///
     /// Like a timer, a watch keeps a cluster actor from being passivated, and is cancelled when the
     /// instance stops, moves or fails. Keep the process in the state, and watch it again in

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use steadfast::__private::{replay, replayed, with_reply};
 use steadfast::actor::{ActorError, ActorRef, ClusterActor, ReplyTo};
-use steadfast::cluster::Rejection;
+use steadfast::cluster::{ReceiverError, Rejection};
 use steadfast::runtime::NodeId;
 use steadfast::{Label, System, SystemError};
 
@@ -115,8 +115,11 @@ impl<A: ClusterActor, T: fmt::Debug + Send + 'static> Requests<A> for Asks<A::Me
         number: u64,
     ) -> BoxFuture<'static, Result<String, ActorError>> {
         Box::pin(async move {
-            let reply = to.ask(|reply| self.0(number, reply)).await?;
-            Ok(format!("{reply:?}"))
+            match to.ask(|reply| self.0(number, reply)).await {
+                // The checker could omit such a call as indeterminate.
+                Err(error @ ActorError::Failed(ReceiverError::Ignored)) => panic!("{error}"),
+                reply => Ok(format!("{:?}", reply?)),
+            }
         })
     }
 

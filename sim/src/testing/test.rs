@@ -386,7 +386,7 @@ impl Test {
     ///
     /// # Panics
     ///
-    /// Also panics if the handler defers or drops its reply.
+    /// Also panics if the handler drops its `ReplyTo`. It must not defer a reply either.
     #[track_caller]
     #[cfg(not(steadfast_minimal))]
     pub fn run_actor_asking<A: ClusterActor, T: fmt::Debug + Send + 'static>(

@@ -24,7 +24,8 @@ enum Request {
     Set(String, Duration, Box<Self>),
     Cancel(String),
     Ring(String),
-    /// Stores the state, and then panics.
+    Sleep(Duration),
+    /// Sets the reminder `bad` again, stores that, and panics.
     Panic,
     Delete,
     Read,
@@ -44,6 +45,7 @@ impl Actor for Bell {
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         if context.key() == "eager" {
+            context.remind("start", LIMIT, Request::Ring("replaced".into()))?;
             context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
         }
         Ok(())
@@ -63,9 +65,11 @@ impl Actor for Bell {
             }
             Request::Panic => {
                 shared::<SharedLog<String>>().write("panic".to_owned());
+                context.remind("bad", LIMIT * 100, Request::Panic)?;
                 context.checkpoint_now(self).await?;
                 panic!("requested");
             }
+            Request::Sleep(time) => context.sleep(time).await,
             Request::Delete => context.delete(),
             Request::Read => {}
         }
@@ -160,20 +164,40 @@ fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
 
 #[test]
 fn failing_reminder_backs_off_and_blocks_nothing() {
-    bells("failing", in_store).nodes(1).run(async |world| {
+    bells("failing", || in_store().intensity(0, LIMIT))
+        .nodes(1)
+        .run(async |world| {
+            let bell = systems(&world).await[0].actor::<Bell>("a")?;
+            bell.call(ring("good", 2)).await?;
+            bell.call(Request::Set(
+                "bad".into(),
+                Duration::ZERO,
+                Box::new(Request::Panic),
+            ))
+            .await?;
+            // The attempts are 1, 2, 4 and 8 seconds apart.
+            let rung = rung_within(&world, SECOND * 13).await;
+            assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
+            assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
+            assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+            Ok(())
+        });
+}
+
+#[test]
+fn reminder_does_not_overtake_a_timely_cancellation() {
+    bells("overtaking", in_store).nodes(1).run(async |world| {
         let bell = systems(&world).await[0].actor::<Bell>("a")?;
-        bell.call(ring("good", 2)).await?;
-        bell.call(Request::Set(
-            "bad".into(),
-            Duration::ZERO,
-            Box::new(Request::Panic),
-        ))
-        .await?;
-        // The attempts are 1, 2, 4 and 8 seconds apart, plus the delays of the restarts.
-        let rung = rung_within(&world, SECOND * 13).await;
-        assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
-        assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
-        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+        for request in [
+            ring("cancelled", 1),
+            ring("due", 1),
+            Request::Sleep(SECOND * 2),
+            Request::Read,
+            Request::Cancel("cancelled".into()),
+        ] {
+            bell.send(request).await?;
+        }
+        assert_eq!(rung_within(&world, SECOND * 3).await, ["due"]);
         Ok(())
     });
 }

@@ -1,5 +1,7 @@
 //! Typed and deferred replies, published actors, and watches.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{Down, Encoding, Message, ReceiverError, Rejection};
@@ -26,6 +28,10 @@ enum Request {
     Release(String),
     Watch(ProcessId),
     Unwatch(ProcessId),
+    Ignore(ReplyTo<usize>),
+    /// Passes the caller to the published desk of this node.
+    Forward(ReplyTo<ProcessId>),
+    Sleep,
     Forget,
     Fail,
 }
@@ -66,6 +72,14 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
                 context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?
             }
             Request::Unwatch(process) => context.unwatch(process),
+            Request::Ignore(_) => {}
+            Request::Forward(reply) => {
+                let desk = context
+                    .system()?
+                    .actor_named::<Desk>("names", this_node().to_string())?;
+                desk.send(Request::Identify(reply)).await?;
+            }
+            Request::Sleep => context.sleep(SECOND).await,
             Request::Forget => self.waiters.clear(),
             Request::Fail => return Err("requested".into()),
         }
@@ -90,6 +104,13 @@ fn desks(name: &'static str) -> Test {
             .actors_with(desks)
             .actors::<Desk<true>>()
     })
+}
+
+fn failure_of(test: impl FnOnce()) -> String {
+    *catch_unwind(AssertUnwindSafe(test))
+        .unwrap_err()
+        .downcast()
+        .unwrap()
 }
 
 /// Checks each way in which the deferred replies of one actor end, through all its addresses.
@@ -221,4 +242,59 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
         );
         Ok(())
     });
+}
+
+#[test]
+fn exit_does_not_overtake_accepted_messages() {
+    desks("watch_order").nodes(1).run(async |world| {
+        let system = &systems(&world).await[0];
+        let (watcher, worker) = (
+            system.actor::<Desk>("a")?,
+            system.spawn(<Desk>::default).await?,
+        );
+        watcher
+            .call(Request::Watch(worker.ask(Request::Identify).await?))
+            .await?;
+        let work = async {
+            for request in [
+                Request::Sleep,
+                Request::Sleep,
+                Request::Release("result".into()),
+            ] {
+                watcher.send(request).await.unwrap();
+            }
+            worker.stop().await.unwrap();
+        };
+        assert_eq!(join(watcher.ask(Request::Wait), work).await.0?, "result");
+        Ok(())
+    });
+}
+
+#[test]
+fn reply_that_could_bypass_a_checkpoint_fails_the_call_and_the_test() {
+    let test = desks("forwarded").nodes(1);
+    let report = failure_of(|| {
+        test.run(async |world| {
+            let system = &systems(&world).await[0];
+            system.spawn(<Desk>::default).await?;
+            let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
+            assert!(reply.is_err());
+            Ok(())
+        })
+    });
+    assert!(report.contains("a `ReplyTo` cannot be passed"), "{report}");
+}
+
+#[test]
+fn ignored_caller_fails_the_test_of_an_actor() {
+    let request = |number, reply| match number % 3 {
+        0 => Request::Ignore(reply),
+        _ => Request::Grow(1, reply),
+    };
+    let report = failure_of(|| {
+        short("ignored", 20)
+            .nodes(1)
+            .run_actor_asking::<Desk, _>(request)
+    });
+    assert!(report.contains("dropped its `ReplyTo`"), "{report}");
 }

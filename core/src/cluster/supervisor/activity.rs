@@ -15,6 +15,7 @@ use crate::sync::Mutex;
 pub(crate) enum Origin {
     /// A timer, or a message to itself.
     Own,
+    Reminder,
     Mailbox,
     /// It was already in the mailbox at the last failure that counted.
     Repeat,
@@ -99,7 +100,7 @@ impl Status {
             Report::Handles(origin) => {
                 let was_saved = std::mem::take(&mut self.is_saved);
                 self.stage = Stage::Handling { origin, was_saved };
-                if origin != Origin::Own {
+                if let Origin::Mailbox | Origin::Repeat = origin {
                     self.has_taken = true;
                 }
                 self.steps += 1;

@@ -64,11 +64,13 @@ pub(super) struct Exit {
 
 impl Exit {
     pub(super) fn run(&self) -> Run {
-        let is_repeat = |origin| origin == Origin::Repeat;
+        let handles =
+            |it| matches!(self.status.stage, Stage::Handling { origin, .. } if origin == it);
         Run {
             has_served: self.status.has_served,
             has_taken: self.status.has_taken,
-            is_repeat: matches!(self.status.stage, Stage::Handling { origin, .. } if is_repeat(origin)),
+            is_repeat: handles(Origin::Repeat),
+            is_reminder: handles(Origin::Reminder),
             is_awaited: self.remains.is_awaited,
             has_run: self.status.stage != Stage::Starting,
             ..Run::default()

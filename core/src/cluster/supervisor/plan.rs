@@ -137,6 +137,8 @@ pub(super) struct Run {
     pub(super) has_served: bool,
     /// Whether it failed at a message that was already queued at the last failure that counted.
     pub(super) is_repeat: bool,
+    /// Whether it failed at a reminder, which has a backoff of its own.
+    pub(super) is_reminder: bool,
     /// Whether it took a message from its mailbox. Only that bounds restarts which do not count.
     pub(super) has_taken: bool,
     /// Whether it left a call that had not expired, or messages were on their way to it.
@@ -146,7 +148,7 @@ pub(super) struct Run {
 impl Run {
     /// Returns `true` if its failure neither counts nor delays the next instance.
     const fn is_excused(self) -> bool {
-        self.has_taken && (self.is_repeat || self.is_awaited)
+        self.is_reminder || self.has_taken && (self.is_repeat || self.is_awaited)
     }
 }
 
