@@ -115,6 +115,11 @@ impl Hosts {
         self.records().any(|host| !host.extension.reads_compact)
     }
 
+    /// Returns `true` if a host has release 0.1.5 or earlier.
+    pub(super) fn has_release_without_reminders(&self) -> bool {
+        self.records().any(|host| !host.extension.reads_reminders)
+    }
+
     pub(super) fn is_alive(&self, lease: LeaseId) -> bool {
         self.records.contains_key(&lease)
     }
@@ -287,6 +292,7 @@ pub(super) mod tests {
                 child_types: vec!["a".into()],
                 extension: HostExtension {
                     reads_compact: true,
+                    reads_reminders: true,
                     is_starting: false,
                     survived: Vec::new(),
                     without_database: None,

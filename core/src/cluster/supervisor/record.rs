@@ -212,6 +212,8 @@ pub(super) struct HostExtension {
     pub(super) reads_compact: bool,
     /// Whether its application has yet to start. It receives children only if no other host can.
     pub(super) is_starting: bool,
+    /// Whether its release is later than 0.1.5.
+    pub(super) reads_reminders: bool,
 }
 
 impl HostRecord {

@@ -44,6 +44,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
         extension: HostExtension {
             without_database: Some(without_database.map(ChildType::name).cloned().collect()),
             reads_compact: true,
+            reads_reminders: true,
             ..HostExtension::default()
         },
     };
