@@ -174,7 +174,7 @@ impl Stop {
     }
 
     /// Returns `true` if the stop has begun, on a node that has a system.
-    pub(crate) fn is_of_system(&self) -> bool {
+    pub(crate) fn is_stopping_system(&self) -> bool {
         let state = self.state.lock();
         state.hook.is_some() && state.stage.limit().is_some()
     }

@@ -110,7 +110,7 @@ impl Script {
     pub(super) fn backlog(rng: &mut Rng, bounds: Bounds) -> Self {
         // They fit into the smallest mailbox, so all of them are accepted at once.
         const MESSAGES: u32 = 4;
-        let pace = around(rng, bounds.stop_limit, true) / MESSAGES;
+        let pace = time_near(rng, bounds.stop_limit, true) / MESSAGES;
         Self {
             messages: vec![vec![Step::Tip, Step::Work(pace)]; MESSAGES as usize],
             ..Self::default()
@@ -196,7 +196,7 @@ impl Script {
 }
 
 /// Returns a time just within a limit, or between half and twice of it.
-fn around(rng: &mut Rng, limit: Duration, may_exceed: bool) -> Duration {
+fn time_near(rng: &mut Rng, limit: Duration, may_exceed: bool) -> Duration {
     let factor = if may_exceed { 2.0 } else { HEALTHY_SHARE };
     rng.time(limit / 2, limit.mul_f64(factor))
 }
@@ -209,7 +209,7 @@ fn draw_step(
 ) -> Step {
     loop {
         let time = if is_slow && rng.chance(0.5) {
-            around(rng, bounds.stop_limit, may_fail)
+            time_near(rng, bounds.stop_limit, may_fail)
         } else {
             rng.one_of(&[QUICK / 50, QUICK / 5, QUICK])
         };

@@ -297,7 +297,7 @@ impl<'a> Children<'a> {
     ) {
         let settings = self.parent.settings;
         let hub = settings.hub();
-        // Each handover bounds its own duration, so the host waits for as long as one goes on.
+        // Each handover bounds its own duration, so the host waits for as long as one continues.
         if let Effect::Request { .. } | Effect::Close | Effect::Abort | Effect::Settled = effect {
             mode.record_progress(now);
         }

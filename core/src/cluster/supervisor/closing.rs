@@ -6,7 +6,7 @@
 //! process of this node then sends to a child that no other node can run, the host starts it again,
 //! until the next round. A suspended host starts only the children that other children need.
 //!
-//! The rounds go on until no such child runs and no message is queued. Only a [limit](Limits) ends
+//! The rounds continue until no such child runs and no message is queued. Only a [limit](Limits) ends
 //! them earlier. `slot/model_tests.rs` searches this machine together with a slot.
 
 use std::collections::BTreeSet;

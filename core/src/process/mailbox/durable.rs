@@ -79,7 +79,8 @@ impl<M> DurableMailbox<M> {
         let mut mailbox = Mailbox::new(queue.clone());
         if !queue.has_hook() {
             // Until the trees stop, the next instance receives the messages.
-            let report = context.unhandled_callback(|stop| stop.is_of_system() && stop.is_final());
+            let report =
+                context.unhandled_callback(|stop| stop.is_stopping_system() && stop.is_final());
             mailbox.on_unhandled.0 = Some(report);
         }
         Ok(mailbox)

@@ -44,7 +44,7 @@ impl<R: Runtime> Context<R> {
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
         let (address, mut mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
-        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_of_system));
+        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_stopping_system));
         (address, mailbox)
     }
 

@@ -63,7 +63,7 @@ impl Settings {
 }
 
 /// Returns a time far below, just below, at, just above or well above `limit`.
-pub(super) fn around(rng: &mut Rng, limit: Duration) -> Duration {
+pub(super) fn time_near(rng: &mut Rng, limit: Duration) -> Duration {
     limit * rng.one_of(&[10, 50, 90, 99, 99, 100, 101, 150]) / 100
 }
 

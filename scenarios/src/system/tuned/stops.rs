@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
-use super::cluster::{Settings, around, builder, cue, outage, systems};
+use super::cluster::{Settings, builder, cue, outage, systems, time_near};
 use super::relay::{Hop, MAILBOX_CAPACITY, Relay};
 use crate::common::model::{Checked, LONG, ms};
 use crate::common::{PlanAction as _, Rng, actions};
@@ -88,7 +88,7 @@ impl Load {
             stop_limit,
             ..
         } = Settings::of(plan);
-        let mut hop = Hop::single(around(rng, stop_limit));
+        let mut hop = Hop::single(time_near(rng, stop_limit));
         let mut copies = 1;
         match self {
             Self::Race => hop.work = election * 3,

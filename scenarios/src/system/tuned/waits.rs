@@ -12,7 +12,7 @@ use steadfast::process::{ProcessId, ProcessSpec};
 use steadfast_sim::fault::Fault;
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
-use super::cluster::{Settings, WATCH_CAPACITY, around, builder, cue, outage, systems, until};
+use super::cluster::{Settings, WATCH_CAPACITY, builder, cue, outage, systems, time_near, until};
 use super::parties::{Case, Party, Stage, Wait};
 use crate::common::model::{Checked, ms};
 use crate::common::{PlanAction as _, Rng};
@@ -48,7 +48,7 @@ fn plan(plan: &mut Plan, rng: &mut Rng) {
     for operation in &plan.operations[ROUNDS - FAULTS..] {
         let limit = rng.one_of(&[election, election * 2, session_ttl * 2 / 3, session_ttl]);
         let fault = rng.one_of(&[CUT, CUT, CRASH, Fault::Pause]);
-        let episode = cue(plan, operation).starts(fault, operation.node, around(rng, limit));
+        let episode = cue(plan, operation).starts(fault, operation.node, time_near(rng, limit));
         plan.episodes.push(episode);
     }
 }

@@ -53,9 +53,9 @@ enum Without {
     Fetch,
     /// The newest knowledge wins, whatever its source.
     Newest,
-    /// The rounds go on while a message is queued.
+    /// The rounds continue while a message is queued.
     Queued,
-    /// The rounds go on while a child that has started again runs.
+    /// The rounds continue while a child that has started again runs.
     Restarts,
 }
 
