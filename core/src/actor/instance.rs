@@ -105,8 +105,7 @@ pub(super) fn start<A: ClusterActor>(
     args: StartArgs,
 ) -> (Address<Envelope<A>>, Body) {
     let limit = A::mailbox();
-    let (address, mut mailbox) = context.mailbox(limit.messages, FullPolicy::Wait);
-    mailbox.suppress_report();
+    let (address, mut mailbox) = context.unreported_mailbox(limit.messages, FullPolicy::Wait);
     let repeats = inherit(&args.activity, &address);
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.

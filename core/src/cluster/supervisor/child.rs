@@ -153,9 +153,8 @@ impl ChildType {
         let body = Arc::new(body);
         let is_passive = TypeId::of::<(M, S)>() == TypeId::of::<((), ())>();
         let start = move |context: Context, args: StartArgs| -> (Address<M>, Body) {
-            let (address, mut mailbox) =
-                context.mailbox::<M>(args.mailbox.capacity, args.mailbox.policy);
-            mailbox.suppress_report();
+            let (address, mailbox) =
+                context.unreported_mailbox::<M>(args.mailbox.capacity, args.mailbox.policy);
             let state = match message::decode(&args.state) {
                 Ok(state) => state,
                 Err(problem) => {

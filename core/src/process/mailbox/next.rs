@@ -43,9 +43,18 @@ impl<R: Runtime> Context<R> {
     /// If it is dropped with messages while its system stops, those are reported as an incident.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        let (address, mut mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
+        let (address, mut mailbox) = self.unreported_mailbox(capacity, policy);
         mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_stopping_system));
         (address, mailbox)
+    }
+
+    /// Like [`mailbox`](Self::mailbox), but leaves the report of unhandled messages to the caller.
+    pub(crate) fn unreported_mailbox<M>(
+        &self,
+        capacity: usize,
+        policy: FullPolicy,
+    ) -> (Address<M>, Mailbox<M>) {
+        Mailbox::open(capacity, policy, Some(self.discard_callback()))
     }
 
     /// Waits for the next signal or message.

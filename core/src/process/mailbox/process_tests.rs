@@ -145,3 +145,16 @@ fn durable_mailbox_is_lent_to_one_process_at_a_time() {
         assert_eq!(discards(&node), [(process, 1)]);
     });
 }
+
+#[test]
+fn dropped_mailbox_accepts_no_message_after_it_has_counted_the_unhandled_ones() {
+    let (address, mut mailbox) = mailbox(2, FullPolicy::Reject);
+    address.try_send(1).unwrap();
+    let seen = Arc::new(Mutex::new(None));
+    let report = seen.clone();
+    mailbox.on_unhandled.0 = Some(Box::new(move |count| {
+        *report.lock().unwrap() = Some((count, address.try_send(2).is_ok()));
+    }));
+    drop(mailbox);
+    assert_eq!(*seen.lock().unwrap(), Some((1, false)));
+}

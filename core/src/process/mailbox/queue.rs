@@ -655,10 +655,12 @@ impl<M> Queue<M> {
         Ok(())
     }
 
-    /// Called when the receiver is dropped.
-    pub(super) fn release(&self) {
-        let (deferred, _receiver, _on_discard) = {
+    /// Called when the receiver is dropped. `report` receives the number of messages that it
+    /// leaves, counted under the lock that closes the queue.
+    pub(super) fn release(&self, report: Option<impl FnOnce(usize)>) {
+        let (queued, deferred, _receiver, _on_discard) = {
             let mut state = self.0.lock();
+            let queued = state.messages.len();
             let receiver = state.receiver.take();
             // The callback reports for this receiver's process. Later discards are reported when
             // the queue is lent again.
@@ -670,8 +672,11 @@ impl<M> Queue<M> {
                 }
                 Ownership::Durable { .. } | Ownership::Receiver => state.finish(),
             };
-            (deferred, receiver, on_discard)
+            (queued, deferred, receiver, on_discard)
         };
+        if let Some(report) = report.filter(|_| queued > 0) {
+            report(queued);
+        }
         deferred.run();
     }
 

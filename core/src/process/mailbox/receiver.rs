@@ -78,11 +78,6 @@ impl<M> Mailbox<M> {
         (Address::new(queue.clone()), Self::new(queue))
     }
 
-    /// Leaves the report of unhandled messages to the caller.
-    pub(crate) fn suppress_report(&mut self) {
-        self.on_unhandled.0 = None;
-    }
-
     pub(super) const fn new(queue: Queue<M>) -> Self {
         Self {
             queue,
@@ -187,12 +182,7 @@ impl<M> Mailbox<M> {
 
 impl<M> Drop for Mailbox<M> {
     fn drop(&mut self) {
-        if let Some(report) = self.on_unhandled.0.take()
-            && let count @ 1.. = self.len()
-        {
-            report(count);
-        }
-        self.queue.release();
+        self.queue.release(self.on_unhandled.0.take());
     }
 }
 
