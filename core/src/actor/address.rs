@@ -21,7 +21,7 @@ use crate::cluster::{
 };
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, ExitReason, Loss, Node, ProcessId, Reply};
+use crate::process::{Address, ExitReason, Loss, Node, ProcessId, Reply, Unhandled};
 use crate::runtime::audit::{ActorFact, Concern, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
@@ -78,10 +78,6 @@ pub(super) enum NoResult {
     Overloaded,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("the actor {0} exited without handling {1} messages that it had accepted")]
-struct Unhandled(Label, usize);
-
 /// Fails the calls among messages that will never be handled, and reports the others together with
 /// `more`. Returns their number.
 pub(super) fn reject<A: Actor>(
@@ -105,7 +101,7 @@ pub(super) fn reject<A: Actor>(
         let actor = actor();
         let concern = instance.map_or_else(|| Concern::Unstarted(actor.clone()), Concern::Process);
         node.lose(concern.clone(), Loss::messages(count));
-        node.failure(Unhandled(actor, count))
+        node.failure(Unhandled::Actor(actor, count))
             .about([concern])
             .report(Severity::Warning);
     }

@@ -41,7 +41,7 @@ pub use mailbox::{
     Address, CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Mailbox, Next, Reply,
     mailbox,
 };
-pub(crate) use mailbox::{QueueStatus, Waiting};
+pub(crate) use mailbox::{QueueStatus, Unhandled, Waiting};
 pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
 pub use signal::{MonitorRef, Signal};

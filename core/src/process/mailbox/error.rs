@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::label::Label;
+
 use crate::process::ExitReason;
 
 /// An error sending a message. Contains the undelivered message.
@@ -109,4 +111,16 @@ impl From<LendError> for ExitReason {
     fn from(error: LendError) -> Self {
         Self::error(&error)
     }
+}
+
+/// The incident for accepted messages that their receiver drops. Contains its path and their number.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unhandled {
+    #[error(
+        "`{0}` stopped without handling {1} messages that it had accepted: trap exits, and empty the \
+         mailbox after `close`"
+    )]
+    Worker(Label, usize),
+    #[error("the actor {0} exited without handling {1} messages that it had accepted")]
+    Actor(Label, usize),
 }

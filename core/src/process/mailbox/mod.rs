@@ -38,6 +38,7 @@ pub use address::Address;
 pub(crate) use address::Waiting;
 pub use call::Reply;
 pub use durable::DurableMailbox;
+pub(crate) use error::Unhandled;
 pub use error::{CallError, DeliveryError, LendError};
 pub use next::Next;
 pub use queue::FullPolicy;

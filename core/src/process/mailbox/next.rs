@@ -3,22 +3,15 @@
 use std::task::Poll;
 
 use super::address::Address;
+use super::error::Unhandled;
 use super::queue::{DiscardCallback, FullPolicy};
 use super::receiver::{Mailbox, UnhandledCallback};
 use crate::event::{Event, ProcessEvent};
 use crate::failure::Severity;
-use crate::label::Label;
 use crate::process::stop::Stop;
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
 use crate::runtime::audit::Concern;
-
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "`{0}` stopped without handling {1} messages that it had accepted: trap exits, and empty the \
-     mailbox after `close`"
-)]
-struct Unhandled(Label, usize);
 
 /// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,7 +91,7 @@ impl<R: Runtime> Context<R> {
         let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
         Box::new(move |count| {
             if condition(node.stopping()) {
-                let failure = node.failure(Unhandled(path, count));
+                let failure = node.failure(Unhandled::Worker(path, count));
                 failure
                     .about([Concern::Process(process)])
                     .report(Severity::Warning);
