@@ -171,7 +171,7 @@ impl Cluster {
     pub(crate) fn child_spec(
         &self,
         spec: ClusterSpec,
-        (session_ttl, stop_limit): (Duration, Duration),
+        session_ttl: Duration,
         voter: Option<SharedVoter>,
         owner: Arc<dyn Any + Send + Sync>,
     ) -> ChildSpec {
@@ -199,7 +199,6 @@ impl Cluster {
                 cluster: self.clone(),
                 directory: directory.clone(),
                 session_ttl,
-                stop_limit,
             });
             let host = move |context| supervisor::run_host(context, settings.clone());
             tree = tree.child(stops_itself(ChildSpec::worker("children", host)));

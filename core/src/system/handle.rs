@@ -151,10 +151,10 @@ impl System {
     /// Starts messaging and the cluster supervisor as the last system components, so that
     /// they stop after the application and before the store.
     pub(super) async fn start_cluster(&self, spec: ClusterSpec) -> Result<(), SystemError> {
-        let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
+        let session_ttl = self.0.config.session_ttl;
         let child = self
             .cluster()?
-            .child_spec(spec, limits, self.voter(), self.0.clone());
+            .child_spec(spec, session_ttl, self.voter(), self.0.clone());
         let started = self.0.components.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
         self.0.components.sources.set_cluster(self.cluster()?);

@@ -205,7 +205,7 @@ impl<'a> Children<'a> {
             own,
             node: hub.runtime().node(),
             mode,
-            stop_limit: settings.stop_limit,
+            stop_limit: settings.directory.limits.stop_limit,
             // During a suspension, only children keep each other running.
             has_sender: snapshot.is_wanted
                 && (settings.directory.is_stopping() || Outbox::has_dependents(hub, key)),

@@ -34,7 +34,7 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(600);
 /// The limits of a stop, which derive from the configured timeouts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Limits {
-    stop_limit: Duration,
+    pub(super) stop_limit: Duration,
     /// The time for which a store with a quorum may have no leader.
     pub(super) failover: Duration,
 }

@@ -258,9 +258,10 @@ impl<'a> Host<'a> {
         let completed = self.mode.completed_round();
         let mut slots = children.slots().take_while(|_| completed.is_none());
         let followed_at = self.settings.directory.view.lock().followed_at();
+        let limits = self.settings.directory.limits;
         let facts = Facts {
             now,
-            stop_limit: (self.settings.stop_limit).max(self.settings.directory.limits.failover),
+            stop_limit: limits.stop_limit.max(limits.failover),
             withdrawn_at: children.writes.withdrawn_at(),
             known_at: self.known_at,
             followed_at,

@@ -24,7 +24,6 @@ pub(crate) struct HostSettings {
     pub(crate) cluster: Cluster,
     pub(crate) directory: Arc<Directory>,
     pub(crate) session_ttl: Duration,
-    pub(crate) stop_limit: Duration,
 }
 
 impl HostSettings {

@@ -97,9 +97,8 @@ impl Slot {
         let instance = self.instance();
         let exited = self.exit();
         let assigned_at = instance.map_or(stored.modified, |instance| instance.token);
-        let is_misplaced = !candidates.is_empty()
-            && !candidates.contains(&env.node)
-            && env.is_misplaced(&stored.record, assigned_at);
+        let is_misplaced =
+            !candidates.is_empty() && env.is_misplaced(&stored.record, assigned_at, candidates);
         let running = Run {
             has_run: env.has_started(),
             ..Run::default()

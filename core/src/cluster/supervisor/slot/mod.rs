@@ -177,13 +177,16 @@ impl Env<'_> {
     fn is_last_resort(&self) -> bool {
         self.mode.cause().is_none()
             && self.hosts.drained_at(self.node).is_some()
-            && self
-                .stored
-                .is_some_and(|stored| !self.is_misplaced(&stored.record, stored.modified))
+            && self.stored.is_some_and(|stored| {
+                let candidates = self
+                    .hosts
+                    .candidates(&self.key.scope, &stored.record.extension.refused);
+                !self.is_misplaced(&stored.record, stored.modified, &candidates)
+            })
     }
 
     /// Returns `true` if a child that was assigned to this node at that revision must leave it.
-    fn is_misplaced(&self, record: &Record, assigned_at: Revision) -> bool {
+    fn is_misplaced(&self, record: &Record, assigned_at: Revision, candidates: &[NodeId]) -> bool {
         let (scope, extension) = (&self.key.scope, &record.extension);
         // Each drain tries the nodes again on which the child has failed to start.
         let is_retried = self.hosts.drained_at(self.node) > Some(assigned_at);
@@ -192,10 +195,7 @@ impl Env<'_> {
         } else {
             &extension.avoided[..]
         };
-        !self
-            .hosts
-            .candidates(scope, &extension.refused)
-            .contains(&self.node)
+        !candidates.contains(&self.node)
             && !self
                 .hosts
                 .preferred(scope, &extension.refused, avoided)
