@@ -84,8 +84,6 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-#[cfg(feature = "raft")]
-pub(crate) use supervisor::Voter;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
@@ -95,6 +93,8 @@ pub(crate) use supervisor::{
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use supervisor::{Hold, Restarted, RetireError};
+#[cfg(feature = "raft")]
+pub(crate) use supervisor::{Quorum, Voter};
 #[cfg(fuzzing)]
 pub(crate) use {
     messaging::{Frame, Packet},

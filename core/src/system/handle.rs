@@ -79,12 +79,16 @@ impl crate::cluster::Voter for RaftStore {
         Box::pin(self.depart(limit))
     }
 
-    fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.has_lasting_quorum(limit))
-    }
-
-    fn has_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.has_quorum(limit))
+    fn probe(&self, limit: Duration) -> BoxFuture<'_, crate::cluster::Quorum> {
+        use crate::cluster::Quorum;
+        Box::pin(async move {
+            let responders = self.probe_voters(limit).await;
+            match responders.lasting {
+                Some(_) => Quorum::Lasting,
+                None if responders.is_quorum => Quorum::Departing,
+                None => Quorum::Lost,
+            }
+        })
     }
 }
 

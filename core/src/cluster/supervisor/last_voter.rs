@@ -16,7 +16,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 /// The result of probing the voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Quorum {
+pub(crate) enum Quorum {
     /// A majority is not about to stop.
     Lasting,
     /// A majority responds, so it can still elect a leader.
@@ -40,6 +40,8 @@ pub(super) struct LastVoter {
     started_at: Timestamp,
     /// The revision of the view, and the time at which it was first seen.
     seen: (Revision, Timestamp),
+    /// The last time at which a majority responded. One lost probe does not show an outage.
+    responded_at: Timestamp,
     /// The revision of the first write of the suspension that is known to have succeeded.
     pub(super) written_at: Option<Revision>,
 }
@@ -50,6 +52,7 @@ impl LastVoter {
             limits,
             started_at: now,
             seen: (watched_at, now),
+            responded_at: now,
             written_at: None,
         }
     }
@@ -72,10 +75,16 @@ impl LastVoter {
         } else if watched_at != self.seen.0 {
             self.seen = (watched_at, now);
         }
-        let limit = match quorum {
-            Quorum::Lasting => return Some(End::QuorumStays),
-            Quorum::Departing => self.limits.total().max(OUTAGE_MAX),
-            Quorum::Lost => self.written_at.map_or(UNWRITTEN_MAX, |_| OUTAGE_MAX),
+        if quorum == Quorum::Lasting {
+            return Some(End::QuorumStays);
+        } else if quorum == Quorum::Departing {
+            self.responded_at = now;
+        }
+        let outage_max = self.written_at.map_or(UNWRITTEN_MAX, |_| OUTAGE_MAX);
+        let limit = if now.since(self.responded_at) >= outage_max {
+            outage_max
+        } else {
+            self.limits.total().max(OUTAGE_MAX)
         };
         if now.since(self.seen.1) >= limit {
             return Some(End::Stalled(limit));
@@ -87,6 +96,21 @@ impl LastVoter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_lost_probe_does_not_end_the_wait_for_an_election() {
+        let second = Duration::from_secs(1);
+        let limits = Limits::new(10 * second, 2 * second);
+        let mut voter = LastVoter::new(limits, Timestamp::ZERO, Revision(0));
+        for (time, quorum, expected) in [
+            (8, Quorum::Departing, None),
+            (9, Quorum::Lost, None),
+            (11, Quorum::Lost, Some(End::Stalled(UNWRITTEN_MAX))),
+        ] {
+            let now = Timestamp::ZERO + time * second;
+            assert_eq!(voter.step(now, Revision(0), true, quorum), expected);
+        }
+    }
 
     #[test]
     fn voter_waits_for_an_election_only_while_a_majority_responds() {

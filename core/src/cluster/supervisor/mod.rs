@@ -85,7 +85,7 @@ pub use states::StateReport;
 pub(crate) use states::encode_loadable;
 pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey};
 pub(crate) use suspension::SharedVoter;
-#[cfg(feature = "raft")]
-pub(crate) use suspension::Voter;
 pub(super) use tenure::run_host;
 pub use view::{ChildLocation, ClusterChild};
+#[cfg(feature = "raft")]
+pub(crate) use {last_voter::Quorum, suspension::Voter};

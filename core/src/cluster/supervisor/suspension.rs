@@ -14,7 +14,6 @@
 //! If no voter deletes the key, its lease expires once there is a quorum again.
 
 use std::error::Error;
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeou
 use crate::store::{
     Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction,
 };
-use crate::sync::{first, join};
+use crate::sync::first;
 use crate::types::Key;
 
 /// The time for which the hosts stay suspended if no voter finds that the quorum remains.
@@ -47,11 +46,8 @@ pub(crate) trait Voter: Send + Sync {
     /// Announces that this node is about to stop, and returns `true` if that ends the quorum.
     fn depart(&self, limit: Duration) -> BoxFuture<'_, bool>;
 
-    /// Returns `true` if this node votes, and a majority of the voters are not about to stop.
-    fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool>;
-
-    /// Returns `true` if a majority of the voters respond, including those that are about to stop.
-    fn has_quorum(&self, limit: Duration) -> BoxFuture<'_, bool>;
+    /// Probes the voters. Returns [`Quorum::Lost`] unless this node votes.
+    fn probe(&self, limit: Duration) -> BoxFuture<'_, Quorum>;
 }
 
 pub(crate) type SharedVoter = Arc<dyn Voter>;
@@ -90,7 +86,7 @@ async fn resume(directory: &Directory, voter: &dyn Voter, limit: Duration) {
     let Ok(Some(key)) = store.get(SUSPENDED).await else {
         return;
     };
-    if voter.has_lasting_quorum(limit).await {
+    if voter.probe(limit).await == Quorum::Lasting {
         let delete = Transaction::when([Compare::mod_revision(SUSPENDED, key.mod_revision)]);
         let done = store.transact(delete.then([Operation::delete(SUSPENDED)]));
         let has_resumed = done.await.is_ok_and(|done| done.succeeded);
@@ -124,26 +120,31 @@ pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
         "the node suspends all hosts, because its stop ends the quorum"
     ));
     let mut others = other_hosts(directory);
-    let mut lost = match suspend(directory, voter, if has_others() { TTL } else { BRIEF }).await {
-        Ok(Waited { marked, has_quorum }) => {
-            if has_quorum {
-                runtime.reached("steadfast.cluster.quorum_returns_during_a_stop");
-                // The hosts that are still alive report their own losses from now on.
-                let alive = other_hosts(directory);
-                others.retain(|host| !alive.contains(host));
-            }
-            timeout(runtime, BRIEF, resume(directory, voter, BRIEF))
-                .await
-                .unwrap_or(());
-            marked
-        }
+    let report = |error| match error {
         // The quorum has usually ended already, and no host is left to wait for.
-        Err(SuspensionError::Store(_)) if !has_others() => Vec::new(),
-        Err(error) => {
-            node.failure(error).report(Severity::Warning);
-            Vec::new()
-        }
+        SuspensionError::Store(_) if !has_others() => {}
+        error => node.failure(error).report(Severity::Warning),
     };
+    let store = directory
+        .store()
+        .within(if has_others() { TTL } else { BRIEF });
+    let (suspended_at, waited) = suspend(directory, voter, &store).await;
+    let has_quorum = matches!(waited, Ok(End::QuorumStays));
+    // The hosts may have been suspended even if every write has timed out.
+    let marked = read_marks(directory, &store, suspended_at, has_quorum).await;
+    let mut lost = marked.map_err(report).unwrap_or_default();
+    if has_quorum {
+        runtime.reached("steadfast.cluster.quorum_returns_during_a_stop");
+        // The hosts that are still alive report their own losses from now on.
+        let alive = other_hosts(directory);
+        others.retain(|host| !alive.contains(host));
+    }
+    match waited {
+        Ok(_) => timeout(runtime, BRIEF, resume(directory, voter, BRIEF))
+            .await
+            .unwrap_or(()),
+        Err(error) => report(error),
+    }
     // A host that has crashed, or was never suspended, still owns its children.
     let view = directory.view.lock();
     let children = view.records.watched.iter();
@@ -169,14 +170,6 @@ fn other_hosts(directory: &Directory) -> Vec<LeaseId> {
     hosts.leases().filter(is_other).collect()
 }
 
-/// The end of a voter's wait for the other hosts.
-struct Waited {
-    /// One child of each node that has lost work meanwhile, or `None` for its queued messages.
-    marked: Vec<Option<Key>>,
-    /// Whether a majority stays after all, so that the hosts can keep their children.
-    has_quorum: bool,
-}
-
 /// Writes the key, and returns its revision. After an error, the next write takes a new lease.
 async fn write(store: &Store, lease: &mut Option<LeaseId>) -> Result<Revision, SuspensionError> {
     let id = match lease.take() {
@@ -196,44 +189,41 @@ async fn write(store: &Store, lease: &mut Option<LeaseId>) -> Result<Revision, S
     Ok(done.revision)
 }
 
-/// Updates `quorum` as the voters respond. Returns only if it lasts.
-async fn probe(voter: &dyn Voter, quorum: &mut Quorum) {
-    let responds = async {
-        if voter.has_quorum(RENEWAL_INTERVAL).await {
-            *quorum = Quorum::Departing;
-        }
-    };
-    let ((), lasts) = join(responds, voter.has_lasting_quorum(RENEWAL_INTERVAL)).await;
-    if !lasts {
-        pending::<()>().await;
+/// Probes the voters. Unless the quorum lasts, this takes a whole interval.
+async fn paced_probe(directory: &Directory, voter: &dyn Voter) -> Quorum {
+    let runtime = directory.runtime();
+    let next_at = runtime.now() + RENEWAL_INTERVAL;
+    let quorum = voter.probe(RENEWAL_INTERVAL).await;
+    if quorum != Quorum::Lasting {
+        runtime.sleep_until(next_at).await;
     }
-    *quorum = Quorum::Lasting;
+    quorum
 }
 
-/// Suspends the other hosts, and waits for them. `limit` is the timeout of the first write.
+/// Suspends the other hosts, and waits for them. `store` has the timeout of the first write. Also
+/// returns a revision that precedes their handovers.
 async fn suspend(
     directory: &Directory,
     voter: &dyn Voter,
-    limit: Duration,
-) -> Result<Waited, SuspensionError> {
+    store: &Store,
+) -> (Revision, Result<End, SuspensionError>) {
     let runtime = directory.runtime();
-    let store = directory.store().within(limit);
     let own = runtime.node();
     let has_others = |view: &View| view.hosts.nodes().any(|node| node != own);
     let watched_at = directory.view.lock().watched_at();
     let mut wait = LastVoter::new(directory.limits, runtime.now(), watched_at);
     let mut lease = None;
-    let mut written = write(&store, &mut lease).await;
+    let mut written = write(store, &mut lease).await;
     // A write that has failed may have taken effect all the same.
     let suspended_at = written.as_ref().copied().unwrap_or(watched_at);
-    let has_quorum = loop {
+    let waited = loop {
         wait.written_at = wait.written_at.or(written.as_ref().copied().ok());
         let vacated = directory.until(|view| wait.is_vacated(view.watched_at(), has_others(view)));
         let mut quorum = Quorum::Lost;
-        let probing = first(vacated, probe(voter, &mut quorum));
-        timeout(runtime, RENEWAL_INTERVAL, probing)
-            .await
-            .unwrap_or(());
+        first(vacated, async {
+            quorum = paced_probe(directory, voter).await
+        })
+        .await;
         let now = runtime.now();
         let end = {
             let view = directory.view.lock();
@@ -241,20 +231,30 @@ async fn suspend(
         };
         match (end, written) {
             (Some(End::Vacated | End::Stalled(_)), Err(error)) if wait.written_at.is_none() => {
-                return Err(error);
+                break Err(error);
             }
-            (Some(End::Vacated), _) => break false,
-            (Some(End::QuorumStays), _) => break true,
+            (Some(end @ (End::Vacated | End::QuorumStays)), _) => break Ok(end),
             (Some(End::Stalled(time)), _) => {
                 runtime.reached("steadfast.cluster.stalled_suspension_ends");
-                return Err(SuspensionError::Stalled(time));
+                break Err(SuspensionError::Stalled(time));
             }
-            (Some(End::TimedOut), _) => return Err(SuspensionError::TimedOut(WAIT_MAX)),
+            (Some(End::TimedOut), _) => break Err(SuspensionError::TimedOut(WAIT_MAX)),
             // Only a write that reaches the view shows that this node will see the hosts leave: one
             // of two voters renews leases alone. If these keep failing, the view stalls.
             (None, _) => written = write(&store.within(TTL), &mut lease).await,
         }
     };
+    (suspended_at, waited)
+}
+
+/// Returns one child of each node that has lost work since a revision, or `None` for its queued
+/// messages.
+async fn read_marks(
+    directory: &Directory,
+    store: &Store,
+    suspended_at: Revision,
+    has_quorum: bool,
+) -> Result<Vec<Option<Key>>, SuspensionError> {
     let marks = async {
         let marks = Read::new(KeyRange::prefix(LOST));
         // Hosts that stay may have written marks that this replica lacks.
@@ -270,8 +270,7 @@ async fn suspend(
     };
     let marks = marks.await.map_err(store_error)?.entries;
     let marks = marks.iter().filter(|mark| mark.mod_revision > suspended_at);
-    let marked = marks
+    Ok(marks
         .map(|mark| record::parse_child_key(&mark.value))
-        .collect();
-    Ok(Waited { marked, has_quorum })
+        .collect())
 }

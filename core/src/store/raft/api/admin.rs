@@ -9,7 +9,7 @@ use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
 use crate::runtime::{AnyRuntime, NodeId, Runtime, timeout};
 use crate::store::raft::client::leader_calls;
-use crate::store::raft::election::{has_quorum, lasting_quorum};
+use crate::store::raft::election::{Responders, probe_voters};
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::{ChangeMembersError, join};
 use crate::store::raft::options::RaftOptions;
@@ -147,7 +147,10 @@ impl<R: Runtime> RaftStore<R> {
         };
         replica.shared.lock().is_departing = true;
         let has_others = replica.membership().membership().nodes().count() > 1;
-        if !replica.is_voter(replica.id()) || !has_others || self.has_lasting_quorum(limit).await {
+        if !replica.is_voter(replica.id())
+            || !has_others
+            || probe_voters(&replica, limit).await.lasting.is_some()
+        {
             return false;
         }
         // The leader sends a removed node no more entries, so its membership may list it for good.
@@ -158,21 +161,12 @@ impl<R: Runtime> RaftStore<R> {
         timeout(replica.runtime(), limit, is_removed).await != Ok(true)
     }
 
-    /// Returns `true` if this node votes, and the voters that respond within `limit` and have not
-    /// departed are a quorum.
-    pub(crate) async fn has_lasting_quorum(&self, limit: Duration) -> bool {
+    /// Returns the voters that respond within `limit`, or none unless this node votes.
+    pub(crate) async fn probe_voters(&self, limit: Duration) -> Responders {
         let Ok(replica) = self.engine().replica() else {
-            return false;
+            return Responders::default();
         };
-        lasting_quorum(&replica, limit).await.is_some()
-    }
-
-    /// Returns `true` if this node votes, and the voters that respond within `limit` are a quorum.
-    pub(crate) async fn has_quorum(&self, limit: Duration) -> bool {
-        let Ok(replica) = self.engine().replica() else {
-            return false;
-        };
-        has_quorum(&replica, limit).await
+        probe_voters(&replica, limit).await
     }
 
     /// Returns the number of bytes received of the snapshot that this node is receiving.

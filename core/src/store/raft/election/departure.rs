@@ -16,26 +16,19 @@ use crate::store::raft::transport::{Request, Response};
 /// shutdown timeout of the store.
 const PHASE_MAX: Duration = Duration::from_secs(1);
 
-/// Returns a quorum of voters that respond within `limit` and have not departed, if this node votes
-/// and there is one.
-pub(crate) async fn lasting_quorum(replica: &Replica, limit: Duration) -> Option<BTreeSet<u32>> {
-    let counts_departed = false;
-    find_quorum(replica, limit, counts_departed).await
+/// The result of a probe of the voters.
+#[derive(Default)]
+pub(crate) struct Responders {
+    /// Whether they are a quorum, including those that have departed but still run.
+    pub(crate) is_quorum: bool,
+    /// A quorum of those that have not departed, if this node votes and there is one.
+    pub(crate) lasting: Option<BTreeSet<u32>>,
 }
 
-/// Like [`lasting_quorum`], and also counts the voters that have departed, but still run.
-pub(crate) async fn has_quorum(replica: &Replica, limit: Duration) -> bool {
-    let counts_departed = true;
-    find_quorum(replica, limit, counts_departed).await.is_some()
-}
-
-async fn find_quorum(
-    replica: &Replica,
-    limit: Duration,
-    counts_departed: bool,
-) -> Option<BTreeSet<u32>> {
+/// Probes the voters until a lasting quorum or all of them have responded, for at most `limit`.
+pub(crate) async fn probe_voters(replica: &Replica, limit: Duration) -> Responders {
     if !replica.is_voter(replica.id()) {
-        return None;
+        return Responders::default();
     }
     let members = replica.membership();
     let members = members.membership();
@@ -51,8 +44,8 @@ async fn find_quorum(
             .await
             .map_err(|error| replica.node.failure(error).into_error())
         {
-            Ok(Response::InitialVoters(_)) => return Some(voter),
-            Ok(_) | Err(RequestError::Declined { .. }) => return counts_departed.then_some(voter),
+            Ok(Response::InitialVoters(_)) => return Some((voter, true)),
+            Ok(_) | Err(RequestError::Declined { .. }) => return Some((voter, false)),
             Err(_) if retry_at == deadline => return None,
             Err(_) => runtime.sleep_until(retry_at).await,
         }
@@ -64,11 +57,21 @@ async fn find_quorum(
         }
     }
     let mut staying = BTreeSet::new();
-    staying.extend((counts_departed || !replica.shared.lock().is_departing).then(|| replica.id()));
-    while !is_majority(members.get_joint_config(), &staying) {
-        staying.extend(probes.next().await?);
+    staying.extend((!replica.shared.lock().is_departing).then(|| replica.id()));
+    let mut responding = BTreeSet::from([replica.id()]);
+    let is_quorum = |voters: &BTreeSet<u32>| is_majority(members.get_joint_config(), voters);
+    while !is_quorum(&staying)
+        && let Some(response) = probes.next().await
+    {
+        if let Some((voter, stays)) = response {
+            responding.insert(voter);
+            staying.extend(stays.then_some(voter));
+        }
     }
-    Some(staying)
+    Responders {
+        is_quorum: is_quorum(&responding),
+        lasting: Some(staying).filter(is_quorum),
+    }
 }
 
 /// Departs and, on the leader, transfers leadership to a voter that stays, so that writes need not
@@ -82,7 +85,7 @@ pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
     if !replica.is_leader() || remaining.is_zero() {
         return;
     }
-    let Some(mut staying) = lasting_quorum(replica, remaining).await else {
+    let Some(mut staying) = probe_voters(replica, remaining).await.lasting else {
         return;
     };
     let deadline = replica.runtime().now() + limit;

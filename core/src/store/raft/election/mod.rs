@@ -13,7 +13,7 @@ pub(super) mod pre_vote;
 pub(super) mod transfer;
 
 pub(super) use check_quorum::CheckQuorum;
-pub(super) use departure::{has_quorum, lasting_quorum, step_down};
+pub(super) use departure::{Responders, probe_voters, step_down};
 pub(super) use pre_vote::{Voter, probe};
 pub use transfer::TransferError;
 pub(super) use transfer::{most_advanced, transfer};

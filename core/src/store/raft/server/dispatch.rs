@@ -28,7 +28,7 @@ impl Replica {
     ) -> Option<Response> {
         self.shared.lock().check_halted().ok()?;
         if matches!(request, Request::InitialVoters) {
-            // `has_lasting_quorum` counts each node that responds to this request, so a node that
+            // `probe_voters` counts each node that responds to this request, so a node that
             // is about to stop must decline it.
             let is_staying = !self.shared.lock().is_departing;
             return is_staying.then(|| Response::InitialVoters(self.initial_voters.clone()));
