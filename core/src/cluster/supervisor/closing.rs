@@ -27,7 +27,7 @@ const PAUSES_MIN: u32 = 8;
 /// The number of election timeouts in which a store replaces its leader, even after split votes.
 const ELECTIONS: u32 = 10;
 /// That time for a store whose timeout is short or unknown.
-const FAILOVER_MIN: Duration = Duration::from_secs(2);
+pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(2);
 /// The time after which a node stops even if other hosts are still handing over.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(600);
 

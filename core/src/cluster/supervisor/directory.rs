@@ -14,7 +14,7 @@ use crate::label::Label;
 use crate::process::Node;
 use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId};
-use crate::store::{Revision, Store};
+use crate::store::{LeaseId, Revision, Store};
 use crate::sync::{Mutex, Notify, Semaphore};
 use crate::types::Key;
 
@@ -121,9 +121,10 @@ impl Directory {
     }
 
     /// Begins to collect the changes for a host whose key has this revision.
-    pub(super) fn begin_hosting(&self, joined_at: Revision) -> Hosting<'_> {
+    pub(super) fn begin_hosting(&self, lease: LeaseId, joined_at: Revision) -> Hosting<'_> {
         self.change(|view| {
             view.records.expect(joined_at);
+            view.own_lease = Some(lease);
             view.closing.set_host(true);
             view.changed = Some(PendingChanges {
                 hosts: true,

@@ -92,7 +92,7 @@ impl<'a> Host<'a> {
         watch_lag: &WatchLag<'a>,
     ) -> Left {
         let directory = &*settings.directory;
-        let _hosting = directory.begin_hosting(joined_at);
+        let _hosting = directory.begin_hosting(session.id(), joined_at);
         let parent = Parent {
             context,
             settings,

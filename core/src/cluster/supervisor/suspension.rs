@@ -17,7 +17,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::closing::WAIT_MAX;
+use super::closing::{FAILOVER_MIN, WAIT_MAX};
 use super::directory::Directory;
 use super::last_voter::{End, LastVoter, Quorum};
 use super::record::{self, LOST, SUSPENDED};
@@ -97,8 +97,33 @@ async fn resume(directory: &Directory, voter: &dyn Voter, limit: Duration) {
 
 /// Returns once this node can stop.
 pub(super) async fn keep_quorum(directory: &Directory, voter: &dyn Voter) {
+    let _extension = directory.node().stopping().extend();
+    depart(directory, voter).await;
+    await_revocation(directory, voter).await;
+}
+
+/// Keeps the node running while a slow election delays the revocation of its host's lease. Otherwise
+/// the other nodes would wait for that host until the lease expires.
+async fn await_revocation(directory: &Directory, voter: &dyn Voter) {
+    let runtime = directory.runtime();
+    // The stop of the session itself outlasts a fast election.
+    let limit = directory.limits.failover.saturating_sub(FAILOVER_MIN);
+    let is_revoked =
+        |view: &View| view.is_cut_off || view.own_lease.is_none_or(|it| !view.hosts.is_alive(it));
+    let outage = async {
+        while voter.probe(RENEWAL_INTERVAL).await != Quorum::Lost {
+            runtime.sleep(RENEWAL_INTERVAL).await;
+        }
+    };
+    if !limit.is_zero() {
+        let ended = first(directory.until(is_revoked), outage);
+        timeout(runtime, limit, ended).await.unwrap_or(());
+    }
+}
+
+/// Announces this node's stop, and suspends the other hosts if that ends the quorum.
+async fn depart(directory: &Directory, voter: &dyn Voter) {
     let node = directory.node();
-    let _extension = node.stopping().extend();
     let runtime = directory.runtime();
     let has_others = || !other_hosts(directory).is_empty();
     let may_have_hosts = {

@@ -11,7 +11,7 @@ use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::{NodeId, Timestamp};
-use crate::store::{Entry, Reading, Revision};
+use crate::store::{Entry, LeaseId, Reading, Revision};
 use crate::types::Key;
 
 /// The number of children to activate or to fetch beyond which senders must retry.
@@ -87,6 +87,8 @@ pub(super) struct View {
     pub(super) activations: SortedMap<Key, Waker>,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
+    /// The latest lease of this node's host.
+    pub(super) own_lease: Option<LeaseId>,
     pub(super) closing: Closing,
     /// Whether this node's application has started.
     pub(super) has_started: bool,
