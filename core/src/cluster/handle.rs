@@ -426,6 +426,9 @@ impl Cluster {
     /// It also returns if the child is stopped or passivated meanwhile. The placement lasts until
     /// `restart_child`, or until an actor is passivated.
     ///
+    /// A node that accepts no children may just have started. The call waits for it for ten election
+    /// timeouts and at least 2 seconds, but at most for half of `limit`.
+    ///
     /// # Errors
     ///
     /// Also returns [`ChildError::UnavailableNode`] if the node cannot run the child, and

@@ -14,7 +14,7 @@ use super::states::encode_state;
 use super::view::{ChildLocation, ClusterChild, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
-use crate::runtime::{Clock as _, NodeId};
+use crate::runtime::{Clock as _, NodeId, timeout};
 use crate::store::{
     Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction, Value,
 };
@@ -229,6 +229,19 @@ impl<'a> Requests<'a> {
         ))
     }
 
+    /// Waits for a node that may just have started, because its host registers only afterwards.
+    async fn await_host(&self, node: NodeId) {
+        let directory = self.directory;
+        let is_known = |View { hosts, .. }: &View| {
+            let host = hosts.lease_of(node).and_then(|lease| hosts.record(lease));
+            hosts.drained_at(node).is_some() || host.is_some_and(|it| !it.child_types.is_empty())
+        };
+        let limit = directory.limits.failover.min(self.store.limit() / 2);
+        timeout(directory.runtime(), limit, directory.until(is_known))
+            .await
+            .unwrap_or(());
+    }
+
     /// Starts a new instance with the child's state. Given a node, it waits until that instance has
     /// started there.
     pub(crate) async fn restart_child(
@@ -236,6 +249,9 @@ impl<'a> Requests<'a> {
         key: &Key,
         node: Option<NodeId>,
     ) -> Result<Restarted, ChildError> {
+        if let Some(node) = node {
+            self.await_host(node).await;
+        }
         let (before, revision, target, had_owner) = loop {
             let stored = self.read(key).await?;
             // Reviving the record would cancel another caller's stop.

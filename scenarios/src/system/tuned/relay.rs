@@ -5,10 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use steadfast::System;
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, MailboxLimit};
-use steadfast::cluster::ChildError;
 use steadfast::runtime::NodeId;
 
-use crate::common::model::{Checked, LONG, ms};
+use crate::common::model::{Checked, LONG};
 
 pub(super) const MAILBOX_CAPACITY: u32 = 4;
 
@@ -50,18 +49,9 @@ impl Relay {
     pub(super) async fn place(system: &System, key: &str, node: NodeId) -> Checked<ActorRef<Self>> {
         let relay = system.actor::<Self>(key)?.within(LONG);
         relay.call(None).await?;
-        // A node offers to run children only some time after its start has returned.
-        for _ in 0..300 {
-            match system
-                .cluster()?
-                .move_child(Self::NAME, key, node, LONG)
-                .await
-            {
-                Err(ChildError::UnavailableNode(_)) => system.sleep(ms(50)).await,
-                moved => return Ok(moved.map(|()| relay)?),
-            }
-        }
-        Err(format!("{node} does not take children").into())
+        let cluster = system.cluster()?;
+        cluster.move_child(Self::NAME, key, node, LONG).await?;
+        Ok(relay)
     }
 }
 
