@@ -150,11 +150,14 @@ struct Shared {
     messages: Option<Messages>,
 }
 
+/// A callback that receives [`Status::hook_began_at`].
+pub(super) type OnStart = Box<dyn Fn(Option<Timestamp>) + Send + Sync>;
+
 /// The channel between one instance and its host.
 pub(crate) struct Activity {
     shared: Mutex<Shared>,
-    /// Wakes the host at [`Report::Started`], if a write waits for that.
-    on_start: Option<Box<dyn Fn() + Send + Sync>>,
+    /// Wakes the host at [`Report::Started`], if a write or a round depends on that.
+    on_start: Option<OnStart>,
     /// The number of final saves on the whole host.
     final_saves: Arc<AtomicU64>,
 }
@@ -162,7 +165,7 @@ pub(crate) struct Activity {
 impl Activity {
     pub(super) fn new(
         messages: Option<Messages>,
-        on_start: Option<Box<dyn Fn() + Send + Sync>>,
+        on_start: Option<OnStart>,
         final_saves: Arc<AtomicU64>,
     ) -> Arc<Self> {
         let shared = Shared {
@@ -181,7 +184,7 @@ impl Activity {
     pub(crate) fn report(&self, report: Report) {
         self.shared.lock().status.apply(report);
         if let (Report::Started, Some(on_start)) = (report, &self.on_start) {
-            on_start();
+            on_start(self.status().hook_began_at);
         }
     }
 

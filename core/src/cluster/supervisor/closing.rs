@@ -24,6 +24,8 @@ const DOUBLINGS_MAX: u32 = 4;
 /// The number of pauses that each caller gets in any case, because each handler may use the whole
 /// `stop_limit`.
 const PAUSES_MIN: u32 = 8;
+/// The time that `start` hooks can add to the limit of the rounds, as a multiple of that limit.
+const HOOKS_FACTOR: u32 = 5;
 /// The number of election timeouts in which a store replaces its leader, even after split votes.
 const ELECTIONS: u32 = 10;
 /// That time for a store whose timeout is short or unknown.
@@ -78,6 +80,9 @@ pub(super) struct Closing {
     /// The time that counts towards the limit, and the start of the part that it lacks.
     spent: Duration,
     counts_since: Option<Timestamp>,
+    /// The time in which successful `start` hooks have run, and the end of the last one.
+    in_hooks: Duration,
+    hook_ended_at: Timestamp,
 }
 
 impl Closing {
@@ -123,6 +128,12 @@ impl Closing {
         self.has_restarted = true;
     }
 
+    /// Extends the limit by the time of a `start` hook, which only the rounds have made necessary.
+    pub(super) fn exclude_hook(&mut self, began_at: Timestamp, now: Timestamp) {
+        self.in_hooks += now.since(began_at.max(self.hook_ended_at));
+        self.hook_ended_at = now;
+    }
+
     /// Returns the pause before [`next_round`](Self::next_round), or `None` if the rounds are over.
     /// No round may be due. The caller has taken `pauses` so far.
     pub(super) fn pause(
@@ -136,7 +147,11 @@ impl Closing {
         let is_excused = !self.has_restarted
             && casts == Casts::AwaitHandover
             && now.since(self.began_at?) < WAIT_MAX;
-        let remaining = limits.total().saturating_sub(self.spent);
+        let extension = self
+            .in_hooks
+            .min(limits.total().saturating_mul(HOOKS_FACTOR));
+        let limit = limits.total().saturating_add(extension);
+        let remaining = limit.saturating_sub(self.spent);
         let is_overdue = remaining.is_zero() && pauses >= PAUSES_MIN && !is_excused;
         if is_overdue || !self.has_restarted && casts == Casts::None {
             return None;
@@ -155,6 +170,21 @@ impl Closing {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn concurrent_start_hooks_extend_the_limit_once_and_up_to_a_bound() {
+        let at = |seconds| Timestamp::ZERO + Duration::from_secs(seconds);
+        let limits = Limits::new(Duration::from_secs(10), Duration::ZERO);
+        for (hook, expected) in [(3, 15), (500, 72)] {
+            let (mut closing, mut now) = (Closing::default(), at(0));
+            closing.exclude_hook(at(0), at(hook));
+            closing.exclude_hook(at(1), at(hook));
+            while let Some(pause) = closing.pause(now, Casts::Queued, limits, PAUSES_MIN) {
+                now = now + pause;
+            }
+            assert_eq!(now, at(expected));
+        }
+    }
 
     #[test]
     fn wait_for_a_message_ends_at_the_limit_unless_another_node_hands_over() {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::activity::{Activity, Messages, Remains, Status};
+use super::activity::{Activity, Messages, OnStart, Remains, Status};
 use super::child::{ChildType, StartArgs};
 use super::directory::Directory;
 use super::exit::{Ending, Exit};
@@ -18,6 +18,7 @@ use crate::cluster::messaging::{Endpoint, Hub, Lane, Urgency};
 use crate::coordination::Session;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Context, ExitReason, ProcessId, ProcessSpec};
+use crate::runtime::Clock as _;
 use crate::types::{FencingToken, Key};
 
 pub(crate) struct HostSettings {
@@ -40,6 +41,24 @@ pub(super) struct Parent<'a> {
     pub(super) final_saves: Arc<AtomicU64>,
 }
 
+/// Returns the callback for the end of an instance's start, if it needs one.
+fn on_start(directory: &Arc<Directory>, key: &Key, stored: &StoredRecord) -> Option<OnStart> {
+    let is_late = directory.view.lock().closing.takes_requests();
+    if !is_late && !stored.record.awaits_start() {
+        return None;
+    }
+    let (directory, key) = (directory.clone(), key.clone());
+    Some(Box::new(move |hook_began_at| {
+        directory.change(|view| {
+            view.review(&key);
+            if let Some(began_at) = hook_began_at.filter(|_| is_late) {
+                view.closing
+                    .exclude_hook(began_at, directory.runtime().now());
+            }
+        });
+    }))
+}
+
 /// The process of one start of a child.
 pub(super) struct Instance {
     endpoint: Arc<Endpoint>,
@@ -57,14 +76,7 @@ impl Instance {
         messages: Option<Messages>,
     ) -> Result<Self, Box<Exit>> {
         let settings = parent.settings;
-        let on_start = stored
-            .record
-            .awaits_start()
-            .then(|| -> Box<dyn Fn() + Send + Sync> {
-                let directory = settings.directory.clone();
-                let key = key.clone();
-                Box::new(move || directory.change(|view| view.review(&key)))
-            });
+        let on_start = on_start(&settings.directory, key, stored);
         let activity = Activity::new(messages, on_start, parent.final_saves.clone());
         let hosts = settings.directory.view.lock().newest_hosts().1.clone();
         let args = StartArgs {
