@@ -288,8 +288,8 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn run(&mut self) -> Result<(), ExitReason> {
-        // Such an instance may outlive the processes that its handler depends on.
-        let is_late = self.runner.context.node().stopping().limit().is_some();
+        // An instance that starts during a stop may outlive the processes that its handler depends on.
+        let mut save_budget = self.runner.context.node().stopping().limit();
         Box::pin(self.start()).await?;
         self.runner.context.require_finish();
         let runtime = self.runner.context.runtime().clone();
@@ -322,8 +322,9 @@ impl<A: ClusterActor> Instance<A> {
                     idle_checks = 0;
                     awaited_until = Timestamp::ZERO;
                     self.handle(request).await?;
-                    if is_late {
-                        Box::pin(self.save_between_messages()).await;
+                    if let Some(budget) = save_budget {
+                        save_budget =
+                            budget.checked_sub(Box::pin(self.save_between_messages()).await);
                     }
                 }
                 Input::CheckIdleness => {
@@ -467,19 +468,21 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     /// Stores the state without using up the time for the actor's last messages to itself.
-    async fn save_between_messages(&mut self) {
+    ///
+    /// Returns the duration of a failed save. Each message counts as progress, so unless those are
+    /// bounded, they prolong the stop by a timeout each. The final save reports an error that lasts.
+    async fn save_between_messages(&mut self) -> Duration {
         let started_at = self.runner.context.runtime().now();
-        // Failing saves must not prolong the stop. The final save reports an error that lasts.
-        if self.save_if_changed(Urgency::Optional).await.is_ok() {
-            let elapsed = self.runner.context.runtime().now().since(started_at);
-            self.runner.intake.exclude(elapsed);
-            if !elapsed.is_zero() {
-                self.runner
-                    .context
-                    .runtime()
-                    .reached("steadfast.actor.late_instance_saves");
-            }
+        let is_saved = self.save_if_changed(Urgency::Optional).await.is_ok();
+        let runtime = self.runner.context.runtime();
+        let elapsed = runtime.now().since(started_at);
+        if !is_saved {
+            return elapsed;
+        } else if !elapsed.is_zero() {
+            runtime.reached("steadfast.actor.late_instance_saves");
         }
+        self.runner.intake.exclude(elapsed);
+        Duration::ZERO
     }
 
     /// Stores the state while the mailbox is still open, so that an actor whose state cannot be
