@@ -211,6 +211,7 @@ const SIM_LAYERS: &[&str] = &[
 
 /// The layers of the cluster supervisor, the lowest first.
 const SUPERVISOR_LAYERS: &[&str] = &[
+    "mail",
     "record",
     "records",
     "placement",

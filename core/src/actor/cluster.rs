@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::checkpoint::{CheckpointStore, Database};
 use super::definition::ClusterActor;
+use super::inheritance::packer;
 use super::instance::{self, Shared};
 use super::local::BACKOFF;
 use super::saver::Saver;
@@ -89,6 +90,7 @@ impl<A: ClusterActor> ActorType<A> {
             let (saver, service) = Saver::new(A::NAME, self.database.clone());
             let mut children = self.children.clone();
             children.survey = Some(survey::new::<A>(saver.clone()));
+            children.packer = Some(packer::<A>());
             children.has_database = self.database.is_some();
             let shared = Arc::new(Shared {
                 saver,

@@ -121,16 +121,17 @@ pub trait Actor: Sized + Send + 'static {
     /// the oldest failure.
     ///
     /// The mailbox accepts messages once the hook has run for 100 ms, because the hook may be
-    /// waiting for their senders. After a failed start, those messages determine when the actor
-    /// leaves the node:
+    /// waiting for their senders. If the actor then leaves the node, is given up, or the cluster
+    /// stops, the calls fail with `NotDelivered`. The other messages are stored, and the next
+    /// instance on any node handles them first, in order and at most once.
     ///
-    /// - If there are none, it leaves at once. The senders deliver their messages to the next
-    ///   instance, on any node.
-    /// - If there are only calls, and the start took 1 s or more, it leaves at once. The calls fail
-    ///   with `NotDelivered`.
-    /// - Otherwise, it first restarts on the same node, up to three times. Unless the hook was
-    ///   killed, these restarts also stay below its restart limit. Then it leaves: the calls fail
-    ///   with `NotDelivered`, and the other messages are dropped and reported.
+    /// A message is instead dropped and reported if it cannot be encoded or decoded, if it exceeds a
+    /// total of 128 KiB, while a node runs Steadfast 0.1.5 or earlier, or if `stop_child` or a repair
+    /// ends the attempts. Such a release also drops stored messages, without a report.
+    ///
+    /// The actor first restarts on the same node, up to three times, if it has messages that cannot
+    /// be stored, or has any after a start of less than 1 s. Unless the hook was killed, these
+    /// restarts also stay below its restart limit.
     ///
     /// # Changes to a stored state
     ///

@@ -1,12 +1,10 @@
 //! The messages that an instance of a cluster actor leaves to the next one.
 
-use std::any::Any;
-
 use super::address::{Envelope, reject};
-use super::definition::Actor;
-use crate::cluster::Activity;
+use super::definition::{Actor, ClusterActor};
+use crate::cluster::{Mail, Messages, Packer, StartArgs};
 use crate::label::Label;
-use crate::process::{Address, DeliveryError, Node, ProcessId};
+use crate::process::{Address, Context, DeliveryError, Node, ProcessId};
 
 pub(super) struct Inheritance<A: Actor> {
     pub(super) node: Node,
@@ -17,12 +15,51 @@ pub(super) struct Inheritance<A: Actor> {
     pub(super) repeats: usize,
 }
 
+impl<A: Actor> Envelope<A> {
+    /// Returns `true` if dropping it is a loss, because no caller would receive an error.
+    const fn must_be_kept(&self) -> bool {
+        matches!(self, Self::Send(_))
+    }
+}
+
+pub(super) fn packer<A: ClusterActor>() -> Packer {
+    Packer {
+        pack: |messages, len_max| {
+            let envelopes = &messages.downcast_ref::<Inheritance<A>>()?.envelopes;
+            Mail::pack(envelopes.iter().filter(|it| it.must_be_kept()), len_max)
+        },
+        forget: |mut messages, stored| {
+            if let Some(inheritance) = messages.downcast_mut::<Inheritance<A>>() {
+                // The report has only a number, so it does not matter which ones remain.
+                let sends = inheritance.envelopes.extract_if(.., |it| it.must_be_kept());
+                sends.take(stored).for_each(drop);
+            }
+        },
+    }
+}
+
 /// Puts the messages that a failed instance has left into a new mailbox, and returns
 /// [`Inheritance::repeats`].
-pub(super) fn inherit<A: Actor>(activity: &Activity, mailbox: &Address<Envelope<A>>) -> usize {
-    let messages = activity.take_messages();
-    let Some(Ok(mut inheritance)) = messages.map(Box::<dyn Any + Send>::downcast::<Inheritance<A>>)
-    else {
+pub(super) fn inherit<A: ClusterActor>(
+    context: &Context,
+    args: &StartArgs,
+    mailbox: &Address<Envelope<A>>,
+) -> usize {
+    if let Some(mail) = &args.mail {
+        let sends = mail.unpack().into_iter();
+        let queued = sends.filter_map(|it| mailbox.try_send(it).ok()).count();
+        let (node, path) = (context.node(), || context.path().clone());
+        let lost = mail.count() - queued;
+        reject::<A>(
+            Some(node),
+            path,
+            Some(context.id()),
+            std::iter::empty(),
+            lost,
+        );
+    }
+    let messages = args.activity.take_messages();
+    let Some(Ok(mut inheritance)) = messages.map(Messages::downcast::<Inheritance<A>>) else {
         return 0;
     };
     let envelopes = std::mem::take(&mut inheritance.envelopes).into_iter();

@@ -106,7 +106,7 @@ pub(super) fn start<A: ClusterActor>(
 ) -> (Address<Envelope<A>>, Body) {
     let limit = A::mailbox();
     let (address, mut mailbox) = context.unreported_mailbox(limit.messages, FullPolicy::Wait);
-    let repeats = inherit(&args.activity, &address);
+    let repeats = inherit(&context, &args, &address);
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);

@@ -87,8 +87,8 @@ pub use monitor::{Down, Monitor};
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Body, Deployment, Directory, Ending, Fence, Limits, Origin, Remains, Report,
-    STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
+    Activity, Body, Deployment, Directory, Ending, Fence, Limits, Mail, Messages, Origin, Packer,
+    Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

@@ -437,7 +437,8 @@ impl System {
     /// makes progress.
     ///
     /// Returns `true` if nothing was lost: every state is stored, every message that an actor or a
-    /// cluster child had accepted is handled, and no process failed or was killed while it stopped.
+    /// cluster child had accepted is handled or, after a failed start, stored, and no process failed or
+    /// was killed while it stopped.
     ///
     /// A worker may call this. It ends with the application, and the call returns before that only if
     /// the worker traps exits. [`run`](SystemBuilder::run) then takes the remaining steps.

@@ -7,6 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::mail::Packed;
 use crate::runtime::Timestamp;
 use crate::sync::Mutex;
 
@@ -127,6 +128,15 @@ impl Status {
 /// The messages that an instance has not handled. Dropping them fails the calls, and reports the
 /// others as lost, so that no path can lose them in silence.
 pub(crate) type Messages = Box<dyn Any + Send>;
+
+/// The operations on [`Messages`] that depend on the actor's type.
+#[derive(Clone, Copy)]
+pub(crate) struct Packer {
+    /// Encodes those without a caller, up to a number of bytes.
+    pub(crate) pack: fn(&Messages, usize) -> Option<Packed>,
+    /// Drops them, without a report for the given number, which the store has.
+    pub(crate) forget: fn(Messages, usize),
+}
 
 /// A summary of the messages that an actor leaves at its exit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -8,9 +8,10 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::activity::{Activity, Report};
+use super::activity::{Activity, Packer, Report};
 use super::directory::Directory;
 use super::exit::{Ending, Kind};
+use super::mail::Mail;
 use super::plan::Policy;
 use super::states::{Fence, Survey, encode_loadable};
 use crate::cluster::handle::Cluster;
@@ -81,6 +82,7 @@ pub(crate) struct StartArgs {
     pub(crate) fence: Fence,
     pub(crate) was_interrupted: bool,
     pub(crate) activity: Arc<Activity>,
+    pub(crate) mail: Option<Box<Mail>>,
     pub(super) state: Value,
     pub(super) mailbox: MailboxSettings,
 }
@@ -119,8 +121,9 @@ pub struct ChildType {
     pub(super) start: Arc<Start>,
     /// `None` if a message starts the children, which have no state in their records.
     pub(super) state_type: Option<(Encode, &'static str)>,
-    /// Set for a type of actors, like `has_database`.
+    /// Set for a type of actors, like `packer` and `has_database`.
     pub(crate) survey: Option<Survey>,
+    pub(crate) packer: Option<Packer>,
     pub(crate) has_database: bool,
     /// Whether the children have neither messages nor state, and so nothing to hand over.
     pub(super) is_passive: bool,
@@ -219,6 +222,7 @@ impl ChildType {
             start: Arc::new(|_, _| unreachable!("each type is given a body")),
             state_type: None,
             survey: None,
+            packer: None,
             has_database: false,
             is_passive: false,
             mailbox: MailboxSettings {

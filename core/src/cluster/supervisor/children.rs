@@ -7,12 +7,14 @@ use super::activity::Messages;
 use super::child::ChildType;
 use super::exit::Problem;
 use super::instances::{Instance, Parent};
+use super::mail::Mail;
 use super::mode::Mode;
 use super::moves::{Moves, STALL_MAX, WAVE_INTERVAL, WAVE_LEN};
 use super::placement;
 use super::record::{Record, StoredRecord};
 use super::rounds::Rounds;
 use super::slot::{Effect, Env, Input, Slot};
+use super::states::STATE_LEN_MAX;
 use super::view::Snapshot;
 use super::writes::Writes;
 use crate::cluster::messaging::{Outbox, Urgency};
@@ -31,10 +33,6 @@ const CHILDREN_PER_TURN: usize = 512;
 const STOPPING_MAX: usize = 4 * WAVE_LEN;
 /// The time after which children that were too busy to move are tried again.
 const REBALANCE_RETRY: Duration = Duration::from_secs(15);
-
-#[derive(Debug, thiserror::Error)]
-#[error("the cluster child {0} {1}")]
-struct ChildProblem(Key, Problem);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the placement of {0} panicked or selected an unavailable node: {1}")]
@@ -163,11 +161,22 @@ impl<'a> Children<'a> {
         let (Some(key), Some((instance, entry))) = (key, found) else {
             // It has panicked before it had a mailbox, and its slot has moved on.
             let key = Key::new("process", process.to_string());
-            return self.report(&key, Problem::Failed(reason));
+            return self
+                .parent
+                .settings
+                .directory
+                .report(&key, Problem::Failed(reason));
         };
         let reporter = hub.node.reporter();
         reporter.count_cluster_child(ChildChange::Exited(&reason));
-        let (exit, messages) = instance.into_exit(hub, reason);
+        let (mut exit, messages) = instance.into_exit(hub, reason);
+        let settings = self.parent.settings;
+        if let Some(messages) = messages.as_ref().filter(|_| !exit.run().has_run)
+            && let Some(packer) = settings.cluster.0.child_types[&key.scope].packer
+        {
+            let value_len_max = settings.directory.store().limits().value_len_max;
+            exit.packed = (packer.pack)(messages, STATE_LEN_MAX.min(value_len_max / 2));
+        }
         entry.messages = messages;
         self.moves.forget(&key);
         self.step(mode, now, &key, Input::Exited(exit));
@@ -229,10 +238,11 @@ impl<'a> Children<'a> {
         }
         let mut failed_start = None;
         for effect in effects {
-            if let (Effect::Start, Some(stored)) = (&effect, &snapshot.stored) {
-                failed_start = self.start(mode, child_type, key, stored);
-            } else {
-                self.perform(effect, mode, now, key, child_type, &snapshot);
+            match (effect, &snapshot.stored) {
+                (Effect::Start(mail), Some(stored)) => {
+                    failed_start = self.start(mode, child_type, key, stored, mail);
+                }
+                (effect, _) => self.perform(effect, mode, now, key, child_type, &snapshot),
             }
         }
         self.schedule(key, deadline);
@@ -265,6 +275,7 @@ impl<'a> Children<'a> {
         child_type: &ChildType,
         key: &Key,
         stored: &StoredRecord,
+        mail: Option<Box<Mail>>,
     ) -> Option<Input> {
         if mode.round().is_some() {
             self.parent
@@ -276,7 +287,8 @@ impl<'a> Children<'a> {
                 .on_start(key);
         }
         let entry = self.entries.get_mut(key)?;
-        match Instance::start(&self.parent, child_type, key, stored, entry.messages.take()) {
+        let messages = entry.messages.take();
+        match Instance::start(&self.parent, child_type, key, stored, messages, mail) {
             Ok(instance) => {
                 self.processes.insert(instance.process(), key.clone());
                 entry.instance = Some(instance);
@@ -323,14 +335,17 @@ impl<'a> Children<'a> {
             (Effect::QueueMove, _) => self.moves.require(key.clone()),
             (Effect::Write(write), _) => self.writes.write(key.clone(), *write),
             (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
-            (Effect::DropMessages, _) => {
-                drop(self.entries.get_mut(key).and_then(|it| it.messages.take()));
+            (Effect::DropMessages { stored }, _) => {
+                let messages = self.entries.get_mut(key).and_then(|it| it.messages.take());
+                if let Some((messages, packer)) = messages.zip(child_type.packer) {
+                    (packer.forget)(messages, stored);
+                }
             }
             (Effect::Lose(loss), _) => {
                 self.abandoned_states += loss.states * usize::from(mode.is_over());
                 hub.node.lose(Concern::Child(key.clone()), loss);
             }
-            (Effect::Report(problem), _) => self.report(key, problem),
+            (Effect::Report(problem), _) => settings.directory.report(key, problem),
             (Effect::Settled, _) => self.moves.settle(key, now),
             (Effect::NotExpected, _) => {
                 let revision = snapshot.stored.as_ref().map(|stored| stored.modified);
@@ -346,16 +361,8 @@ impl<'a> Children<'a> {
                 .reporter()
                 .count_cluster_child(ChildChange::GivenUp),
             // The instance has failed at once, and its exit is the next input.
-            (Effect::Start, _) | (_, None) => {}
+            (Effect::Start(_), _) | (_, None) => {}
         }
-    }
-
-    fn report(&self, key: &Key, problem: Problem) {
-        let node = self.parent.context.node();
-        let severity = problem.severity();
-        node.failure(ChildProblem(key.clone(), problem))
-            .about([Concern::Child(key.clone())])
-            .report(severity);
     }
 
     /// Queues the running children that are placed on another node.

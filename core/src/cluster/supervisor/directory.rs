@@ -5,14 +5,15 @@ use std::task::Waker;
 use std::time::Duration;
 
 use super::closing::Limits;
-use super::record;
+use super::exit::Problem;
+use super::record::{self, Record};
 use super::view::{ChildLocation, ClusterChild, PendingChanges, REQUESTS_MAX, View};
 use crate::cluster::error::Rejection;
 use crate::collections::SortedSet;
 use crate::coordination::Coordinator;
 use crate::label::Label;
-use crate::process::Node;
-use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::process::{Loss, Node};
+use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId};
 use crate::store::{LeaseId, Revision, Store};
 use crate::sync::{Mutex, Notify, Semaphore};
@@ -32,6 +33,10 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 pub(crate) fn batch_len_max(store: &Store) -> usize {
     store.limits().transaction_len_max.saturating_sub(2).max(1)
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster child {0} {1}")]
+struct ChildProblem(Key, Problem);
 
 /// A guard during which the view collects the changes for a host.
 pub(super) struct Hosting<'a>(&'a Directory);
@@ -226,6 +231,27 @@ impl Directory {
 
     pub(crate) fn is_isolated(&self) -> bool {
         self.view.lock().hosts.is_isolated(self.runtime().node())
+    }
+
+    pub(super) fn report(&self, key: &Key, problem: Problem) {
+        let severity = problem.severity();
+        let failure = self.node().failure(ChildProblem(key.clone(), problem));
+        failure
+            .about([Concern::Child(key.clone())])
+            .report(severity);
+    }
+
+    /// Reports the mail of a record that is deleted while it has no live owner.
+    pub(super) fn report_mail(&self, key: &Key, record: &Record) {
+        let Some(mail) = &record.extension.mail else {
+            return;
+        };
+        if record.owner.is_some() {
+            return self.report(key, Problem::MailInDoubt(mail.count()));
+        }
+        self.node()
+            .lose(Concern::Child(key.clone()), Loss::messages(mail.count()));
+        self.report(key, Problem::MailLost(mail.count()));
     }
 
     /// Attests whether the child must be running, as of a revision of its record.

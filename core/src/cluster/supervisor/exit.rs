@@ -1,6 +1,7 @@
 //! The meaning of an instance's exit, and the one definition of its loss. Performs no I/O.
 
 use super::activity::{Origin, Remains, Stage, Status};
+use super::mail::Packed;
 use super::plan::{Run, Termination};
 use crate::cluster::message::truncated;
 use crate::failure::Severity;
@@ -26,6 +27,10 @@ pub(super) enum Problem {
     Handover(Label),
     #[error("exited without handling {0} messages that it had accepted")]
     Unhandled(usize),
+    #[error("has lost {0} accepted messages that were stored for its next start")]
+    MailLost(usize),
+    #[error("has lost its node, and may not have handled {0} messages from before a failed start")]
+    MailInDoubt(usize),
     #[error("is left to a node that can decode its state: {0}")]
     Undecodable(Label),
 }
@@ -34,7 +39,11 @@ impl Problem {
     pub(super) const fn severity(&self) -> Severity {
         match self {
             Self::Handover(_) => Severity::Error,
-            Self::Failed(_) | Self::Unhandled(_) | Self::Undecodable(_) => Severity::Warning,
+            Self::Failed(_)
+            | Self::Unhandled(_)
+            | Self::MailLost(_)
+            | Self::MailInDoubt(_)
+            | Self::Undecodable(_) => Severity::Warning,
         }
     }
 }
@@ -56,6 +65,8 @@ pub(super) struct Exit {
     pub(super) ending: Option<Ending>,
     pub(super) status: Status,
     pub(super) remains: Remains,
+    /// The messages among those that its record can keep, if it has not completed its start.
+    pub(super) packed: Option<Packed>,
     /// The number of messages that were dropped with its mailbox.
     pub(super) unhandled: usize,
     /// Whether the host, and not the body, has closed that.

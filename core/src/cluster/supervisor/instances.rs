@@ -10,6 +10,7 @@ use super::activity::{Activity, Messages, OnStart, Remains, Status};
 use super::child::{ChildType, StartArgs};
 use super::directory::Directory;
 use super::exit::{Ending, Exit};
+use super::mail::Mail;
 use super::record::StoredRecord;
 use super::slot::Observation;
 use super::states::Fence;
@@ -74,11 +75,13 @@ impl Instance {
         key: &Key,
         stored: &StoredRecord,
         messages: Option<Messages>,
+        mail: Option<Box<Mail>>,
     ) -> Result<Self, Box<Exit>> {
         let settings = parent.settings;
         let on_start = on_start(&settings.directory, key, stored);
         let activity = Activity::new(messages, on_start, parent.final_saves.clone());
         let hosts = settings.directory.view.lock().newest_hosts().1.clone();
+        let unhandled = mail.as_ref().map_or(0, |mail| mail.count());
         let args = StartArgs {
             activity: activity.clone(),
             cluster: settings.cluster.clone(),
@@ -88,6 +91,7 @@ impl Instance {
             fence: Fence::of_instance(key, stored),
             was_interrupted: stored.record.extension.was_interrupted
                 || child_type.kind().is_on_demand && hosts.may_be_marked(key),
+            mail,
             state: stored.record.state.clone(),
             mailbox: child_type.mailbox,
         };
@@ -124,7 +128,8 @@ impl Instance {
                     has_dropped,
                     ..Remains::default()
                 },
-                unhandled: 0,
+                packed: None,
+                unhandled,
                 is_handed_over: false,
             }));
         };
@@ -203,6 +208,7 @@ impl Instance {
             ending: self.returned.close(),
             status: self.activity.status(),
             remains,
+            packed: None,
             unhandled: mailbox.dropped + mailbox.len,
             is_handed_over: mailbox.is_handed_over,
         };

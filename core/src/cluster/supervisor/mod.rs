@@ -10,6 +10,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `mail.rs` | the messages that an actor takes along after a failed start |
 //! | `record.rs`, `records.rs` | the stored format, and the newest known record of each child |
 //! | `placement.rs`, `plan.rs` | the policy: a child's node, and its next record |
 //! | `activity.rs`, `exit.rs` | what a body reports to its host, and what its exit has lost |
@@ -46,6 +47,7 @@ mod handover;
 mod host;
 mod instances;
 mod last_voter;
+mod mail;
 mod mode;
 mod moves;
 mod placement;
@@ -65,7 +67,7 @@ mod tenure;
 mod view;
 mod writes;
 
-pub(crate) use activity::{Activity, Origin, Remains, Report};
+pub(crate) use activity::{Activity, Messages, Origin, Packer, Remains, Report};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use closing::Limits;
@@ -74,6 +76,7 @@ pub(crate) use exit::Ending;
 pub(super) use follow::run_directory;
 pub(crate) use handover::STOP_GRACE;
 pub(super) use instances::HostSettings;
+pub(crate) use mail::Mail;
 #[cfg(fuzzing)]
 pub(crate) use record::{HostRecord, Record};
 #[cfg(all(unix, feature = "control"))]

@@ -26,7 +26,8 @@ const STAGGER_PERIODS: u32 = 4;
 const STAGGER_MAX: Duration = Duration::from_secs(20);
 /// The number of lost nodes at which a child is given up, in a cluster with few children.
 const LOST_NODES_MIN: u32 = 6;
-/// The number of restarts for which an actor that cannot start stays with its queued messages.
+/// The number of restarts for which an actor that cannot start stays with the queued messages that
+/// its record cannot keep.
 const STAYS_MAX: u32 = 3;
 /// The delays before further attempts of a child that seems to crash its nodes.
 const CRASH_BACKOFF: Backoff = Backoff {
@@ -170,8 +171,8 @@ pub(super) struct Conditions<'a> {
     pub(super) run: Run,
     /// Whether a failed instance has left messages that the next one on this host can handle.
     pub(super) has_leftover: bool,
-    /// Whether one of them has no caller, and so is lost if the child leaves.
-    pub(super) has_sends: bool,
+    /// Whether one of them has no caller and cannot be stored, and so is lost if the child leaves.
+    pub(super) loses_sends: bool,
     /// Whether that instance has run for its whole restart period.
     pub(super) is_stable: bool,
     pub(super) termination: Option<&'a Termination>,
@@ -210,7 +211,7 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
             // An actor that could never start waits for its next message.
             let has_moved = record.starts > u64::from(record.restarts) + 1;
             let has_run = has_moved || record.extension.was_interrupted;
-            let is_unused = conditions.is_on_demand && !has_run;
+            let is_unused = conditions.is_on_demand && !has_run && record.extension.mail.is_none();
             record.phase = if is_unused {
                 Phase::Stopping
             } else {
@@ -268,11 +269,12 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     if conditions.run.has_run {
         record.extension.overdue_starts = 0;
     }
+    let has_received = conditions.run.has_run && record.extension.mail.take().is_some();
     let must_flush = must_flush(&record, conditions);
     let mut stays = false;
     match conditions.termination {
         None if conditions.is_started && must_move => return Step::Move,
-        None if conditions.is_started && (ends_probation || has_arrived) => {
+        None if conditions.is_started && (ends_probation || has_arrived || has_received) => {
             return Step::Put(record);
         }
         None if conditions.is_started => return Step::Wait,
@@ -290,11 +292,7 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             record.extension.problem = None;
         }
         Some(Termination::Undecodable(problem)) => {
-            let refused = &mut record.extension.refused;
-            refused.retain(|host| conditions.hosts.is_alive(*host));
-            refused.push(conditions.own);
-            let problem = format!("no node can decode its state: {problem}");
-            record.extension.problem = Some(truncated(&problem));
+            refuse_host(&mut record, problem, conditions);
             end_failed_arrival(&mut record, conditions);
         }
         Some(Termination::Failed(reason)) => {
@@ -385,6 +383,15 @@ fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_
     }
 }
 
+/// Records that this host cannot decode the child's state.
+fn refuse_host(record: &mut Record, problem: &str, conditions: &Conditions<'_>) {
+    let refused = &mut record.extension.refused;
+    refused.retain(|host| conditions.hosts.is_alive(*host));
+    refused.push(conditions.own);
+    let problem = format!("no node can decode its state: {problem}");
+    record.extension.problem = Some(truncated(&problem));
+}
+
 /// Records that an actor cannot start on this host.
 fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) {
     let avoided = &mut record.extension.avoided;
@@ -401,7 +408,7 @@ fn tries_another_host(record: &Record, conditions: &Conditions<'_>) -> bool {
     };
     // Its callers can retry, but the other messages would be lost.
     let is_worth_waiting =
-        conditions.has_sends || conditions.has_leftover && !conditions.run.is_slow;
+        conditions.loses_sends || conditions.has_leftover && !conditions.run.is_slow;
     let keeps_messages = is_worth_waiting && may_stay;
     other_hosts(record, conditions).next().is_some() && !keeps_messages
 }
@@ -410,6 +417,7 @@ fn tries_another_host(record: &Record, conditions: &Conditions<'_>) -> bool {
 fn count_lost_node(record: &mut Record, owner: LeaseId, conditions: &Conditions<'_>) {
     record.extension.was_interrupted = true;
     record.extension.lost_start = Some(record.starts);
+    record.extension.mail = None;
     let lost = &mut record.extension.lost;
     lost.push(owner);
     lost.retain(|host| !conditions.hosts.has_survived(*host));
@@ -459,7 +467,7 @@ mod tests {
                 ..Run::default()
             },
             has_leftover: false,
-            has_sends: false,
+            loses_sends: false,
             is_stable: false,
             termination: None,
         }

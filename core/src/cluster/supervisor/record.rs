@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::mail::Mail;
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{self, Entry, KeyRange, LeaseId, Operation, Revision, Value};
@@ -92,6 +93,8 @@ pub(super) struct RecordExtension {
     pub(super) timeout_ms: Option<u32>,
     /// The number of starts that were killed for taking too long, since one has completed.
     pub(super) overdue_starts: u32,
+    /// The messages that a failed start has left to the next instance.
+    pub(super) mail: Option<Box<Mail>>,
 }
 
 /// Identifies one start of a child: the revision that created its record, and its number.
@@ -162,7 +165,7 @@ impl Record {
 
     /// Returns `true` if it must change once an instance has completed its start.
     pub(super) const fn awaits_start(&self) -> bool {
-        self.is_on_probation() || !self.extension.left.is_empty()
+        self.is_on_probation() || !self.extension.left.is_empty() || self.extension.mail.is_some()
     }
 
     /// Returns `true` if a caller waits for its instance to exit.
@@ -363,6 +366,7 @@ mod tests {
             left: vec![NodeId(8)],
             timeout_ms: Some(9),
             overdue_starts: 10,
+            mail: None,
         };
         let record = Record {
             extension,
@@ -370,11 +374,12 @@ mod tests {
         };
         let bytes = [
             1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5, 1, 6, 1, 1, b'x', 1, 7, 1, 8, 1, 9,
-            10,
+            10, 0,
         ];
         assert_eq!(*record.encode(), bytes);
         assert_eq!(Record::read(&bytes), record);
         assert_eq!(postcard::from_bytes(&bytes[1..]), Ok(plain));
+        assert_eq!(Record::read(&bytes[..29]), record);
         let released = Record::read(&bytes[..17]).extension;
         assert_eq!((released.pinned, released.problem), (Some(NodeId(5)), None));
         let released = Record::read(&bytes[..22]).extension;

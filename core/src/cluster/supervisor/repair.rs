@@ -246,6 +246,14 @@ impl Directory {
         let mut deadline = Deadline::new(self.runtime(), limit);
         loop {
             let (_, seen) = self.count_retired(actor_type)?;
+            let with_mail: Vec<_> = {
+                let view = self.view.lock();
+                let records = view.records_of(actor_type, "");
+                let records = records.filter(|(_, it)| it.record.extension.mail.is_some());
+                records
+                    .map(|(key, it)| (key.clone(), it.record.clone()))
+                    .collect()
+            };
             if keeps_states {
                 self.mark_interrupted(actor_type, &deadline).await?;
             }
@@ -257,6 +265,12 @@ impl Directory {
             let delete = Transaction::when(checked.map(unchanged)).then(deleted);
             let store = self.store().within(deadline.remaining());
             let done = store.transact_with_reserve(Reserve::Records, delete).await;
+            // After an error, the deletion may have taken effect.
+            if !done.as_ref().is_ok_and(|done| !done.succeeded) {
+                for (key, record) in &with_mail {
+                    self.report_mail(key, record);
+                }
+            }
             let done = done.map_err(ChildError::from)?;
             if done.succeeded {
                 let count = |index: usize| match done.done.get(index) {

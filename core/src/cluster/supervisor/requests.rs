@@ -206,7 +206,12 @@ impl<'a> Requests<'a> {
                 if is_actor && found.may_be_interrupted() {
                     operations.push(Operation::put(record::interrupted_key(key), ""));
                 }
-                self.if_unchanged(key, &stored, operations).await?;
+                let deleted = self.if_unchanged(key, &stored, operations).await;
+                // After an error, the deletion may have taken effect.
+                if deleted != Ok(None) {
+                    self.directory.report_mail(key, found);
+                }
+                deleted?;
             } else if must_ask || stored.record.phase != Phase::Stopping {
                 let mut record = stored.record.clone();
                 record.phase = Phase::Stopping;

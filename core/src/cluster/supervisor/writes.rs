@@ -48,7 +48,7 @@ pub(super) struct Writes<'a> {
     lease: LeaseId,
     offer: Offer,
     batch: Vec<(Key, Write)>,
-    /// The size of the batch's states.
+    /// The size of the batch's states and mail.
     batch_len: usize,
     in_flight: Jobs<(Vec<(Key, Write)>, Outcome)>,
     in_flight_max: usize,
@@ -107,7 +107,10 @@ impl<'a> Writes<'a> {
         if is_alone {
             self.flush();
         }
-        self.batch_len += write.record.as_ref().map_or(0, |record| record.state.len());
+        self.batch_len += write.record.as_ref().map_or(0, |record| {
+            let mail = record.extension.mail.as_ref();
+            record.state.len() + mail.map_or(0, |mail| mail.encoded_len())
+        });
         self.batch.push((key, write));
         let is_full = self.batch.len() >= batch_len_max(self.directory.store());
         let runtime = self.directory.runtime();

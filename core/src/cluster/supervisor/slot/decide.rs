@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::super::exit::Problem;
 use super::super::mode::Mode;
 use super::super::plan::{self, Conditions, Run, Step, Termination};
 use super::super::record::{Phase, Record, StoredRecord};
@@ -116,8 +117,10 @@ impl Slot {
             is_on_demand: env.kind.is_on_demand,
             is_started: instance.is_some(),
             run: exited.map_or(running, |exited| exited.run),
-            has_leftover: self.inherited.is_some(),
-            has_sends: self.inherited.is_some_and(|inherited| inherited.has_sends),
+            // Mail stays in the record for any other host, unless the record is about to be deleted.
+            has_leftover: self.inherited.is_some()
+                || stored.record.phase == Phase::Stopping && self.waiting_mail(env).is_some(),
+            loses_sends: self.inherited.as_ref().is_some_and(|it| it.loses_sends),
             is_stable: exited.map_or_else(
                 || running.has_run && instance.is_some_and(has_lasted),
                 |exited| exited.is_stable,
@@ -154,11 +157,12 @@ impl Slot {
             // A round waits for a flush as it would have for the failed instance.
             round: round.saturating_sub(is_flush.into()),
         };
+        fx.push(Effect::Start(self.waiting_mail(env).cloned().map(Box::new)));
         *self = Self {
+            has_taken_mail: extension.mail.is_some(),
             state: State::Running(instance),
             ..Self::VACANT
         };
-        fx.push(Effect::Start);
         if is_flush {
             self.request_handover(false, env, fx);
             fx.push(Effect::Close);
@@ -218,6 +222,42 @@ impl Slot {
         (is_interrupted && is_deletion && env.kind.is_on_demand).then_some(Interruption::Mark)
     }
 
+    /// Sets the mail of the next record. Returns `true` if that write loses inherited sends.
+    fn settle_mail(
+        &mut self,
+        record: Option<&mut Record>,
+        env: &Env<'_>,
+        fx: &mut Vec<Effect>,
+    ) -> bool {
+        // A retry must not repeat the reports.
+        if self.write.is_none()
+            && let Some(StoredRecord { record: found, .. }) = env.stored
+            && let Some(mail) = &found.extension.mail
+        {
+            if found.owner.is_some_and(|owner| owner != env.own) {
+                fx.push(Effect::Report(Problem::MailInDoubt(mail.count())));
+            } else if record.is_none() {
+                self.lose_mail(env, fx);
+            }
+        }
+        match (record, &mut self.inherited) {
+            (Some(record), Some(inherited)) if record.owner.is_none() => {
+                record.extension.mail.clone_from(&inherited.mail);
+                inherited.stored = inherited.mail.as_ref().map_or(0, |mail| mail.count());
+                inherited.loses_sends
+            }
+            (Some(record), _) => {
+                record.extension.mail.take_if(|_| self.has_taken_mail);
+                false
+            }
+            (None, Some(inherited)) => {
+                inherited.stored = 0;
+                inherited.has_sends
+            }
+            (None, None) => false,
+        }
+    }
+
     /// Replaces or deletes the record, unless an earlier write must return or back off first.
     fn write(
         &mut self,
@@ -231,11 +271,13 @@ impl Slot {
             fx.push(Effect::AwaitRoom);
             return Timestamp::MAX;
         }
-        let stays = record.as_ref().is_some_and(|it| it.owner == Some(env.own));
-        let dropped = self.inherited.filter(|it| it.has_sends && !stays);
-        let lost = dropped.and(env.stored).map_or(self.lost, |stored| {
-            Some(Lost::new(stored.record.starts, false, self.lost, env))
-        });
+        let drops_sends = self.settle_mail(record.as_mut(), env, fx);
+        let lost = env
+            .stored
+            .filter(|_| drops_sends)
+            .map_or(self.lost, |stored| {
+                Some(Lost::new(stored.record.starts, false, self.lost, env))
+            });
         if let Some(record) = &mut record {
             let lost_start = lost.map(|lost| lost.start);
             record.extension.lost_start = record.extension.lost_start.max(lost_start);
@@ -250,7 +292,7 @@ impl Slot {
         let mut marks = Vec::from_iter(lost.filter(|lost| lost.fails_drain).map(|_| env.node));
         // A drain lasts until the child has started, so it covers the messages that a failed start
         // on another node has accepted.
-        if let Some(stored) = env.stored.filter(|_| dropped.is_some()) {
+        if let Some(stored) = env.stored.filter(|_| drops_sends) {
             let left = stored.record.extension.left.iter();
             marks.extend(
                 left.filter(|node| **node != env.node && env.hosts.drained_at(**node).is_some()),

@@ -20,6 +20,8 @@
 //! 3. **The write that ends the ownership carries the loss.** Otherwise a drain could see the child
 //!    leave, and succeed, before the loss is marked.
 //! 4. **A slot exists for as long as it can matter**, so a host without slots can end.
+//! 5. **Each write after a start removes the mail that the instance has received.** Otherwise the
+//!    next owner would handle it again.
 //!
 //! `model_tests.rs` searches every order of events, and finds a counterexample without each rule.
 
@@ -33,6 +35,7 @@ use std::time::Duration;
 use super::activity::{self, Status};
 use super::exit::{Exit, Kind, Problem};
 use super::handover::{Handover, Reason};
+use super::mail::Mail;
 use super::mode::{Cause, Mode};
 use super::placement::Hosts;
 use super::plan::{Policy, Run, Termination};
@@ -64,8 +67,9 @@ pub(super) enum Input {
 
 #[derive(Debug)]
 pub(super) enum Effect {
-    /// Spawn an instance with the inherited messages. A failure must be fed back as an exit.
-    Start,
+    /// Spawn an instance with the inherited messages or this mail. A failure must be fed back as an
+    /// exit.
+    Start(Option<Box<Mail>>),
     /// Send [`Input::Turn`] in one of the next waves.
     QueueMove,
     /// Close the mailbox as soon as the instance is idle.
@@ -86,8 +90,10 @@ pub(super) enum Effect {
     Write(Box<Write>),
     /// Send [`Input::Review`] once there is room for a write.
     AwaitRoom,
-    /// Drop the inherited messages, which reports them.
-    DropMessages,
+    /// Drop the inherited messages, which reports all but the number that the record has kept.
+    DropMessages {
+        stored: usize,
+    },
     Lose(Loss),
     Report(Problem),
     /// The store reflects the exit of an instance.
@@ -274,11 +280,36 @@ struct LastWrite {
 }
 
 /// The messages of a failed instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Inherited {
     /// The only start that may handle them. After any other, later messages may have been handled.
     start: StartId,
     has_sends: bool,
+    /// The sends that a release stores. It never changes, so that any of several writes in doubt has
+    /// the same effect.
+    mail: Option<Box<Mail>>,
+    /// Whether the mail omits a send.
+    loses_sends: bool,
+    /// The number of sends in the last write that gives the child up.
+    stored: usize,
+}
+
+impl Inherited {
+    fn new((created, starts): StartId, exit: &Exit, hosts: &Hosts) -> Self {
+        // An earlier release would drop the mail without a report.
+        let packed = exit
+            .packed
+            .clone()
+            .filter(|_| !hosts.has_release_without_reminders());
+        let has_sends = exit.remains.has_sends;
+        Self {
+            start: (created, starts + 1),
+            has_sends,
+            loses_sends: packed.as_ref().map_or(has_sends, |it| !it.is_complete),
+            mail: packed.map(|it| it.mail),
+            stored: 0,
+        }
+    }
 }
 
 /// A loss that the record does not show yet.
@@ -308,7 +339,9 @@ impl Lost {
 pub(super) struct Slot {
     state: State,
     write: Option<LastWrite>,
-    inherited: Option<Inherited>,
+    inherited: Option<Box<Inherited>>,
+    /// Whether an instance has received the mail that the record still has.
+    has_taken_mail: bool,
     lost: Option<Lost>,
 }
 
@@ -317,6 +350,7 @@ impl Slot {
         state: State::Idle(Wait::Nothing),
         write: None,
         inherited: None,
+        has_taken_mail: false,
         lost: None,
     };
 
@@ -364,7 +398,7 @@ impl Slot {
             }
         }
         if env.mode.is_over() {
-            self.abandon(fx);
+            self.abandon(env, fx);
             return Timestamp::MAX;
         }
         self.follow_record(env, fx);
@@ -414,12 +448,33 @@ impl Slot {
         matches!(self.state, State::Running(_) | State::HandingOver(..))
     }
 
+    /// Returns the mail of a record that names this host, unless an instance has received it.
+    fn waiting_mail<'a>(&self, env: &'a Env<'_>) -> Option<&'a Mail> {
+        let mail = env.owned()?.record.extension.mail.as_deref();
+        mail.filter(|_| !self.has_taken_mail)
+    }
+
+    fn lose_mail(&self, env: &Env<'_>, fx: &mut Vec<Effect>) {
+        if let Some(mail) = self.waiting_mail(env) {
+            fx.push(Effect::Lose(Loss::messages(mail.count())));
+            fx.push(Effect::Report(Problem::MailLost(mail.count())));
+        }
+    }
+
     /// Gives up everything, because the host can write no more.
-    fn abandon(&mut self, fx: &mut Vec<Effect>) {
+    fn abandon(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) {
+        // A slot that was abandoned before no longer knows whether it has taken the mail.
+        if self.instance().is_none() && !self.is_vacant() {
+            self.lose_mail(env, fx);
+        }
         if self.holds_state() {
             fx.push(Effect::Lose(Loss::STATE));
         }
-        fx.extend(self.inherited.map(|_| Effect::DropMessages));
+        fx.extend(
+            self.inherited
+                .take()
+                .map(|_| Effect::DropMessages { stored: 0 }),
+        );
         self.kill(None, fx);
         let state = std::mem::replace(self, Self::VACANT).state;
         if let State::Killed { .. } = state {
@@ -443,6 +498,7 @@ impl Slot {
     fn follow_record(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) {
         let owned = env.owned();
         let start = owned.map(StoredRecord::start);
+        self.has_taken_mail &= owned.is_some_and(|it| it.record.extension.mail.is_some());
         // A write compares the revision, so none can take effect after another.
         self.write.take_if(|write| {
             write.over != env.revision() || env.now >= write.retry_at && !write.is_in_doubt
@@ -469,7 +525,9 @@ impl Slot {
             }
         }
         if let Some(inherited) = self.inherited.take_if(|it| Some(it.start) != start) {
-            fx.push(Effect::DropMessages);
+            // While its lease lasts, only a write of this host ends its ownership.
+            let stored = if owned.is_some() { 0 } else { inherited.stored };
+            fx.push(Effect::DropMessages { stored });
             // The write that released the child has marked this loss already.
             if let Some(owned) = owned.filter(|_| inherited.has_sends) {
                 self.lost = Some(Lost::new(owned.record.starts, false, self.lost, env));
@@ -500,19 +558,17 @@ impl Slot {
         let unhandled = (exit.unhandled > 0).then_some(Problem::Unhandled(exit.unhandled));
         fx.extend(unhandled.into_iter().chain(problem).map(Effect::Report));
         fx.extend((loss != Loss::NONE).then_some(Effect::Lose(loss)));
-        let (created, starts) = instance.start;
+        let is_inherited = has_failed || matches!(termination, Termination::Undecodable(_));
+        let (_, starts) = instance.start;
         let remains = exit.remains;
-        if loss != Loss::NONE || remains.has_dropped || remains.has_sends && !has_failed {
+        if loss != Loss::NONE || remains.has_dropped || remains.has_sends && !is_inherited {
             let is_drain = is_requested && env.reason() == Reason::Drain;
             self.lost = Some(Lost::new(starts, is_drain, self.lost, env));
         }
-        if remains.has_messages && has_failed {
-            self.inherited = Some(Inherited {
-                start: (created, starts + 1),
-                has_sends: remains.has_sends,
-            });
+        if remains.has_messages && is_inherited {
+            self.inherited = Some(Box::new(Inherited::new(instance.start, exit, env.hosts)));
         } else if remains.has_messages {
-            fx.push(Effect::DropMessages);
+            fx.push(Effect::DropMessages { stored: 0 });
         }
         let lifetime = env.now.since(instance.started_at);
         let stored = env.stored.map(|stored| &stored.record.state);

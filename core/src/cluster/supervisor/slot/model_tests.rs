@@ -57,6 +57,8 @@ enum Without {
     Queued,
     /// The rounds continue while a child that has started again runs.
     Restarts,
+    /// A write removes the mail that an instance has received.
+    TakenMail,
 }
 
 /// The keys of the hosts.
@@ -115,6 +117,10 @@ struct World {
     /// Whether a drain must report a loss. One is exempt if it occurs outside a handover, on a
     /// drained node that runs the child because no other node can.
     needs_mark: bool,
+    /// Whether a failed start has left sends that are neither with an instance nor reported.
+    has_sends: bool,
+    /// Whether an instance has started without them, or has received them a second time.
+    is_misdelivered: bool,
     events: u8,
     a: Host,
 }
@@ -142,7 +148,10 @@ fn hosts(offers: Offers, is_drained: bool) -> Hosts {
         let record = HostRecord {
             node,
             child_types: Vec::from_iter(accepts.then(|| "a".into())),
-            extension: HostExtension::default(),
+            extension: HostExtension {
+                reads_reminders: true,
+                ..HostExtension::default()
+            },
         };
         let host = StoredHost {
             created: Revision::NONE,
@@ -164,8 +173,23 @@ fn exit(reports: &[Report], reason: ExitReason, ending: Option<Ending>) -> Exit 
         ending,
         status,
         remains: Remains::default(),
+        packed: None,
         unhandled: 0,
         is_handed_over: false,
+    }
+}
+
+/// Returns the exit of an instance that has accepted a send, and has not completed its start.
+fn failed_start() -> Exit {
+    Exit {
+        status: Status::NEW,
+        remains: Remains {
+            has_messages: true,
+            has_sends: true,
+            ..Remains::default()
+        },
+        packed: Mail::pack([()].iter(), usize::MAX),
+        ..exit(&[], "bug".into(), None)
     }
 }
 
@@ -211,6 +235,12 @@ impl World {
         record.starts += u64::from(owner.is_some());
         record.owner = owner;
         self.b_runs = owner.is_some_and(|owner| owner != A);
+        if self.b_runs {
+            self.is_misdelivered |=
+                record.extension.mail.take().is_some() != std::mem::take(&mut self.has_sends);
+        } else if self.has_sends {
+            record.extension.mail = failed_start().packed.map(|it| it.mail);
+        }
         self.put(Some(record));
     }
 
@@ -243,7 +273,14 @@ impl World {
         let is_owner = self.owner() == Some(A);
         let is_live = a.process.is_some_and(|process| process != Process::Killed);
         let has_closed = matches!(a.mode.cause(), Some(Cause::Exit | Cause::Suspension));
+        let stored = self.store.record.as_ref();
+        let has_mail = stored.is_some_and(|it| it.record.extension.mail.is_some());
         let checks = [
+            (self.is_misdelivered, "a send is repeated or overtaken"),
+            (
+                self.has_sends && !has_mail && !a.has_messages,
+                "a send vanishes",
+            ),
             (has_closed && a.has_cast, "the rounds abandon a message"),
             (has_closed && is_live, "an instance outlives the rounds"),
             (is_live && self.b_runs, "two instances run"),
@@ -326,6 +363,7 @@ impl Model {
             place: &|_, nodes| nodes.first().copied(),
             blocked_on: &|| None,
         };
+        a.slot.has_taken_mail &= !self.ignores(Without::TakenMail);
         let mut effects = Vec::new();
         a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
         let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
@@ -340,7 +378,9 @@ impl Model {
         let a = &mut world.a;
         for effect in effects {
             match effect {
-                Effect::Start => {
+                Effect::Start(mail) => {
+                    let needs_mail = std::mem::take(&mut world.has_sends) && !a.has_messages;
+                    world.is_misdelivered |= mail.is_some() != needs_mail;
                     (a.process, a.has_messages, a.has_sender) = (Some(Process::Runs), false, false);
                     a.has_cast = false;
                     if a.mode.round().is_some() && !self.ignores(Without::Restarts) {
@@ -353,7 +393,12 @@ impl Model {
                     write.marks.retain(|_| !self.ignores(Without::AtomicMark));
                     a.in_flight.push(*write);
                 }
-                Effect::DropMessages => {
+                Effect::Report(Problem::MailLost(_)) => {
+                    world.has_lost |= std::mem::take(&mut world.has_sends)
+                }
+                Effect::DropMessages { stored: 1.. } => a.has_messages = false,
+                Effect::DropMessages { stored: 0 } => {
+                    world.has_sends = false;
                     (a.has_messages, a.has_counted_loss, world.has_lost) = (false, true, true);
                     world.needs_mark |= !is_last_resort;
                 }
@@ -431,6 +476,10 @@ impl Model {
         }
         if world.b_runs {
             add("B hands over", Turn::Event, &|it| it.world.assign(None));
+            add("B fails to start it", Turn::Event, &|it| {
+                it.world.has_sends = true;
+                it.world.assign(None);
+            });
         } else if b == Some(LeaseId(2)) {
             add("B restarts", Turn::Event, &|it| {
                 it.world.commit(|keys| keys.offers.b = Some(LeaseId(3)));
@@ -526,6 +575,7 @@ impl Model {
                 it.world.has_lost |= has_lost;
                 it.world.needs_mark |= has_lost && !is_exempt;
                 it.world.a.has_messages = exit.remains.has_messages;
+                it.world.has_sends = exit.packed.is_some();
                 it.world.a.process = None;
                 let mut exit = exit.clone();
                 exit.is_handed_over = process != Process::Runs;
@@ -572,11 +622,9 @@ impl Model {
             true,
             fails(&[Report::Changed, handles]),
         );
+        ends("it fails to start", Turn::Event, false, failed_start());
         let mut with_messages = fails(&[handles]);
-        (
-            with_messages.remains.has_messages,
-            with_messages.remains.has_sends,
-        ) = (true, true);
+        with_messages.remains = failed_start().remains;
         ends(
             "it fails with queued messages",
             Turn::Event,
@@ -791,6 +839,8 @@ fn initial(b: Option<LeaseId>, events: u8) -> Node {
         late: Vec::new(),
         has_lost: false,
         needs_mark: false,
+        has_sends: false,
+        is_misdelivered: false,
         events,
         a,
     };
@@ -883,6 +933,7 @@ fn search_finds_a_counterexample_without_each_rule() {
         (Without::FreshScan, 2, "a clean host leaves a child behind"),
         (Without::Queued, 1, "the rounds abandon a message"),
         (Without::Restarts, 1, "an instance outlives the rounds"),
+        (Without::TakenMail, 3, "a send is repeated or overtaken"),
         (Without::Fetch, 3, "a sender never finds the child"),
         (Without::Newest, 3, "a healthy instance is killed"),
     ] {
