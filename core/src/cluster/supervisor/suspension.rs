@@ -145,10 +145,11 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
         "the node suspends all hosts, because its stop ends the quorum"
     ));
     let mut others = other_hosts(directory);
-    let report = |error| match error {
+    let report = |error| {
         // The quorum has usually ended already, and no host is left to wait for.
-        SuspensionError::Store(_) if !has_others() => {}
-        error => node.failure(error).report(Severity::Warning),
+        if !matches!(error, SuspensionError::Store(_)) || has_others() {
+            node.failure(error).report(Severity::Warning);
+        }
     };
     let store = directory
         .store()
@@ -246,7 +247,7 @@ async fn suspend(
         let vacated = directory.until(|view| wait.is_vacated(view.watched_at(), has_others(view)));
         let mut quorum = Quorum::Lost;
         first(vacated, async {
-            quorum = paced_probe(directory, voter).await
+            quorum = paced_probe(directory, voter).await;
         })
         .await;
         let now = runtime.now();
