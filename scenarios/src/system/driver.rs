@@ -49,6 +49,10 @@ const REMOVAL_MAX: Duration = Duration::from_secs(30);
 /// The time within which a step of a calm plan must begin, and within which it must end.
 const STEP_MAX: Duration = Duration::from_secs(60);
 
+/// The time of a step after which the database accepts all rows. It outlasts a failed checkpoint and
+/// the final save. Each further checkpoint of a rejected row would add its timeout to a stop.
+const REJECTIONS_MAX: Duration = Duration::from_secs(45);
+
 /// Returns the time by which the faults have ended, except those that a late event triggers.
 pub(super) fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
@@ -138,7 +142,16 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
     let mut awaited_stop = None;
     let may_begin = || are_ready(world) && (!has_promotions || check_roles(world).is_ok());
     loop {
-        if !world.until(STEP_MAX, may_begin).await {
+        if !world.until(REJECTIONS_MAX, may_begin).await {
+            let ledger = world.shared_state::<Mutex<Ledger>>();
+            for script in ledger.lock().scripts.values_mut() {
+                script.rejections = 0;
+            }
+        }
+        if !world
+            .until(STEP_MAX.saturating_sub(REJECTIONS_MAX), may_begin)
+            .await
+        {
             let detail = "a node is not ready, or not promoted, after the operator's step";
             return world.fact(Scope::NoAccident.complaint(
                 NODE_RECOVERS,
