@@ -7,7 +7,9 @@ use steadfast::System;
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, MailboxLimit};
 use steadfast::runtime::NodeId;
 
+use crate::common::Mutex;
 use crate::common::model::{Checked, LONG};
+use crate::system::ledger::simulator;
 
 pub(super) const MAILBOX_CAPACITY: u32 = 4;
 
@@ -17,7 +19,15 @@ pub(super) struct Relay {
     padding: String,
 }
 
-/// A message that passes around a ring of actors, and ends at the actor `0`.
+/// The behaviour of the `start` hooks of a run.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Hooks {
+    pub(super) duration: Duration,
+    /// The number of them that have yet to fail.
+    pub(super) failures: u32,
+}
+
+/// A message that passes around a ring of actors, and ends at the actor `last`.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Hop {
     /// The duration of each handler.
@@ -25,6 +35,7 @@ pub(super) struct Hop {
     /// The number of handlers after this one.
     pub(super) remaining: u32,
     pub(super) actors: u32,
+    pub(super) last: u32,
     /// The bytes that each actor keeps in its state.
     pub(super) padding: usize,
 }
@@ -35,12 +46,13 @@ impl Hop {
             work,
             remaining: 0,
             actors: 1,
+            last: 0,
             padding: 0,
         }
     }
 
     pub(super) fn receiver(self) -> String {
-        (self.remaining % self.actors).to_string()
+        ((self.remaining + self.last) % self.actors).to_string()
     }
 }
 
@@ -62,6 +74,19 @@ impl Actor for Relay {
 
     fn mailbox() -> MailboxLimit<Self::Message> {
         MailboxLimit::messages(MAILBOX_CAPACITY as usize)
+    }
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        let hooks = simulator(context).shared_state::<Mutex<Hooks>>();
+        let Hooks { duration, failures } = *hooks.lock();
+        hooks.lock().failures = failures.saturating_sub(1);
+        if !duration.is_zero() {
+            context.sleep(duration).await;
+        }
+        if failures > 0 {
+            return Err("injected failure of a start".into());
+        }
+        Ok(())
     }
 
     async fn handle(

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use steadfast::System;
+use steadfast::actor::ClusterActor as _;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use super::cluster::{Settings, builder, cue, outage, systems, time_near};
-use super::relay::{Hop, MAILBOX_CAPACITY, Relay};
+use super::relay::{Hooks, Hop, MAILBOX_CAPACITY, Relay};
 use crate::common::model::{Checked, LONG, ms};
-use crate::common::{PlanAction as _, Rng, actions};
+use crate::common::{Mutex, PlanAction as _, Rng, actions};
 use crate::store::workload::CRASH;
 
 const STATE_LEN_MAX: usize = 128 << 10;
@@ -29,6 +30,11 @@ actions! {
         Race = "race",
         Handler = "handler",
         Conversation = "conversation",
+        /// Each actor of a ring begins a conversation.
+        Crossing = "crossing",
+        /// A conversation whose `start` hooks together exceed its limit.
+        SlowStarts = "slow_starts",
+        FailingStarts = "failing_starts",
         Endless = "endless",
         Backlog = "backlog",
         LargeState = "large_state",
@@ -49,13 +55,19 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan, rng: &mut Rng) {
-    use Load::{Backlog, Conversation, Endless, Handler, LargeState};
+    use Load::{
+        Backlog, Conversation, Crossing, Endless, FailingStarts, Handler, LargeState, SlowStarts,
+    };
     let loads = [
         Handler,
         Conversation,
         Conversation,
         Conversation,
-        Conversation,
+        Crossing,
+        Crossing,
+        SlowStarts,
+        FailingStarts,
+        FailingStarts,
         Endless,
         Backlog,
         LargeState,
@@ -81,8 +93,8 @@ fn transit(hop: Hop, plan: &Plan) -> Duration {
 }
 
 impl Load {
-    /// Returns a message, and the number of its copies.
-    fn draw(self, plan: &Plan, rng: &mut Rng) -> (Hop, u32) {
+    /// Returns a message, the number of its copies, and the hooks from then on.
+    fn draw(self, plan: &Plan, rng: &mut Rng) -> (Hop, u32, Hooks) {
         let Settings {
             election,
             stop_limit,
@@ -90,14 +102,30 @@ impl Load {
         } = Settings::of(plan);
         let mut hop = Hop::single(time_near(rng, stop_limit));
         let mut copies = 1;
+        let mut hooks = Hooks::default();
         match self {
             Self::Race => hop.work = election * 3,
             Self::Handler => {}
-            Self::Conversation => {
+            Self::Conversation | Self::SlowStarts => {
                 let hops = rng.one_of(&[2, 4, 17, 24, 48, 48]);
                 hop.remaining = hops - 1;
                 hop.actors = rng.one_of(&[2, 3, 20]).min(hops);
                 hop.work = hop.work.saturating_sub(transit(hop, plan)) / hops;
+                if self == Self::SlowStarts {
+                    hooks.duration = stop_limit * 3 / hops.max(6);
+                }
+            }
+            Self::Crossing => {
+                (hop.actors, hop.remaining) = (rng.one_of(&[2, 3]), rng.one_of(&[1, 1, 3, 8]));
+                copies = hop.actors;
+                hop.work =
+                    hop.work.saturating_sub(transit(hop, plan)) / (hop.remaining + 1) / copies;
+            }
+            Self::FailingStarts => {
+                hop.work /= 10;
+                copies = rng.one_of(&[1, MAILBOX_CAPACITY]);
+                hooks.duration = ms(rng.one_of(&[99, 101, 500, 999, 1_001, 3_000]));
+                hooks.failures = rng.one_of(&[1, 3, 4, 6]);
             }
             Self::Endless => (hop.work, hop.remaining, hop.actors) = (stop_limit / 5, 1 << 20, 2),
             Self::Backlog => {
@@ -111,8 +139,19 @@ impl Load {
                 hop.padding = STATE_LEN_MAX - rng.one_of(&[margin, OVERHEAD_MAX]);
             }
         }
-        (hop, copies)
+        (hop, copies, hooks)
     }
+}
+
+/// Returns the time within which all nodes must stop.
+fn stop_max(plan: &Plan, hop: Hop, copies: u32, hooks: Hooks) -> Duration {
+    let settings = Settings::of(plan);
+    // The step that delivers queued messages runs twice, and a conversation can visit each node in turn.
+    let step =
+        settings.stop_limit + settings.failover() + hop.work * hop.remaining.min(LATE_HANDOVERS);
+    let per_node = step * 2 + ms(20_000);
+    let starts = hooks.duration * (hop.remaining + hooks.failures);
+    hop.work * copies + starts + per_node * plan.topology.nodes
 }
 
 /// Returns `true` if all stops are clean.
@@ -156,28 +195,41 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let settings = Settings::of(plan);
     let mut rng = Rng::new(operation.value, "arguments");
     let load = Load::from_name(&operation.action).ok_or("unknown action")?;
-    let (hop, copies) = load.draw(plan, &mut rng);
+    let (hop, copies, hooks) = load.draw(plan, &mut rng);
     let all = systems(world).await?;
     let leader = all[0].raft()?.status().and_then(|it| it.leader);
     let first = leader.filter(|_| load == Load::Race && all.len() > 1);
     let others = Vec::from_iter(all.iter().filter(|it| Some(it.config().id) != first));
-    let (sender, host) = (rng.one_of(&others), rng.one_of(&others).config().id);
-    let relay = Relay::place(sender, &hop.receiver(), host).await?;
-    for _ in 0..copies {
-        relay.send(Some(hop)).await?;
+    let sender = rng.one_of(&others);
+    let mut sends = Vec::new();
+    for last in 0..copies.min(hop.actors) {
+        let (hop, host) = (Hop { last, ..hop }, rng.one_of(&others).config().id);
+        sends.push((Relay::place(sender, &hop.receiver(), host).await?, hop));
     }
-    let case = format!("{copies} of {hop:?} with {settings:?}");
+    *world.shared_state::<Mutex<Hooks>>().lock() = hooks;
+    if hooks.failures > 0 {
+        let cluster = sender.cluster()?;
+        cluster
+            .restart_child(Relay::NAME, hop.receiver(), LONG)
+            .await?;
+    }
+    for (relay, hop) in sends.iter().cycle().take(copies as usize) {
+        relay.send(Some(*hop)).await?;
+    }
+    if hooks.failures > 0 {
+        world
+            .sleep(rng.time(ms(0), hooks.duration * hooks.failures))
+            .await;
+    }
+    let case = format!("{copies} of {hop:?} with {hooks:?} and {settings:?}");
     world.note(format!("all nodes stop during {case}"));
-    // The step that delivers queued messages runs twice, and a conversation can visit each node in turn.
-    let step =
-        settings.stop_limit + settings.failover() + hop.work * hop.remaining.min(LATE_HANDOVERS);
-    let per_node = step * 2 + ms(20_000);
-    let limit = hop.work * copies + per_node * plan.topology.nodes;
+    let limit = stop_max(plan, hop, copies, hooks);
     let stopped = world
         .within(limit, stop_all(world, &all, first, &mut rng))
         .await;
     let is_clean = stopped.ok_or_else(|| format!("a stop exceeds its limits: {case}"))?;
 
+    *world.shared_state::<Mutex<Hooks>>().lock() = Hooks::default();
     cue(plan, operation).fire(world);
     world.sleep(DOWNTIME).await;
     let reader = &systems(world).await?[0];
@@ -191,7 +243,8 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let stored = stored.ok_or_else(|| format!("a stop loses a stored state: {case}"))?;
     let hops = hop.remaining + 1;
     let sent = hops * copies;
-    let is_within_limits = hop.work * hops + transit(hop, plan) < settings.stop_limit
+    let work = hop.work * hops * sends.len() as u32;
+    let is_within_limits = work + transit(hop, plan) < settings.stop_limit
         && hop.padding + OVERHEAD_MAX <= STATE_LEN_MAX;
     let problem = if stored > sent {
         "a stop repeats a message"
