@@ -376,3 +376,21 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
             Ok(())
         });
 }
+
+#[test]
+fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
+    let settings = || ActorType::new().checkpoints(Connection);
+    let test = cluster("hung_backlog", 400, settings).nodes(1);
+    test.seeds(0..1).end_early().run(async |world| {
+        let system = systems(&world).await.remove(0);
+        *world.shared_state::<Database>().locked.lock().unwrap() = "a";
+        let account = system.actor::<Account>("a")?;
+        // The checkpoint fails during the stop, so the next instance saves after each message.
+        account.send(Request::Deposit(1)).await?;
+        for _ in 0..8 {
+            account.send(Request::Add(1)).await?;
+        }
+        assert_eq!(world.within(SECOND * 70, system.stop()).await, Some(false));
+        Ok(())
+    });
+}

@@ -346,7 +346,7 @@ fn waiting_call_does_not_keep_an_actor_restarting_that_never_reaches_it() {
 }
 
 #[test]
-fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
+fn drain_keeps_the_messages_of_an_actor_that_cannot_restart() {
     slow_restarts("leftover").run(async |world| {
         let [.., clerk] = every_route(&world).await?;
         for job in [Job::Work(TENTH), Job::Fail, QUICK] {
@@ -357,10 +357,9 @@ fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
         world.sleep(SECOND).await;
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![2];
         let system = world.system(NodeId(1)).await;
-        let drained = system.cluster()?.drain(NodeId(2), LIMIT * 2).await;
-        assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
-        let is_reported = || is_reported(&world, "without handling 1 messages");
-        assert!(world.until(SECOND, is_reported).await);
+        system.cluster()?.drain(NodeId(2), LIMIT * 2).await?;
+        clerk.call(QUICK).await?;
+        assert!(!is_reported(&world, "without handling"));
         Ok(())
     });
 }

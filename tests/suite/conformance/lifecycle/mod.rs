@@ -3,6 +3,7 @@
 
 mod lagging;
 mod late_writes;
+mod mail;
 mod planned_stops;
 mod requests;
 mod starts;
@@ -67,6 +68,14 @@ enum Job {
     Call(String),
     /// Sends `Add` to the counter with this key.
     Send(String),
+    /// Takes `work`, and then goes to the last counter of `route`.
+    Relay {
+        work: Duration,
+        route: Vec<u32>,
+    },
+    /// Fails unless it raises the count to this number.
+    Expect(u32),
+    Bytes(Vec<u8>),
     Fail,
 }
 
@@ -103,7 +112,15 @@ impl Actor for Counter {
     async fn handle(&mut self, job: Job, context: &mut ActorContext<Self>) -> ActorResult<Status> {
         self.count += u32::from(!matches!(job, Job::Read));
         match job {
-            Job::Read | Job::Add => {}
+            Job::Read | Job::Add | Job::Bytes(_) => {}
+            Job::Expect(count) => assert_eq!(self.count, count),
+            Job::Relay { work, mut route } => {
+                context.sleep(work).await;
+                if let Some(next) = route.pop() {
+                    let next = context.system()?.actor::<Self>(next.to_string())?;
+                    next.send(Job::Relay { work, route }).await?;
+                }
+            }
             Job::Sleep(duration) => context.sleep(duration).await,
             Job::Checkpoint => context.checkpoint(),
             Job::Call(key) => {

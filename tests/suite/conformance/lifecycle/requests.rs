@@ -233,7 +233,8 @@ fn drain_fails_if_a_failed_start_on_another_node_drops_messages() {
                 // The node that the actor tries first is the canary.
                 let is_second = cluster.children()[0].location == ChildLocation::Node(NodeId(2));
                 starts.script(&[if is_second { 3 } else { 2 }], Start::Succeeds);
-                counter.send(Job::Add).await
+                // It is too large to be stored for the next instance.
+                counter.send(Job::Bytes(vec![0; 128 << 10])).await
             };
             let drain = cluster.drain(NodeId(1), SECOND * 30);
             let (drained, sent) = join(drain, send).await;
@@ -515,4 +516,21 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhe
         assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 1 });
         Ok(())
     });
+}
+
+#[test]
+fn move_waits_for_a_node_that_has_just_started() {
+    let test = counters("new_target", 3).seeds(0..1);
+    test.restart("n3", SECOND * 3..SECOND * 5)
+        .run(async |world| {
+            let system = systems(&world).await.remove(0);
+            let counter = counter_on(&system, "a", 1).await?;
+            world.sleep_until(SECOND * 5).await;
+            let cluster = system.cluster()?;
+            cluster
+                .move_child(Counter::NAME, "a", NodeId(3), LIMIT)
+                .await?;
+            assert_eq!(counter.call(Job::Read).await?.node, 3);
+            Ok(())
+        });
 }

@@ -3,81 +3,50 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
+use futures_util::future::{join, join_all};
 use steadfast::StoreSettings;
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use steadfast::actor::ClusterActor as _;
 use steadfast::runtime::NodeId;
+use steadfast::store::{KeyRange, Read};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Key, Test, TestError, World};
 
-const SECOND: Duration = Duration::from_secs(1);
+use super::{Counter, Job, Start, Starts, counter_on};
+use crate::conformance::cluster_moves::{CRASH, on_note};
+use crate::conformance::harness::SECOND;
+
 const MILLISECOND: Duration = Duration::from_millis(1);
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 const RESTART_AT: Duration = Duration::from_secs(200);
 
-/// The round-trip time, the election timeout and the session TTL, in milliseconds.
-const DEFAULTS: [u32; 3] = [10, 200, 10_000];
-
-/// Counts its messages without a checkpoint.
-#[derive(Default, Serialize, Deserialize)]
-struct Relay {
-    count: u64,
-}
-
-/// A message that takes `work`, and then goes to the last actor of `route`.
-#[derive(Serialize, Deserialize)]
-struct Hop {
-    work: Duration,
-    route: Vec<u64>,
-}
-
-impl Actor for Relay {
-    type Message = Option<Hop>;
-    type Reply = u64;
-
-    async fn handle(
-        &mut self,
-        hop: Option<Hop>,
-        context: &mut ActorContext<Self>,
-    ) -> ActorResult<u64> {
-        if let Some(mut hop) = hop {
-            self.count += 1;
-            context.sleep(hop.work).await;
-            if let Some(next) = hop.route.pop() {
-                let next = context.system()?.actor::<Self>(next.to_string())?;
-                next.send(Some(hop)).await?;
-            }
-        }
-        Ok(self.count)
-    }
-}
-
-impl ClusterActor for Relay {
-    const NAME: &str = "relays";
-}
+/// The election timeout and the session TTL, in milliseconds.
+const DEFAULTS: [u32; 2] = [200, 10_000];
+const SLOW_ELECTIONS: [u32; 2] = [16_000, 90_000];
 
 /// Returns a test whose nodes all start again at [`RESTART_AT`].
-fn relays(nodes: u32, row: [u32; 3]) -> Test {
-    let [round_trip, timeout, ttl] = row.map(|it| it * MILLISECOND);
-    let crash = Fault::Crash { wipe_disk: false };
+fn relays(nodes: u32, row: [u32; 2]) -> Test {
+    let restart = || Episode::during(CRASH, Target::All, RESTART_AT..RESTART_AT + SECOND);
+    tuned(nodes, row).faults(move |_| vec![restart()])
+}
+
+/// Returns a test whose leader is partitioned at its first note.
+fn slow_election(nodes: u32) -> Test {
+    let cut = Fault::Cut { in_flight: true };
+    let test = tuned(nodes, SLOW_ELECTIONS).seeds(0..1);
+    test.faults(move |_| vec![on_note(1, cut, Target::Leader, 60 * SECOND)])
+}
+
+fn tuned(nodes: u32, row: [u32; 2]) -> Test {
+    let [timeout, ttl] = row.map(|it| it * MILLISECOND);
     steadfast_sim::test("whole_cluster")
         .nodes(nodes)
         .shrink(Duration::ZERO)
         .duration(2 * RESTART_AT)
         .end_early()
-        .faults(move |_| {
-            vec![Episode::during(
-                crash,
-                Target::All,
-                RESTART_AT..RESTART_AT + SECOND,
-            )]
-        })
-        .plan(move |plan| plan.topology.delay_max = round_trip / [2, 10][plan.seed as usize % 2])
         .system(move |builder| {
             builder
                 .nodes(1..=nodes)
-                .actors::<Relay>()
+                .actors::<Counter>()
                 .configure(|config| {
                     config.session_ttl = ttl;
                     config.store = Some(StoreSettings::Raft {
@@ -92,15 +61,15 @@ fn relays(nodes: u32, row: [u32; 3]) -> Test {
 /// stops were clean, and the time of the longest.
 async fn stop_in_conversation(
     world: &World,
-    (actors, hops, work): (u64, u64, Duration),
+    (actors, hops, work): (u32, u32, Duration),
 ) -> Result<(bool, Duration), TestError> {
     let key = Key::new(world.plan().seed, "stop");
     let all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
     world.sleep(3 * SECOND).await;
     let route = (1..hops).rev().map(|hop| hop % actors).collect();
     all[0]
-        .actor::<Relay>("0")?
-        .send(Some(Hop { work, route }))
+        .actor::<Counter>("0")?
+        .send(Job::Relay { work, route })
         .await?;
     let began_at = world.time();
     // The voters' probes race with each other within a few round trips.
@@ -116,7 +85,7 @@ async fn stop_in_conversation(
 
 async fn assert_lossless(
     world: World,
-    conversation: (u64, u64, Duration),
+    conversation: (u32, u32, Duration),
 ) -> Result<(), TestError> {
     let (is_clean, time) = stop_in_conversation(&world, conversation).await?;
     world.sleep_until(RESTART_AT + 2 * SECOND).await;
@@ -124,8 +93,8 @@ async fn assert_lossless(
     let (actors, hops, _) = conversation;
     let mut handled = 0;
     for key in 0..actors {
-        let relay = system.actor::<Relay>(key.to_string())?;
-        handled += relay.within(90 * SECOND).call(None).await?;
+        let relay = system.actor::<Counter>(key.to_string())?;
+        handled += relay.within(90 * SECOND).call(Job::Read).await?.count;
     }
     assert_eq!(
         (handled, is_clean),
@@ -136,9 +105,56 @@ async fn assert_lossless(
 }
 
 #[test]
-fn last_voter_waits_for_an_election_if_the_leader_stops_without_a_successor() {
-    let test = relays(3, [10, 2_000, 30_000]).seeds(79..80);
-    test.run(|world| assert_lossless(world, (1, 1, 9 * SECOND)));
+fn last_voter_waits_for_an_election_if_the_leader_is_lost() {
+    slow_election(3).run(async |world| {
+        let mut all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
+        let status = all[0].raft()?.status().unwrap();
+        all.remove(status.leader.unwrap().0 as usize - 1);
+        let (voter, host) = (&all[0], &all[1]);
+        let counter = counter_on(host, "a", host.config().id.0).await?;
+        world.sleep(3 * SECOND).await;
+        counter.send(Job::Sleep(9 * SECOND)).await?;
+        let raft = host.raft()?;
+        let is_elected = || {
+            raft.status()
+                .is_some_and(|it| it.term > status.term && it.leader.is_some())
+        };
+        let awaits_election = async {
+            // The voter has then waited for longer than it would without a majority.
+            !world.until(10 * SECOND, is_elected).await
+                && world.until(60 * SECOND, is_elected).await
+        };
+        world.note("fault");
+        let (has_waited, is_clean) = join(awaits_election, voter.stop()).await;
+        assert!(has_waited, "the run reaches no slow election");
+        assert!(is_clean && host.stop().await);
+        Ok(())
+    });
+}
+
+#[test]
+fn host_that_stops_during_a_slow_election_does_not_leave_its_lease_to_expire() {
+    slow_election(5).run(async |world| {
+        let mut all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
+        world.sleep(3 * SECOND).await;
+        let leader = all[0].raft()?.status().unwrap().leader;
+        all.retain(|it| Some(it.config().id) != leader);
+        world.note("fault");
+        assert!(all[0].stop().await);
+        let store = all[1].store()?.within(60 * SECOND);
+        let hosts = store.read(Read::new(KeyRange::prefix("steadfast-cluster/hosts/")));
+        assert_eq!(hosts.await?.entries.len(), 4);
+        Ok(())
+    });
+}
+
+#[test]
+fn slow_start_hooks_do_not_use_up_the_limit_of_a_conversation() {
+    relays(1, DEFAULTS).seeds(0..1).run(|world| {
+        let start = Start::SucceedsAfter(2 * SECOND);
+        world.shared_state::<Starts>().script(&[1], start);
+        assert_lossless(world, (2, 28, SECOND / 5))
+    });
 }
 
 #[test]
@@ -165,17 +181,17 @@ fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadl
     relays(3, DEFAULTS).seeds(0..1).run(async |world| {
         let all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
         for (key, node, other) in [("0", 1, 1), ("1", 2, 0)] {
-            let relay = all[0].actor::<Relay>(key)?;
-            relay.call(None).await?;
+            let relay = all[0].actor::<Counter>(key)?;
+            relay.call(Job::Read).await?;
             all[0]
                 .cluster()?
-                .move_child(Relay::NAME, key, NodeId(node), STOP_LIMIT)
+                .move_child(Counter::NAME, key, NodeId(node), STOP_LIMIT)
                 .await?;
             relay
-                .send(Some(Hop {
+                .send(Job::Relay {
                     work: 3 * SECOND,
                     route: vec![other],
-                }))
+                })
                 .await?;
         }
         assert_eq!(
@@ -183,8 +199,8 @@ fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadl
             [true; 3]
         );
         world.sleep_until(RESTART_AT + 2 * SECOND).await;
-        let relay = world.system(NodeId(1)).await.actor::<Relay>("0")?;
-        assert_eq!(relay.call(None).await?, 2);
+        let relay = world.system(NodeId(1)).await.actor::<Counter>("0")?;
+        assert_eq!(relay.call(Job::Read).await?.count, 2);
         Ok(())
     });
 }

@@ -364,8 +364,12 @@ impl Model {
             blocked_on: &|| None,
         };
         a.slot.has_taken_mail &= !self.ignores(Without::TakenMail);
+        let is_writing = a.slot.write.is_some();
         let mut effects = Vec::new();
         a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
+        // A host that gives up cannot know whether its release has passed the mail on.
+        let reports_mail = |it: &Effect| matches!(it, Effect::Report(Problem::MailLost(_)));
+        world.has_lost |= is_writing && a.mode.is_over() && effects.iter().any(reports_mail);
         let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
         self.perform(world, effects);
         if has_turn {
@@ -394,7 +398,7 @@ impl Model {
                     a.in_flight.push(*write);
                 }
                 Effect::Report(Problem::MailLost(_)) => {
-                    world.has_lost |= std::mem::take(&mut world.has_sends)
+                    world.has_lost |= std::mem::take(&mut world.has_sends);
                 }
                 Effect::DropMessages { stored: 1.. } => a.has_messages = false,
                 Effect::DropMessages { stored: 0 } => {

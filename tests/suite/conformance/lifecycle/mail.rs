@@ -1,0 +1,124 @@
+//! The sends that an actor accepts during a `start` hook that then fails.
+
+use futures_util::future::join_all;
+use steadfast::System;
+use steadfast::actor::{ActorRef, ClusterActor as _};
+use steadfast::cluster::ChildLocation;
+use steadfast::runtime::NodeId;
+use steadfast_sim::fault::Target;
+use steadfast_sim::{TestError, World};
+
+use super::{Counter, Job, Start, Starts, counters};
+use crate::conformance::actors::is_reported;
+use crate::conformance::cluster_moves::{CRASH, LIMIT, on_note, systems};
+use crate::conformance::harness::SECOND;
+
+/// Returns a counter that has accepted two messages, and whose start fails on every node.
+async fn failing_counter(world: &World, system: &System) -> Result<ActorRef<Counter>, TestError> {
+    let starts = world.shared_state::<Starts>();
+    starts.script(&[1, 2, 3], Start::FailsAfter(SECOND));
+    let counter = system.actor::<Counter>("a")?;
+    counter.send(Job::Expect(1)).await?;
+    counter.send(Job::Expect(2)).await?;
+    Ok(counter)
+}
+
+async fn await_give_up(world: &World, system: &System) {
+    let cluster = system.cluster().unwrap();
+    let is_given_up = || matches!(cluster.children()[0].location, ChildLocation::GivenUp(_));
+    assert!(world.until(SECOND * 60, is_given_up).await);
+}
+
+#[test]
+fn sends_follow_the_actor_through_failed_starts_in_order_and_once() {
+    counters("travelling_mail", 3)
+        .seeds(0..1)
+        .run(async |world| {
+            let all = systems(&world).await;
+            let counter = failing_counter(&world, &all[0]).await?;
+            for count in 3..=12 {
+                world.sleep(SECOND / 2).await;
+                counter.send(Job::Expect(count)).await?;
+            }
+            world
+                .shared_state::<Starts>()
+                .script(&[1, 2, 3], Start::Succeeds);
+            world.sleep(SECOND).await;
+            assert_eq!(counter.call(Job::Expect(13)).await?.count, 13);
+            all[0]
+                .cluster()?
+                .restart_child(Counter::NAME, "a", LIMIT)
+                .await?;
+            assert_eq!(counter.call(Job::Read).await?.count, 13);
+            assert!(!is_reported(&world, "messages"));
+            Ok(())
+        });
+}
+
+#[test]
+fn given_up_actor_keeps_the_sends_that_fit_and_reports_the_other() {
+    counters("given_up_mail", 1).seeds(0..1).run(async |world| {
+        let all = systems(&world).await;
+        let counter = failing_counter(&world, &all[0]).await?;
+        counter.send(Job::Bytes(vec![0; 128 << 10])).await?;
+        await_give_up(&world, &all[0]).await;
+        world.shared_state::<Starts>().script(&[1], Start::Succeeds);
+        world.sleep(SECOND * 6).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 2);
+        assert!(is_reported(&world, "without handling 1 messages"));
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_child_reports_the_stored_sends_of_a_given_up_actor() {
+    counters("stopped_mail", 1).seeds(0..1).run(async |world| {
+        let all = systems(&world).await;
+        failing_counter(&world, &all[0]).await?;
+        await_give_up(&world, &all[0]).await;
+        all[0]
+            .cluster()?
+            .stop_child(Counter::NAME, "a", LIMIT)
+            .await?;
+        assert!(is_reported(&world, "has lost 2 accepted messages"));
+        Ok(())
+    });
+}
+
+#[test]
+fn sends_of_a_failed_start_outlast_a_stop_of_all_nodes() {
+    let test = counters("suspended_mail", 3).seeds(0..1);
+    let test = test.faults(|_| vec![on_note(1, CRASH, Target::All, SECOND)]);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        failing_counter(&world, &all[0]).await?;
+        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        world
+            .shared_state::<Starts>()
+            .script(&[1, 2, 3], Start::Succeeds);
+        world.note("fault");
+        world.sleep(SECOND * 2).await;
+        let counter = world.system(NodeId(1)).await.actor::<Counter>("a")?;
+        assert_eq!(counter.call(Job::Read).await?.count, 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn sends_that_a_crashed_host_may_have_handled_are_reported_and_not_repeated() {
+    let test = counters("crashed_mail", 3).seeds(0..1);
+    let test = test.faults(|_| vec![on_note(1, CRASH, Target::All, SECOND)]);
+    test.run(async |world| {
+        failing_counter(&world, &systems(&world).await[0]).await?;
+        world.sleep(SECOND * 3 / 2).await;
+        world
+            .shared_state::<Starts>()
+            .script(&[1, 2, 3], Start::Succeeds);
+        world.note("fault");
+        world.sleep(SECOND * 2).await;
+        let counter = world.system(NodeId(1)).await.actor::<Counter>("a")?;
+        assert_eq!(counter.call(Job::Read).await?.count, 0);
+        assert!(is_reported(&world, "may not have handled 2 messages"));
+        Ok(())
+    });
+}
