@@ -10,7 +10,7 @@ use super::reply::{AnyResponse, Asked, NoResult};
 use crate::cluster::{Caller, Encoding, Message, remote_reply, wire};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Loss, Node, ProcessId, Reply};
+use crate::process::{Loss, Node, ProcessId, Reply, Unhandled};
 use crate::runtime::audit::Concern;
 
 /// The contents of an actor's mailbox.
@@ -80,10 +80,6 @@ where
 
 pub(super) type Response<A> = Result<<A as Actor>::Reply, NoResult>;
 
-#[derive(Debug, thiserror::Error)]
-#[error("the actor {0} exited without handling {1} messages that it had accepted")]
-struct Unhandled(Label, usize);
-
 /// Fails the calls among messages that will never be handled, and reports the others together with
 /// `more`. Returns their number.
 pub(super) fn reject<A: Actor>(
@@ -104,7 +100,7 @@ pub(super) fn reject<A: Actor>(
         let actor = actor();
         let concern = instance.map_or_else(|| Concern::Unstarted(actor.clone()), Concern::Process);
         node.lose(concern.clone(), Loss::messages(count));
-        node.failure(Unhandled(actor, count))
+        node.failure(Unhandled::Actor(actor, count))
             .about([concern])
             .report(Severity::Warning);
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::checkpoint::{CheckpointStore, Database};
 use super::definition::ClusterActor;
+use super::inheritance::packer;
 use super::instance::{self, Prepare, Shared};
 use super::local::BACKOFF;
 use super::reminding::FailedAttempts;
@@ -92,6 +93,7 @@ impl<A: ClusterActor> ActorType<A> {
                 codec: Arc::new(super::repair::Codec::new::<A>(saver.clone())),
                 visit: survey::visitor::<A>(saver.clone()),
             });
+            children.packer = Some(packer::<A>());
             children.has_database = self.database.is_some();
             let shared = Arc::new(Shared {
                 saver,

@@ -171,7 +171,7 @@ impl Cluster {
     pub(crate) fn child_spec(
         &self,
         spec: ClusterSpec,
-        (session_ttl, stop_limit): (Duration, Duration),
+        session_ttl: Duration,
         voter: Option<SharedVoter>,
         owner: Arc<dyn Any + Send + Sync>,
     ) -> ChildSpec {
@@ -199,7 +199,6 @@ impl Cluster {
                 cluster: self.clone(),
                 directory: directory.clone(),
                 session_ttl,
-                stop_limit,
             });
             let host = move |context| supervisor::run_host(context, settings.clone());
             tree = tree.child(stops_itself(ChildSpec::worker("children", host)));
@@ -423,6 +422,9 @@ impl Cluster {
     ///
     /// It also returns if the child is stopped or passivated meanwhile. The placement lasts until
     /// `restart_child`, or until an actor is passivated.
+    ///
+    /// A node that accepts no children may just have started. The call waits for it for ten election
+    /// timeouts and at least 2 seconds, but at most for half of `limit`.
     ///
     /// # Errors
     ///

@@ -85,18 +85,18 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-#[cfg(feature = "raft")]
-pub(crate) use supervisor::Voter;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Alarm, AlarmTime, Body, Deployment, Directory, Ending, Fence, Limits, Origin,
-    Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey, Visit,
-    batch_len_max,
+    Activity, Alarm, AlarmTime, Body, Deployment, Directory, Ending, Fence, Limits, Mail, Messages,
+    Origin, Packer, Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey,
+    Visit, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use supervisor::{Hold, Restarted, RetireError};
+#[cfg(feature = "raft")]
+pub(crate) use supervisor::{Quorum, Voter};
 #[cfg(fuzzing)]
 pub(crate) use {
     messaging::{Frame, Packet},

@@ -78,12 +78,16 @@ impl crate::cluster::Voter for RaftStore {
         Box::pin(self.depart(limit))
     }
 
-    fn has_lasting_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.has_lasting_quorum(limit))
-    }
-
-    fn has_quorum(&self, limit: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.has_quorum(limit))
+    fn probe(&self, limit: Duration) -> BoxFuture<'_, crate::cluster::Quorum> {
+        use crate::cluster::Quorum;
+        Box::pin(async move {
+            let responders = self.probe_voters(limit).await;
+            match responders.lasting {
+                Some(_) => Quorum::Lasting,
+                None if responders.is_quorum => Quorum::Departing,
+                None => Quorum::Lost,
+            }
+        })
     }
 }
 
@@ -150,10 +154,10 @@ impl System {
     /// Starts messaging and the cluster supervisor as the last system components, so that
     /// they stop after the application and before the store.
     pub(super) async fn start_cluster(&self, spec: ClusterSpec) -> Result<(), SystemError> {
-        let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
+        let session_ttl = self.0.config.session_ttl;
         let child = self
             .cluster()?
-            .child_spec(spec, limits, self.voter(), self.0.clone());
+            .child_spec(spec, session_ttl, self.voter(), self.0.clone());
         let started = self.0.components.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
         self.0.components.sources.set_cluster(self.cluster()?);
@@ -432,7 +436,8 @@ impl System {
     /// makes progress.
     ///
     /// Returns `true` if nothing was lost: every state is stored, every message that an actor or a
-    /// cluster child had accepted is handled, and no process failed or was killed while it stopped.
+    /// cluster child had accepted is handled or, after a failed start, stored, and no process failed or
+    /// was killed while it stopped.
     ///
     /// A worker may call this. It ends with the application, and the call returns before that only if
     /// the worker traps exits. [`run`](SystemBuilder::run) then takes the remaining steps.

@@ -7,6 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::mail::Packed;
 use crate::runtime::Timestamp;
 use crate::sync::Mutex;
 
@@ -129,6 +130,15 @@ impl Status {
 /// others as lost, so that no path can lose them in silence.
 pub(crate) type Messages = Box<dyn Any + Send>;
 
+/// The operations on [`Messages`] that depend on the actor's type.
+#[derive(Clone, Copy)]
+pub(crate) struct Packer {
+    /// Encodes those without a caller, up to a number of bytes.
+    pub(crate) pack: fn(&Messages, usize) -> Option<Packed>,
+    /// Drops them, without a report for the given number, which the store has.
+    pub(crate) forget: fn(Messages, usize),
+}
+
 /// A summary of the messages that an actor leaves at its exit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Remains {
@@ -151,11 +161,14 @@ struct Shared {
     messages: Option<Messages>,
 }
 
+/// A callback that receives [`Status::hook_began_at`].
+pub(super) type OnStart = Box<dyn Fn(Option<Timestamp>) + Send + Sync>;
+
 /// The channel between one instance and its host.
 pub(crate) struct Activity {
     shared: Mutex<Shared>,
-    /// Wakes the host at [`Report::Started`], if a write waits for that.
-    on_start: Option<Box<dyn Fn() + Send + Sync>>,
+    /// Wakes the host at [`Report::Started`], if a write or a round depends on that.
+    on_start: Option<OnStart>,
     /// The number of final saves on the whole host.
     final_saves: Arc<AtomicU64>,
 }
@@ -163,7 +176,7 @@ pub(crate) struct Activity {
 impl Activity {
     pub(super) fn new(
         messages: Option<Messages>,
-        on_start: Option<Box<dyn Fn() + Send + Sync>>,
+        on_start: Option<OnStart>,
         final_saves: Arc<AtomicU64>,
     ) -> Arc<Self> {
         let shared = Shared {
@@ -182,7 +195,7 @@ impl Activity {
     pub(crate) fn report(&self, report: Report) {
         self.shared.lock().status.apply(report);
         if let (Report::Started, Some(on_start)) = (report, &self.on_start) {
-            on_start();
+            on_start(self.status().hook_began_at);
         }
     }
 

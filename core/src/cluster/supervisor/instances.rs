@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::activity::{Activity, Messages, Remains, Status};
+use super::activity::{Activity, Messages, OnStart, Remains, Status};
 use super::child::{ChildType, StartArgs};
 use super::directory::Directory;
 use super::exit::{Ending, Exit};
+use super::mail::Mail;
 use super::record::StoredRecord;
 use super::slot::Observation;
 use super::states::Fence;
@@ -18,13 +19,13 @@ use crate::cluster::messaging::{Endpoint, Hub, Lane, Urgency};
 use crate::coordination::Session;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Context, ExitReason, ProcessId, ProcessSpec};
+use crate::runtime::Clock as _;
 use crate::types::{FencingToken, Key};
 
 pub(crate) struct HostSettings {
     pub(crate) cluster: Cluster,
     pub(crate) directory: Arc<Directory>,
     pub(crate) session_ttl: Duration,
-    pub(crate) stop_limit: Duration,
 }
 
 impl HostSettings {
@@ -39,6 +40,24 @@ pub(super) struct Parent<'a> {
     pub(super) settings: &'a HostSettings,
     pub(super) session: Session,
     pub(super) final_saves: Arc<AtomicU64>,
+}
+
+/// Returns the callback for the end of an instance's start, if it needs one.
+fn on_start(directory: &Arc<Directory>, key: &Key, stored: &StoredRecord) -> Option<OnStart> {
+    let is_late = directory.view.lock().closing.takes_requests();
+    if !is_late && !stored.record.awaits_start() {
+        return None;
+    }
+    let (directory, key) = (directory.clone(), key.clone());
+    Some(Box::new(move |hook_began_at| {
+        directory.change(|view| {
+            view.review(&key);
+            if let Some(began_at) = hook_began_at.filter(|_| is_late) {
+                view.closing
+                    .exclude_hook(began_at, directory.runtime().now());
+            }
+        });
+    }))
 }
 
 /// The process of one start of a child.
@@ -56,18 +75,13 @@ impl Instance {
         key: &Key,
         stored: &StoredRecord,
         messages: Option<Messages>,
+        mail: Option<Box<Mail>>,
     ) -> Result<Self, Box<Exit>> {
         let settings = parent.settings;
-        let on_start = stored
-            .record
-            .awaits_start()
-            .then(|| -> Box<dyn Fn() + Send + Sync> {
-                let directory = settings.directory.clone();
-                let key = key.clone();
-                Box::new(move || directory.change(|view| view.review(&key)))
-            });
+        let on_start = on_start(&settings.directory, key, stored);
         let activity = Activity::new(messages, on_start, parent.final_saves.clone());
         let hosts = settings.directory.view.lock().newest_hosts().1.clone();
+        let unhandled = mail.as_ref().map_or(0, |mail| mail.count());
         let args = StartArgs {
             activity: activity.clone(),
             cluster: settings.cluster.clone(),
@@ -77,6 +91,7 @@ impl Instance {
             fence: Fence::of_instance(key, stored),
             was_interrupted: stored.record.extension.was_interrupted
                 || child_type.kind().is_on_demand && hosts.may_be_marked(key),
+            mail,
             state: stored.record.state.clone(),
             mailbox: child_type.mailbox,
         };
@@ -113,7 +128,8 @@ impl Instance {
                     has_dropped,
                     ..Remains::default()
                 },
-                unhandled: 0,
+                packed: None,
+                unhandled,
                 is_handed_over: false,
             }));
         };
@@ -192,6 +208,7 @@ impl Instance {
             ending: self.returned.close(),
             status: self.activity.status(),
             remains,
+            packed: None,
             unhandled: mailbox.dropped + mailbox.len,
             is_handed_over: mailbox.is_handed_over,
         };

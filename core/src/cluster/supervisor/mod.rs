@@ -10,6 +10,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `mail.rs` | the messages that an actor takes along after a failed start |
 //! | `record.rs`, `records.rs` | the stored format, and the newest known record of each child |
 //! | `placement.rs`, `plan.rs` | the policy: a child's node, and its next record |
 //! | `activity.rs`, `exit.rs` | what a body reports to its host, and what its exit has lost |
@@ -47,6 +48,7 @@ mod handover;
 mod host;
 mod instances;
 mod last_voter;
+mod mail;
 mod mode;
 mod moves;
 mod placement;
@@ -67,7 +69,7 @@ mod view;
 mod waking;
 mod writes;
 
-pub(crate) use activity::{Activity, Origin, Remains, Report};
+pub(crate) use activity::{Activity, Messages, Origin, Packer, Remains, Report};
 pub(crate) use alarms::{Alarm, AlarmTime};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
@@ -77,6 +79,7 @@ pub(crate) use exit::Ending;
 pub(super) use follow::run_directory;
 pub(crate) use handover::STOP_GRACE;
 pub(super) use instances::HostSettings;
+pub(crate) use mail::Mail;
 #[cfg(fuzzing)]
 pub(crate) use record::{HostRecord, Record};
 #[cfg(all(unix, feature = "control"))]
@@ -88,7 +91,7 @@ pub use states::StateReport;
 pub(crate) use states::encode_loadable;
 pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, Visit};
 pub(crate) use suspension::SharedVoter;
-#[cfg(feature = "raft")]
-pub(crate) use suspension::Voter;
 pub(super) use tenure::run_host;
 pub use view::{ChildLocation, ClusterChild};
+#[cfg(feature = "raft")]
+pub(crate) use {last_voter::Quorum, suspension::Voter};

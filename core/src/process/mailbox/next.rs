@@ -3,22 +3,15 @@
 use std::task::Poll;
 
 use super::address::Address;
+use super::error::Unhandled;
 use super::queue::{DiscardCallback, FullPolicy};
 use super::receiver::{Mailbox, UnhandledCallback};
 use crate::event::{Event, ProcessEvent};
 use crate::failure::Severity;
-use crate::label::Label;
 use crate::process::stop::Stop;
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
 use crate::runtime::audit::Concern;
-
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "`{0}` stopped without handling {1} messages that it had accepted: trap exits, and empty the \
-     mailbox after `close`"
-)]
-struct Unhandled(Label, usize);
 
 /// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,9 +36,18 @@ impl<R: Runtime> Context<R> {
     /// If it is dropped with messages while its system stops, those are reported as an incident.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        let (address, mut mailbox) = Mailbox::open(capacity, policy, Some(self.discard_callback()));
-        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_of_system));
+        let (address, mut mailbox) = self.unreported_mailbox(capacity, policy);
+        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_stopping_system));
         (address, mailbox)
+    }
+
+    /// Like [`mailbox`](Self::mailbox), but leaves the report of unhandled messages to the caller.
+    pub(crate) fn unreported_mailbox<M>(
+        &self,
+        capacity: usize,
+        policy: FullPolicy,
+    ) -> (Address<M>, Mailbox<M>) {
+        Mailbox::open(capacity, policy, Some(self.discard_callback()))
     }
 
     /// Waits for the next signal or message.
@@ -89,7 +91,7 @@ impl<R: Runtime> Context<R> {
         let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
         Box::new(move |count| {
             if condition(node.stopping()) {
-                let failure = node.failure(Unhandled(path, count));
+                let failure = node.failure(Unhandled::Worker(path, count));
                 failure
                     .about([Concern::Process(process)])
                     .report(Severity::Warning);
