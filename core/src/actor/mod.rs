@@ -61,7 +61,7 @@
 //! | `format/`, `saving.rs`, `reminding.rs`, `idleness.rs` | the stored format of a state, checkpoints, the firing of reminders, and the time of a passivation |
 //! | `request.rs`, `inheritance.rs`, `runner.rs` | the inputs of an instance, on one node or in a cluster |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
-//! | `instance.rs` | an actor as a cluster child that a message starts |
+//! | `instance/` | an actor as a cluster child that a message starts |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `settings.rs`, `model.rs` | the settings of a type, and an actor as its own sequential model |
 
