@@ -20,9 +20,15 @@ pub(crate) struct Account {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum AccountMessage {
-    Deposit { id: String, amount: u64 },
-    Charge { id: String, amount: u64 },
-    Balance,
+    /// Applies a change, unless its ID is a recent one.
+    Apply(String, Change, ReplyTo<Result<(), Declined>>),
+    Balance(ReplyTo<u64>),
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Deposit(u64),
+    Charge(u64),
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -30,40 +36,43 @@ pub(crate) enum AccountMessage {
 pub(crate) struct Declined;
 
 impl Account {
-    /// Applies a message, and returns the balance.
-    pub(crate) fn apply(&mut self, message: AccountMessage) -> Result<u64, Declined> {
-        let (id, balance) = match message {
-            AccountMessage::Deposit { id, amount } => (id, self.balance.checked_add(amount)),
-            AccountMessage::Charge { id, amount } => (id, self.balance.checked_sub(amount)),
-            AccountMessage::Balance => return Ok(self.balance),
-        };
-
+    pub(crate) fn apply(&mut self, id: String, change: Change) -> Result<(), Declined> {
         if let Some((_, is_accepted)) = self.recent.iter().find(|(known, _)| *known == id) {
-            return is_accepted.then_some(self.balance).ok_or(Declined);
+            return is_accepted.then_some(()).ok_or(Declined);
         }
 
+        let balance = match change {
+            Change::Deposit(amount) => self.balance.checked_add(amount),
+            Change::Charge(amount) => self.balance.checked_sub(amount),
+        };
         self.recent.truncate(RECENT_MAX - 1);
         self.recent.push_front((id, balance.is_some()));
         match balance {
             Some(balance) => self.balance = balance,
             None => self.declined += 1,
         }
-        balance.ok_or(Declined)
+        balance.map(drop).ok_or(Declined)
     }
 }
 
 impl Actor for Account {
     type Message = AccountMessage;
-    type Reply = Result<u64, Declined>;
+    type Reply = ();
 
     async fn handle(
         &mut self,
         message: AccountMessage,
         context: &mut ActorContext<Self>,
-    ) -> ActorResult<Self::Reply> {
+    ) -> ActorResult {
         // If nothing changes, this costs no write.
         context.checkpoint();
-        Ok(self.apply(message))
+        match message {
+            AccountMessage::Apply(id, change, caller) => {
+                context.reply(caller, self.apply(id, change))
+            }
+            AccountMessage::Balance(caller) => context.reply(caller, self.balance),
+        }
+        Ok(())
     }
 }
 

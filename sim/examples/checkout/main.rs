@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use steadfast::prelude::*;
 
-use account::{Account, AccountMessage};
+use account::{Account, AccountMessage, Change};
 use order::{Order, OrderMessage};
 
 fn service(builder: SystemBuilder) -> SystemBuilder {
@@ -27,29 +27,27 @@ async fn main() -> ActorResult {
     let system = service(System::builder()).start().await?;
 
     let alice = system.actor::<Account>("alice")?;
-    let deposit = AccountMessage::Deposit {
-        id: "salary".into(),
-        amount: 100,
-    };
-    alice.call(deposit).await??;
+    let deposit = |caller| AccountMessage::Apply("salary".into(), Change::Deposit(100), caller);
+    alice.ask(deposit).await??;
 
     for key in ["book", "lamp"] {
-        let place = OrderMessage::Place {
+        let place = |caller| OrderMessage::Place {
             account: "alice".into(),
             price: 30,
             confirm_within: Duration::from_secs(1),
+            caller,
         };
-        let stage = system.actor::<Order>(key)?.call(place).await?;
+        let stage = system.actor::<Order>(key)?.ask(place).await?;
         println!("{key}: {stage:?}");
     }
 
     let book = system.actor::<Order>("book")?;
-    println!("book: {:?}", book.call(OrderMessage::Confirm).await?);
+    println!("book confirmed: {}", book.ask(OrderMessage::Confirm).await?);
 
     system.sleep(Duration::from_secs(2)).await;
     let lamp = system.actor::<Order>("lamp")?;
-    println!("lamp: {:?}", lamp.call(OrderMessage::Stage).await?);
-    println!("alice: {:?}", alice.call(AccountMessage::Balance).await?);
+    println!("lamp: {:?}", lamp.ask(OrderMessage::Stage).await?);
+    println!("alice: {}", alice.ask(AccountMessage::Balance).await?);
 
     system.stop().await;
     Ok(())

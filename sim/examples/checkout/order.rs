@@ -1,15 +1,14 @@
-//! An order, which stores each intent before it calls the account, and resumes it after a crash.
+//! An order that calls its account only from reminders. Each intent is thus stored before the call,
+//! and retried after an error or a crash.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::actor::TimerId;
 use steadfast::prelude::*;
 
-use crate::account::{Account, AccountMessage, Declined};
+use super::account::{Account, AccountMessage, Change, Declined};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
@@ -27,114 +26,106 @@ pub(crate) struct Order {
     stage: Stage,
     account: String,
     price: u64,
-    /// The Unix time by which the order must be confirmed.
-    deadline: Duration,
+    /// The callers of `Place` that wait for the charge.
     #[serde(skip)]
-    timer: Option<TimerId>,
+    waiting: Vec<ReplyTo<Stage>>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum OrderMessage {
+    /// Replies once the account has accepted or declined the charge.
     Place {
         account: String,
         price: u64,
         confirm_within: Duration,
+        caller: ReplyTo<Stage>,
     },
-    Confirm,
-    Stage,
+    /// Replies whether the order is confirmed.
+    Confirm(ReplyTo<bool>),
+    Stage(ReplyTo<Stage>),
+
+    // The messages of reminders. They are stored, so later releases must still decode them.
+    Charge {
+        confirm_within: Duration,
+    },
+    Expire,
+    Refund,
 }
 
 impl Order {
-    /// Completes the current stage, or sets a timer to try again.
-    async fn advance(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        if let Some(timer) = self.timer.take() {
-            context.cancel(timer);
-        }
-
-        let delay = loop {
-            let remaining = self.deadline.saturating_sub(context.runtime().unix_time());
-            self.stage = match self.stage {
-                Stage::Missing | Stage::Confirmed | Stage::Cancelled => return Ok(()),
-                Stage::Charged if remaining.is_zero() => Stage::Refunding,
-                Stage::Charged => break remaining,
-                Stage::Charging | Stage::Refunding => match self.settle(context).await? {
-                    Some(stage) => stage,
-                    None => break RETRY_DELAY,
-                },
-            };
-        };
-
-        // Every message advances the order, so the timer needs none of its own.
-        self.timer = Some(context.send_after(delay, OrderMessage::Stage)?);
-        Ok(())
-    }
-
-    /// Charges or refunds the account. Returns the next stage, or `None` if it must be retried.
-    async fn settle(&self, context: &mut ActorContext<Self>) -> ActorResult<Option<Stage>> {
-        // Without this, a crash during the call would forget that the account may have changed.
-        context.checkpoint_now(self).await?;
-
-        let is_charge = self.stage == Stage::Charging;
+    /// Changes the account. A retry in the same stage has the same ID, and so is applied only once.
+    async fn settle(
+        &self,
+        change: Change,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<Result<(), Declined>> {
         let id = format!("{}/{:?}", context.key(), self.stage);
-        let amount = self.price;
-        let message = if is_charge {
-            AccountMessage::Charge { id, amount }
-        } else {
-            AccountMessage::Deposit { id, amount }
-        };
-
         let account = context.system()?.actor::<Account>(&self.account)?;
-        match account.within(CALL_TIMEOUT).call(message).await {
-            Ok(Ok(_)) if is_charge => Ok(Some(Stage::Charged)),
-            Ok(Err(Declined)) if !is_charge => Err("the account declined a refund".into()),
-            Ok(_) => Ok(Some(Stage::Cancelled)),
-            Err(error) => {
-                tracing::warn!(order = context.key(), %error, "retrying");
-                Ok(None)
-            }
-        }
+        let apply = |caller| AccountMessage::Apply(id, change, caller);
+        Ok(account.within(CALL_TIMEOUT).ask(apply).await?)
     }
 }
 
 impl Actor for Order {
     type Message = OrderMessage;
-    type Reply = Stage;
-
-    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        // Timers are not stored.
-        context.send_self(OrderMessage::Stage)?;
-        Ok(())
-    }
+    type Reply = ();
 
     async fn handle(
         &mut self,
         message: OrderMessage,
         context: &mut ActorContext<Self>,
-    ) -> ActorResult<Stage> {
-        let now = context.runtime().unix_time();
+    ) -> ActorResult {
+        // Setting, cancelling or handling a reminder also stores the state.
         match message {
             OrderMessage::Place {
                 account,
                 price,
                 confirm_within,
-            } if self.stage == Stage::Missing => {
-                self.stage = Stage::Charging;
-                self.account = account;
-                self.price = price;
-                self.deadline = now + confirm_within;
+                caller,
+            } => {
+                if self.stage == Stage::Missing {
+                    self.stage = Stage::Charging;
+                    self.account = account;
+                    self.price = price;
+                    let charge = OrderMessage::Charge { confirm_within };
+                    context.remind("charge", Duration::ZERO, charge)?;
+                }
+                self.waiting.push(caller);
             }
-            OrderMessage::Confirm if self.stage == Stage::Charged && now < self.deadline => {
-                self.stage = Stage::Confirmed;
+            OrderMessage::Confirm(caller) => {
+                if self.stage == Stage::Charged {
+                    self.stage = Stage::Confirmed;
+                    context.cancel_reminder("deadline");
+                }
+                context.reply(caller, self.stage == Stage::Confirmed);
             }
-            // A repeated message changes nothing.
-            OrderMessage::Place { .. } | OrderMessage::Confirm | OrderMessage::Stage => {}
+            OrderMessage::Stage(caller) => context.reply(caller, self.stage),
+            OrderMessage::Charge { confirm_within } => {
+                match self.settle(Change::Charge(self.price), context).await? {
+                    Ok(()) => {
+                        self.stage = Stage::Charged;
+                        context.remind("deadline", confirm_within, OrderMessage::Expire)?;
+                    }
+                    Err(Declined) => self.stage = Stage::Cancelled,
+                }
+            }
+            OrderMessage::Expire => {
+                // This stage is stored first, so that a refunded order cannot be confirmed.
+                self.stage = Stage::Refunding;
+                context.remind("refund", Duration::ZERO, OrderMessage::Refund)?;
+            }
+            OrderMessage::Refund => {
+                self.settle(Change::Deposit(self.price), context).await??;
+                self.stage = Stage::Cancelled;
+            }
         }
 
-        self.advance(context).await?;
-        if self.stage != Stage::Missing {
-            context.checkpoint();
+        if self.stage != Stage::Charging {
+            for caller in self.waiting.drain(..) {
+                context.reply(caller, self.stage);
+            }
         }
-        Ok(self.stage)
+        Ok(())
     }
 }
 

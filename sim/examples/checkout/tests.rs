@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::prelude::*;
 use steadfast_sim::{TestError, World};
 
-use crate::account::{Account, AccountMessage, Declined};
+use crate::account::{Account, AccountMessage, Change};
 use crate::order::{Order, OrderMessage, Stage};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -24,23 +24,28 @@ struct FirstAccount {
 
 impl Actor for FirstAccount {
     type Message = AccountMessage;
-    type Reply = Result<u64, Declined>;
+    type Reply = ();
 
     async fn handle(
         &mut self,
         message: AccountMessage,
         context: &mut ActorContext<Self>,
-    ) -> ActorResult<Self::Reply> {
+    ) -> ActorResult {
         let mut account = Account {
             balance: self.balance,
             recent: std::mem::take(&mut self.recent),
             declined: 0,
         };
-        let reply = account.apply(message);
+        match message {
+            AccountMessage::Apply(id, change, caller) => {
+                context.reply(caller, account.apply(id, change))
+            }
+            AccountMessage::Balance(caller) => context.reply(caller, account.balance),
+        }
         self.balance = account.balance;
         self.recent = account.recent;
         context.checkpoint();
-        Ok(reply)
+        Ok(())
     }
 }
 
@@ -48,19 +53,33 @@ impl ClusterActor for FirstAccount {
     const NAME: &str = Account::NAME;
 }
 
+/// Compiles the order again, because a call on one node needs the account's type of that release.
+#[path = "."]
+mod first {
+    #[allow(clippy::duplicate_mod, reason = "each release has its own types")]
+    pub(super) mod order;
+
+    mod account {
+        pub(super) use crate::account::{AccountMessage, Change, Declined};
+        pub(super) use crate::tests::FirstAccount as Account;
+    }
+}
+
 fn first_release(builder: SystemBuilder) -> SystemBuilder {
-    builder.actors::<FirstAccount>().actors::<Order>()
+    builder
+        .actors::<FirstAccount>()
+        .actors::<first::order::Order>()
 }
 
 /// Calls an actor through each node in turn, until it replies.
-async fn call<A: ClusterActor>(
+async fn ask<A: ClusterActor, T: Send + 'static>(
     world: &World,
     key: &str,
-    message: impl Fn() -> A::Message,
-) -> Result<A::Reply, TestError> {
+    message: impl Fn(ReplyTo<T>) -> A::Message,
+) -> Result<T, TestError> {
     for node in [1, 2, 3].repeat(10) {
         let actor = world.system(NodeId(node)).await.actor::<A>(key)?;
-        if let Ok(reply) = actor.within(SECOND * 2).call(message()).await {
+        if let Ok(reply) = actor.within(SECOND * 2).ask(&message).await {
             return Ok(reply);
         }
     }
@@ -77,33 +96,32 @@ fn every_order_is_paid_or_refunded_through_an_upgrade() {
         .without_rollback()
         .crash("n2", SECOND * 8..SECOND * 10)
         .run(async |world| {
-            let deposit = || AccountMessage::Deposit {
-                id: "salary".into(),
-                amount: SALARY,
-            };
-            call::<Account>(&world, "alice", deposit).await??;
+            let deposit =
+                |caller| AccountMessage::Apply("salary".into(), Change::Deposit(SALARY), caller);
+            ask::<Account, _>(&world, "alice", deposit).await??;
 
             for number in 0..ORDERS {
                 let key = number.to_string();
-                let place = || OrderMessage::Place {
+                let place = |caller| OrderMessage::Place {
                     account: "alice".into(),
                     price: PRICE,
                     confirm_within: SECOND * 5,
+                    caller,
                 };
-                call::<Order>(&world, &key, place).await?;
+                ask::<Order, _>(&world, &key, place).await?;
                 if number % 2 == 0 {
-                    call::<Order>(&world, &key, || OrderMessage::Confirm).await?;
+                    ask::<Order, _>(&world, &key, OrderMessage::Confirm).await?;
                 }
                 world.sleep(SECOND).await;
             }
             world.sleep(SECOND * 20).await;
 
             // The refunds must have happened without a message to their orders.
-            let balance = call::<Account>(&world, "alice", || AccountMessage::Balance).await??;
+            let balance = ask::<Account, _>(&world, "alice", AccountMessage::Balance).await?;
             let mut paid = 0;
             for number in 0..ORDERS {
                 let key = number.to_string();
-                let stage = call::<Order>(&world, &key, || OrderMessage::Stage).await?;
+                let stage = ask::<Order, _>(&world, &key, OrderMessage::Stage).await?;
                 if stage == Stage::Confirmed {
                     paid += PRICE;
                 } else {
