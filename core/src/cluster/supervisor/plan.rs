@@ -309,7 +309,8 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             count_failure(&mut record, reason, conditions);
             let leaves = !has_run && tries_another_host(&record, conditions);
             // A node that is leaving has no time for a backoff.
-            let may_flush = conditions.run.has_taken || !conditions.is_leaving;
+            let may_flush =
+                conditions.run.has_taken || conditions.run.is_reminder || !conditions.is_leaving;
             // Another start on this host would end the recall.
             let may_flush = may_flush && !record.extension.is_recalled;
             stays = !leaves && (!must_move || must_flush && may_flush);
