@@ -136,6 +136,10 @@ impl Reminders {
         &self.pending
     }
 
+    pub(super) fn messages_mut(&mut self) -> impl Iterator<Item = &mut Value> {
+        self.pending.iter_mut().map(|it| &mut it.message)
+    }
+
     pub(super) fn first_due(&self) -> AlarmTime {
         self.pending.first().map_or(AlarmTime::NEVER, |it| it.due)
     }

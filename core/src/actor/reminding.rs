@@ -89,7 +89,7 @@ impl<A: ClusterActor> ActorContext<A> {
     /// The message is stored as in [`Encoding::Named`](crate::cluster::Encoding::Named), whatever the
     /// type's `ENCODING` and `VERSION`. If a release cannot decode it, the reminder is reported and
     /// retried like a failed one, and [`check_states`](crate::cluster::Cluster::check_states) counts the
-    /// state as unreadable.
+    /// state as unreadable. The actor stays on its node. A conversion of the states includes their reminders.
     ///
     /// Steadfast 0.1.5 and earlier refuse a state while it has reminders, and leave its actor to a node
     /// with a later release.
@@ -172,16 +172,16 @@ impl<A: ClusterActor> ActorContext<A> {
         Poll::Pending
     }
 
-    /// Returns the message of the first reminder, or postpones it if this release cannot decode that.
-    /// Requests a checkpoint in either case.
-    pub(super) fn fire_reminder(&mut self) -> Option<A::Message> {
+    /// Returns the name and the message of the first reminder, or postpones it if this release cannot
+    /// decode that. Requests a checkpoint in either case.
+    pub(super) fn fire_reminder(&mut self) -> Option<(Label, A::Message)> {
         let reminder = self.storage().reminders.fire()?;
         self.checkpoint();
         Step::new(self)
             .value(StepPart::FiresReminder, &reminder.name)
             .attest(self);
         let problem = match format::message_of::<A>(&reminder) {
-            Ok(message) => return Some(message),
+            Ok(message) => return Some((reminder.name, message)),
             Err(problem) => problem,
         };
         let error = Undecodable(self.path().clone(), problem);

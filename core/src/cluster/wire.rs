@@ -121,16 +121,10 @@ fn join(encoded: Result<Encoded<Vec<u8>>, Label>) -> Result<Vec<u8>, Rejection> 
     Ok([header.map_err(Rejection::Unencodable)?, bytes].concat())
 }
 
-fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
+pub(crate) fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
     let (header, bytes): ((Form, Body), _) = catch_errors(|| postcard::take_from_bytes(body))?;
     let (form, body) = header;
     Ok(Encoded { form, body, bytes })
-}
-
-/// Returns the MessagePack of a named body, unless the value had to be encoded by position.
-#[cfg(all(unix, feature = "control"))]
-pub(crate) fn names(body: &[u8]) -> Option<Vec<u8>> {
-    Some(split(body).ok()?.inflate().ok()??.to_vec())
 }
 
 /// Adds the type and the remedy to the error of an encoder.

@@ -23,6 +23,7 @@ struct Bell(u32);
 enum Request {
     Set(String, Duration, Box<Self>),
     Cancel(String),
+    #[serde(alias = "Peal")]
     Ring(String),
     Sleep(Duration),
     /// Sets the reminder `bad` again, stores that, and panics.
@@ -233,7 +234,7 @@ fn conversion_restores_a_missing_alarm_and_an_instance_removes_a_stale_one() {
 }
 
 #[test]
-fn undecodable_reminder_is_reported_and_kept() {
+fn undecodable_reminder_is_kept_and_an_outdated_one_is_converted() {
     bells("undecodable", in_store).nodes(1).run(async |world| {
         let system = &systems(&world).await[0];
         let (bell, store) = (system.actor::<Bell>("a")?, system.store()?);
@@ -252,7 +253,23 @@ fn undecodable_reminder_is_reported_and_kept() {
         world.sleep(SECOND * 5).await;
         assert!(is_reported(&world, "its reminder \"due\" is not a"));
         assert_eq!(bell.call(Request::Read).await?, 0);
-        rename(b"Toll", b"Ring").await?;
+        rename(b"Toll", b"Peal").await?;
+        assert_eq!(
+            system
+                .cluster()?
+                .check_states(Bell::NAME, LIMIT)
+                .await?
+                .outdated,
+            1
+        );
+        assert_eq!(
+            system
+                .cluster()?
+                .convert_states(Bell::NAME, LIMIT)
+                .await?
+                .current,
+            1
+        );
         assert_eq!(rung_within(&world, LIMIT).await, ["due"]);
         Ok(())
     });

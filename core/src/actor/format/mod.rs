@@ -94,17 +94,35 @@ pub(super) fn message_of<A: ClusterActor>(reminder: &Reminder) -> Result<A::Mess
     })
 }
 
+/// Encodes the messages again that this release would encode otherwise, for example without an alias.
+/// Returns `true` if one was outdated. Those that it cannot read completely are kept.
+pub(super) fn convert_messages<A: ClusterActor>(reminders: &mut Reminders) -> bool {
+    let mut was_outdated = false;
+    for stored in reminders.messages_mut() {
+        if let Ok((message, layout)) = wire::split(stored).and_then(|it| it.load::<A::Message>())
+            && layout != Layout::Current
+            && let Ok(converted) = wire::encode_named(&message, 0)
+        {
+            *stored = converted.into();
+            was_outdated |= layout == Layout::Other;
+        }
+    }
+    was_outdated
+}
+
 /// Like [`decode`], but also decodes the reminders. A state without names is outdated if it could now
 /// have them.
 pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result<Layout, Label> {
     let (actor, layout) = decode::<A>(value)?;
-    for reminder in Reminders::split(value).0.pending() {
+    let (mut reminders, _) = Reminders::split(value);
+    for reminder in reminders.pending() {
         message_of::<A>(reminder)?;
     }
     let has_names = |value: Value| {
         StoredState::parse(&value).is_ok_and(|it| !matches!(it.encoded.body, Body::Positional(_)))
     };
-    let is_outdated = layout == Layout::Positional && encode(&actor, readers).is_ok_and(has_names);
+    let is_outdated = layout == Layout::Positional && encode(&actor, readers).is_ok_and(has_names)
+        || layout != Layout::Legacy && convert_messages::<A>(&mut reminders);
     Ok(if is_outdated { Layout::Other } else { layout })
 }
 
@@ -114,11 +132,14 @@ pub(crate) fn convert<A: ClusterActor>(
     readers: Readers,
 ) -> Result<Option<Value>, Label> {
     let (actor, layout) = decode::<A>(value)?;
-    if layout == Layout::Current {
+    let (mut reminders, _) = Reminders::split(value);
+    let before = reminders.fingerprint();
+    convert_messages::<A>(&mut reminders);
+    if layout == Layout::Current && reminders.fingerprint() == before {
         return Ok(None);
     }
     // The other layouts can hide a conversion, even if they do not count as outdated.
-    let converted = encode_with(&actor, &Reminders::split(value).0, readers)?;
+    let converted = encode_with(&actor, &reminders, readers)?;
     Ok((*converted != *value).then_some(converted))
 }
 

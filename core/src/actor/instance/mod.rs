@@ -31,7 +31,7 @@ use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
 use crate::cluster::encoding::Shape;
-use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer};
+use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, truncated};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
@@ -243,6 +243,8 @@ impl<A: ClusterActor> Instance<A> {
         runner.context.set_resumed(resumed);
         let loaded = load_reminders(runner.context.storage(), value, &shared.failed).await;
         loaded.map_err(|error| ExitReason::error(&error))?;
+        // Otherwise its next checkpoint would undo a conversion.
+        format::convert_messages::<A>(&mut runner.context.storage().reminders);
         Ok(Ok(Box::new(Self {
             shared,
             actor,
@@ -409,13 +411,17 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn handle_reminder(&mut self) -> Result<(), ExitReason> {
-        match self.runner.context.fire_reminder() {
-            Some(message) => {
-                self.handle(Request::without_reply(message, Origin::Reminder))
-                    .await
-            }
-            None => Ok(self.save_as_requested().await?),
+        let Some((name, message)) = self.runner.context.fire_reminder() else {
+            return Ok(self.save_as_requested().await?);
+        };
+        let mut result = self
+            .handle(Request::without_reply(message, Origin::Reminder))
+            .await;
+        if let Err(ExitReason::Error(cause)) = &mut result {
+            cause.message =
+                format!("in the reminder {:?}: {}", truncated(&name), cause.message).into();
         }
+        result
     }
 
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
