@@ -57,7 +57,7 @@ enum Without {
     Queued,
     /// The rounds continue while a child that has started again runs.
     Restarts,
-    /// A write removes the mail that an instance has received.
+    /// The slot remembers that an instance has received the mail.
     TakenMail,
 }
 
@@ -937,7 +937,7 @@ fn search_finds_a_counterexample_without_each_rule() {
         (Without::FreshScan, 2, "a clean host leaves a child behind"),
         (Without::Queued, 1, "the rounds abandon a message"),
         (Without::Restarts, 1, "an instance outlives the rounds"),
-        (Without::TakenMail, 3, "a send is repeated or overtaken"),
+        (Without::TakenMail, 3, "the result of the stop is wrong"),
         (Without::Fetch, 3, "a sender never finds the child"),
         (Without::Newest, 3, "a healthy instance is killed"),
     ] {
