@@ -1,7 +1,6 @@
 //! Checks the stored states of cluster actors against a `model`, while two nodes change between
 //! `releases` and adopt a `database`.
 
-mod database;
 mod model;
 mod releases;
 
@@ -20,9 +19,9 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use steadfast_sim::{Scenario, SimRuntime, World};
 
-use self::database::{Database, SaveFault};
 use self::model::{Adoption, Model, Place};
 use self::releases::{Busy, Command, NAME, Release};
+use super::database::{Database, SaveFault};
 use super::sample::{Rounded, Sample};
 use crate::common::model::{
     Checked, Host, Link, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, promptly,
