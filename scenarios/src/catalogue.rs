@@ -109,6 +109,8 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         cluster::models::local_actors::scenario(),
         cluster::models::states::scenario(),
         cluster::models::handovers::scenario(),
+        cluster::models::reminders::scenario(),
+        cluster::models::published::scenario(),
         cluster::models::children::scenario(),
         cluster::models::remote::scenario(),
         system::model::scenario(),

@@ -1,0 +1,326 @@
+//! An actor whose state lists its own reminders. Both are stored atomically, so they must agree after
+//! any fault, even if the client cannot know which writes took effect.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::__private::collections::SortedMap;
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, ReminderError, ReplyTo};
+use steadfast::process::ProcessId;
+use steadfast::runtime::Clock as _;
+
+use crate::common::model::{Checked, expect_eq, expect_matches, ms};
+use crate::common::{Mutex, Rng};
+
+/// The time by which an undisturbed actor may exceed a deadline.
+const SLACK: Duration = ms(600);
+/// The delay of the first retry, and of the passivation after a reminder.
+const SECOND: Duration = ms(1_000);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Step {
+    /// Sets the reminder of this name, with its delay and the script of its handler.
+    Remind(String, Duration, Script),
+    /// Tries to set a reminder that is too large.
+    Oversize,
+    Cancel(String),
+    CheckpointNow,
+    Delete,
+    Sleep(Duration),
+    Stop,
+    OnStart(Script),
+    OnStop(Script),
+    /// Fails in this many attempts to handle the message.
+    Fail {
+        attempts: u32,
+        panics: bool,
+    },
+}
+
+pub(super) type Script = Vec<Step>;
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Message {
+    /// Runs a script, and replies with a new mark.
+    Run(Script, ReplyTo<String>),
+    /// Like `Run`, but the next reminder replies, if there is one.
+    Defer(Script, ReplyTo<String>),
+    Marks(ReplyTo<Vec<String>>),
+    Fire(String, u64, Script),
+    /// The message of a reminder that must not be set.
+    Never,
+}
+
+/// The disturbances of a round. Each level also allows those of the previous ones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Trouble {
+    #[default]
+    None,
+    FailingHandlers,
+    Any,
+}
+
+/// The record of a round, which the client shares with all instances.
+#[derive(Default)]
+pub(super) struct Journal {
+    pub(super) trouble: Trouble,
+    pub(super) idle_limit: Duration,
+    /// Whether all reminders must have fired.
+    pub(super) is_auditing: bool,
+    /// The instance of each hook and handler that has ended, and the waiter for the next.
+    pub(super) steps: Vec<ProcessId>,
+    pub(super) waiter: Option<Waker>,
+    /// The marks that a deletion may have removed.
+    pub(super) deleted: Vec<String>,
+    pub(super) checks: Vec<Checked>,
+    last_id: u64,
+    /// An actor that stops while a reminder is due may be activated only a second later.
+    held_until: Duration,
+    /// The number of attempts to handle each reminder, and the time of the last.
+    attempts: SortedMap<u64, (u32, Duration)>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Pending {
+    id: u64,
+    due: Duration,
+}
+
+#[derive(Default)]
+struct Instance {
+    callers: Vec<ReplyTo<String>>,
+    on_stop: Script,
+    /// Whether it has only handled reminders, and the time of the last.
+    is_only_reminded: bool,
+    reminded_at: Option<Duration>,
+    /// Whether only idleness can stop it. A deletion resets this with the other fields.
+    stops_when_idle: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Planner {
+    pending: BTreeMap<String, Pending>,
+    /// A random text for each reply, which the client can find in the stored bytes.
+    marks: Vec<String>,
+    on_start: Script,
+    #[serde(skip)]
+    instance: Instance,
+    #[serde(skip)]
+    pub(super) journal: Arc<Mutex<Journal>>,
+}
+
+impl Planner {
+    /// Passes a violation to the client, because a restart would hide a failure of the actor.
+    fn check(&self, result: Checked) {
+        self.journal.lock().checks.push(result);
+    }
+
+    fn next_id(&self) -> u64 {
+        let mut journal = self.journal.lock();
+        journal.last_id += 1;
+        journal.last_id
+    }
+
+    /// Returns whether the script has deleted the state.
+    async fn follow(
+        &mut self,
+        script: Script,
+        failures: u32,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<bool> {
+        let mut is_deleted = false;
+        for step in script {
+            match step {
+                Step::Remind(..) | Step::Oversize if is_deleted => {
+                    let set = context.remind("x", SECOND, Message::Never);
+                    self.check(expect_eq!(
+                        "a refused reminder",
+                        set,
+                        Err(ReminderError::Deleted)
+                    ));
+                }
+                Step::Remind(name, delay, script) => {
+                    let (id, due) = (self.next_id(), context.runtime().unix_time() + delay);
+                    let set = context.remind(&name, delay, Message::Fire(name.clone(), id, script));
+                    self.check(expect_eq!("a valid reminder", set, Ok(())));
+                    self.pending.insert(name, Pending { id, due });
+                }
+                Step::Oversize => {
+                    let set = context.remind("x".repeat(64 << 10), SECOND, Message::Never);
+                    self.check(expect_eq!(
+                        "a refused reminder",
+                        set,
+                        Err(ReminderError::TooLarge)
+                    ));
+                }
+                Step::Cancel(name) => {
+                    context.cancel_reminder(&name);
+                    self.pending.remove(&name);
+                }
+                Step::CheckpointNow => context.checkpoint_now(self).await?,
+                Step::Delete => {
+                    is_deleted = true;
+                    context.delete();
+                }
+                Step::Sleep(time) => context.sleep(time).await,
+                Step::Stop => {
+                    self.instance.stops_when_idle = false;
+                    context.stop();
+                }
+                Step::OnStart(script) => self.on_start = script,
+                Step::OnStop(script) => self.instance.on_stop = script,
+                Step::Fail { attempts, .. } if failures >= attempts => {}
+                Step::Fail { panics: true, .. } => panic!("injected panic in the planner"),
+                Step::Fail { .. } => return Err("injected failure in the planner".into()),
+            }
+        }
+        let mut journal = self.journal.lock();
+        journal.steps.push(context.id());
+        journal.waiter.take().into_iter().for_each(Waker::wake);
+        Ok(is_deleted)
+    }
+
+    fn reply(&mut self, to: ReplyTo<String>, context: &mut ActorContext<Self>) {
+        let mut rng = Rng::new(self.next_id(), "mark");
+        let mark =
+            String::from_iter([(); 32].map(|()| char::from(b'a' + rng.between(0, 25) as u8)));
+        self.marks.push(mark.clone());
+        context.reply(to, mark);
+    }
+
+    fn check_firing(&self, name: &str, id: u64, now: Duration) -> Checked {
+        let own = self.pending.get(name);
+        let what = "a consumed, replaced or cancelled reminder never fires";
+        expect_eq!(what, own.map(|it| it.id), Some(id))?;
+        let mut due = own.map_or(now, |it| it.due);
+        let journal = self.journal.lock();
+        if let Some((failures, at)) = journal.attempts.get(&id) {
+            if journal.trouble == Trouble::Any {
+                // The delay of a retry may have been lost, or measured by a clock that has jumped.
+                return Ok(());
+            }
+            expect_eq!(
+                "the cause of a retry",
+                journal.trouble,
+                Trouble::FailingHandlers
+            )?;
+            due = *at + SECOND * (1 << (failures - 1));
+        }
+        expect_matches!("a reminder is never early", (now, due), _ if now >= due)?;
+        // Times are rounded to milliseconds.
+        let is_earlier =
+            |it: &&Pending| it.due + ms(1) < due && !journal.attempts.contains_key(&it.id);
+        expect_matches!(
+            "reminders fire in order",
+            self.pending.values().find(is_earlier),
+            None
+        )?;
+        let limit = match journal.trouble {
+            Trouble::None => SLACK,
+            Trouble::FailingHandlers => SLACK + SECOND,
+            Trouble::Any => return Ok(()),
+        };
+        expect_matches!("a reminder is punctual", now.saturating_sub(due.max(journal.held_until)), late if *late <= limit)
+    }
+
+    fn check_passivation(&self, now: Duration) -> Checked {
+        let (journal, instance) = (self.journal.lock(), &self.instance);
+        if journal.trouble != Trouble::None || journal.is_auditing || !instance.stops_when_idle {
+            return Ok(());
+        }
+        expect_eq!("a caller prevents a passivation", instance.callers.len(), 0)?;
+        let near = self
+            .pending
+            .values()
+            .find(|it| it.due + SLACK < now + journal.idle_limit);
+        expect_matches!("a near reminder prevents a passivation", near, None)?;
+        let idle = instance.reminded_at.map(|at| now.saturating_sub(at));
+        let is_in_time = !instance.is_only_reminded || idle.is_some_and(|it| it < SECOND + SLACK);
+        expect_matches!("an alarm activates an actor only for its reminders", idle, _ if is_in_time)
+    }
+}
+
+impl Actor for Planner {
+    type Message = Message;
+    type Reply = ();
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if self.journal.lock().is_auditing {
+            let what = "a reminder fires without a message";
+            self.check(expect_matches!(what, self.pending.first_key_value(), None));
+            return Ok(());
+        }
+        for name in self.pending.keys() {
+            context.remind(name, Duration::ZERO, Message::Never)?;
+        }
+        let script = std::mem::take(&mut self.on_start);
+        self.instance.stops_when_idle = true;
+        self.instance.is_only_reminded = script.is_empty();
+        self.follow(script, 0, context).await.map(drop)
+    }
+
+    async fn handle(&mut self, message: Message, context: &mut ActorContext<Self>) -> ActorResult {
+        let is_reminder = matches!(message, Message::Fire(..));
+        self.instance.is_only_reminded &= is_reminder;
+        let mut is_deleted = false;
+        match message {
+            Message::Run(script, caller) => {
+                // These steps must request the checkpoint themselves.
+                let saves = matches!(script[0], Step::Remind(..))
+                    || matches!(&script[0], Step::Cancel(name) if self.pending.contains_key(name));
+                if !saves {
+                    context.checkpoint();
+                }
+                self.reply(caller, context);
+                is_deleted = self.follow(script, 0, context).await?;
+            }
+            Message::Defer(script, caller) => {
+                context.checkpoint();
+                self.instance.callers.push(caller);
+                is_deleted = self.follow(script, 0, context).await?;
+            }
+            Message::Marks(caller) => context.reply(caller, std::mem::take(&mut self.marks)),
+            Message::Fire(name, id, script) => {
+                let now = context.runtime().unix_time();
+                self.check(self.check_firing(&name, id, now));
+                self.instance.reminded_at = Some(now);
+                let failures = self.journal.lock().attempts.get(&id).map_or(0, |it| it.0);
+                self.journal.lock().attempts.insert(id, (failures + 1, now));
+                is_deleted = self.follow(script, failures, context).await?;
+                self.pending.retain(|_, it| it.id != id);
+            }
+            Message::Never => self.check(Err("a reminder that was not set has fired".into())),
+        }
+        if is_reminder || is_deleted || self.pending.is_empty() {
+            for caller in std::mem::take(&mut self.instance.callers) {
+                self.reply(caller, context);
+            }
+        }
+        if is_deleted {
+            self.journal.lock().deleted.append(&mut self.marks);
+        }
+        Ok(())
+    }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        let now = context.runtime().unix_time();
+        self.check(self.check_passivation(now));
+        if self.pending.values().any(|it| it.due <= now) {
+            self.journal.lock().held_until = now + SECOND;
+        }
+        let script = std::mem::take(&mut self.instance.on_stop);
+        if !script.is_empty()
+            && let Some(caller) = self.instance.callers.pop()
+        {
+            self.reply(caller, context);
+        }
+        self.follow(script, 0, context).await.map(drop)
+    }
+}
+
+impl ClusterActor for Planner {
+    const NAME: &str = "planners";
+}
