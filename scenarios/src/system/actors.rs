@@ -6,10 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast::Context;
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit, ReplyTo,
 };
-use steadfast::process::ProcessSpec;
-use steadfast::registry::RegistryKey;
+use steadfast::cluster::Message;
+use steadfast::process::{ProcessId, ProcessSpec};
+use steadfast::registry::{Metadata, RegistryKey};
 use steadfast::runtime::{Clock as _, Identity as _, Observer as _, Timestamp, timeout};
 
 use super::history::{self, Balances, History, State};
@@ -18,7 +19,7 @@ use super::messages::{
     Stamp, Ticket, announce, check_handled, check_once, check_order, check_sent, next_id,
 };
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
-use super::programs::run_shape;
+use super::programs::{NAMES, ONCE_AND_IN_ORDER, run_shape};
 use super::scripts::{Clerk, HEALTHY_LEN_MAX, Script, Step, padding};
 use super::settings::is_second_release;
 use crate::common::{Handles, invariants};
@@ -46,6 +47,8 @@ pub(super) struct Wallet {
     has_begun: bool,
     /// The number of calls of [`Self::prepare`] on this value.
     preparations: u32,
+    /// The caller that waits for its reminder.
+    waiter: Option<ReplyTo<Balances>>,
 }
 
 /// The stored state of the first release.
@@ -148,8 +151,19 @@ pub(super) enum Order {
         limit: Duration,
         has_checkpoint: bool,
     },
-    /// The message of a timer that was cancelled.
+    /// The message of a timer or reminder that was cancelled.
     Cancelled,
+    /// Makes the first deposit, and sets a reminder for the second.
+    Schedule(Duration, ReplyTo<Balances>),
+    Reminded,
+    /// Replies after that second deposit.
+    Await(ReplyTo<Balances>),
+    /// Publishes its key, and stops when this process exits. Replies with its own process.
+    Publish(ProcessId, ReplyTo<Result<ProcessId, String>>),
+}
+
+impl Message for Order {
+    const NAME: &str = "order";
 }
 
 impl Actor for Wallet {
@@ -326,13 +340,7 @@ impl Wallet {
             Order::Deposit => self.run(&[Step::Deposit], context).await?,
             Order::Tip => self.state.balances.total += 1,
             Order::Stamped(stamp, _) => check_order(context, stamp),
-            Order::Pay(key) => {
-                // Two wallets may wait for room in each other's mailboxes.
-                let other = context.system()?.actor::<Self>(&key)?;
-                let other = other.within(Duration::from_millis(20));
-                // Discarded: `send` has checked the result.
-                drop(Self::send(context, &other, (&key, Route::FromChild), Order::Tip).await);
-            }
+            Order::Pay(key) => Self::pay(context, &key).await?,
             Order::Forward(key) => {
                 let other = context.system()?.actor::<Self>(&key)?;
                 simulator(context).fact(Note::CallsOthers(context.id()));
@@ -352,6 +360,11 @@ impl Wallet {
                 has_checkpoint,
             } => self.revert(context, limit, has_checkpoint).await?,
             Order::Confirm => self.checkpoint(context),
+            Order::Schedule(delay, caller) => self.schedule(context, delay, caller)?,
+            Order::Reminded => self.on_reminder(context),
+            Order::Await(caller) if self.state.balances.saved < 2 => self.waiter = Some(caller),
+            Order::Await(caller) => context.reply(caller, self.state.balances),
+            Order::Publish(owner, caller) => Self::publish(context, owner, caller).await?,
             Order::Serve(time, stamp) => {
                 check_once(context, stamp);
                 context.sleep(time).await;
@@ -446,6 +459,60 @@ impl Wallet {
                 "`cancel` has another result",
             );
         }
+        Ok(())
+    }
+
+    async fn pay(context: &Context, key: &str) -> ActorResult {
+        // Two wallets may wait for room in each other's mailboxes.
+        let other = context.system()?.actor::<Self>(key)?;
+        let other = other.within(Duration::from_millis(20));
+        // Discarded: `send` has checked the result.
+        drop(Self::send(context, &other, (key, Route::FromChild), Order::Tip).await);
+        Ok(())
+    }
+
+    fn schedule(
+        &mut self,
+        context: &mut ActorContext<Self>,
+        delay: Duration,
+        caller: ReplyTo<Balances>,
+    ) -> ActorResult {
+        self.state.balances.deposit();
+        for name in ["replaced", "cancelled"] {
+            context.remind(name, delay / 2, Order::Cancelled)?;
+        }
+        context.remind("replaced", delay, Order::Reminded)?;
+        context.cancel_reminder("cancelled");
+        context.reply(caller, self.state.balances);
+        self.has_checkpoint = true;
+        Ok(())
+    }
+
+    fn on_reminder(&mut self, context: &mut ActorContext<Self>) {
+        if self.state.balances.saved != 1 {
+            let detail = format!("its only reminder fires with {:?}", self.state);
+            complain(context, ONCE_AND_IN_ORDER, &detail);
+        }
+        self.state.balances.deposit();
+        self.has_checkpoint = true;
+        if let Some(caller) = self.waiter.take() {
+            context.reply(caller, self.state.balances);
+        }
+    }
+
+    async fn publish(
+        context: &mut ActorContext<Self>,
+        owner: ProcessId,
+        caller: ReplyTo<Result<ProcessId, String>>,
+    ) -> ActorResult {
+        context.watch(owner, |_| Order::Run(vec![Step::Passivate]))?;
+        simulator(context).fact(Note::CallsOthers(context.id()));
+        let name = context.key().to_owned();
+        let result = ActorContext::publish(context, NAMES, name, Metadata::new()).await;
+        context.reply(
+            caller,
+            result.map(|()| context.id()).map_err(|it| it.to_string()),
+        );
         Ok(())
     }
 

@@ -90,6 +90,8 @@ pub(super) struct History {
     /// Whether its latest instance has yet to run its `stop` hook.
     pub(super) awaits_stop: bool,
     pub(super) repair: Repair,
+    /// Whether a caller knows that it has set the reminder for its second deposit.
+    pub(super) is_scheduled: bool,
 }
 
 impl History {
@@ -99,6 +101,10 @@ impl History {
             self.earlier.push(std::mem::replace(&mut self.last, state));
             self.changes += 1;
         }
+    }
+
+    pub(super) const fn awaits_reminder(&self) -> bool {
+        self.is_scheduled && self.last.balances.saved < 2
     }
 
     pub(super) const fn begin_handler(&mut self) {

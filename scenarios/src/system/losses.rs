@@ -3,6 +3,8 @@
 //! A message is handled, or a loss is reported for its receiver, or the incarnation that held it has
 //! crashed. The same holds for the changes of each instance. Conversely, each report needs a loss in
 //! this account, and that loss needs a cause of its own.
+//!
+//! Neither a report nor a crash excuses the loss of a reminder, so `settle.rs` waits for each.
 
 use steadfast::__private::audit::Concern;
 use steadfast::__private::collections::{SortedMap, SortedSet};

@@ -79,6 +79,7 @@ pub(super) fn generate(plan: &mut Plan) {
     }
     add_calm_phase(plan, count, &mut rng);
     cues::add_cues(plan, &EVENTS);
+    add_reminders_and_names(plan);
     let settings = Settings::generate(plan);
     for variation in Variation::ALL {
         if settings.allows(variation, plan.topology.nodes) {
@@ -97,6 +98,23 @@ pub(super) fn generate(plan: &mut Plan) {
     }
     if settings.engine != Engine::Memory {
         plan.episodes.push(inspection::last_stop());
+    }
+}
+
+/// Adds calls at the times of others, which gather around the faults.
+fn add_reminders_and_names(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "reminders and names");
+    let times = Vec::from_iter(plan.operations.iter().map(|it| it.at));
+    for _ in 0..rng.one_of(&[0, 8]).min(times.len() / 4) {
+        let at = rng.one_of(&times);
+        let operation = Operation {
+            at,
+            node: NodeId(rng.between(1, plan.topology.nodes.into()) as u32),
+            action: rng.one_of(&operations::ADDITIONS).into(),
+            value: rng.between(0, u32::MAX.into()),
+        };
+        let index = plan.operations.partition_point(|it| it.at < at);
+        plan.operations.insert(index, operation);
     }
 }
 

@@ -27,7 +27,7 @@ use crate::registry::workload::exerciser::Exerciser;
 pub(super) const QUIET_MAX: Duration = CALL_MAX.saturating_add(Duration::from_secs(10));
 
 /// Waits until no call runs, the leases of dead owners have expired, every node reaches every
-/// service and healthy child, and the views agree.
+/// service and healthy child, the views agree, and all reminders have fired.
 pub(super) async fn settle(world: &World) {
     world.fact(Note::Settling);
     let quiet = async {
@@ -101,6 +101,15 @@ async fn probe(world: &World) -> Result<(), TestError> {
     let ledger = world.shared_state::<Mutex<Ledger>>();
     let nodes = members(world);
     compare_views(world)?;
+    // No probe activates these actors.
+    if let Some((key, _)) = ledger
+        .lock()
+        .wallets
+        .iter()
+        .find(|it| it.1.awaits_reminder())
+    {
+        return Err(format!("the acknowledged reminder of {key} has not fired").into());
+    }
     for node in &nodes {
         let system = system(world, *node).ok_or("a node is down")?;
         for child in system.cluster()?.children() {

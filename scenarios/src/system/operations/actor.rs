@@ -1,25 +1,28 @@
 //! Actors on one node and across the cluster.
 
+use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
-use steadfast::System;
+use futures_util::future::{Either, join_all, select, try_join_all};
 use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
-use steadfast::cluster::{ChildError, Rejection};
+use steadfast::cluster::{ChildError, Down, ReceiverError, Rejection};
+use steadfast::process::ProcessSpec;
+use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
-use super::Outcome;
+use super::{Outcome, unless};
 use crate::common::{Checks as _, invariants};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
 use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
 use crate::system::messages::{Stamp, is_handled};
 use crate::system::notes::{Route, Scope};
+use crate::system::programs::NAMES;
 use crate::system::scripts::Step;
 use crate::system::settings::Deployment;
 
 super::operations! {
-    actor: call, confirm, stream, overload, flaky, delete, local, audit,
+    actor: call, confirm, stream, overload, flaky, delete, local, audit, remind, publish,
 }
 
 invariants! {
@@ -267,6 +270,59 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
     caller.context.sleep(pause).await;
     address.call(Order::Read).await?;
     Ok(moved?)
+}
+
+/// Sets a reminder, and then waits for it with a deferred reply, or passivates its actor.
+pub(super) async fn remind(caller: &mut Caller) -> Outcome {
+    let key = format!("wallet-{}", caller.id);
+    let address = wallet(caller, &key)?;
+    let delay = Duration::from_millis(caller.rng.one_of(&[0, 100, 1_000, 2_500]));
+    let stored = ActorRef::ask(&address, |reply| Order::Schedule(delay, reply)).await?;
+    history::acknowledge(&caller.context, &key, stored);
+    if let Some(known) = caller.ledger.lock().wallets.get_mut(&key) {
+        known.is_scheduled = true;
+    }
+    if caller.rng.chance(0.6) {
+        return Ok(address.stop().await?);
+    }
+    let reply = address.within(caller.limit + delay).ask(Order::Await).await;
+    let stored = unless!(reply, ActorError::Failed(ReceiverError::Stopped));
+    history::acknowledge(&caller.context, &key, stored);
+    Ok(())
+}
+
+/// Reaches a wallet through the registry, until the exit of a process that it watches stops it.
+pub(super) async fn publish(caller: &mut Caller) -> Outcome {
+    let key = format!("wallet-{}", caller.id);
+    let (address, context, system) = (wallet(caller, &key)?, &caller.context, &caller.system);
+    let lifetime = Duration::from_millis(caller.rng.one_of(&[0, 300, 1_000]));
+    let body = async move |context: Context| context.sleep(lifetime).await;
+    let owner = context.spawn_child(ProcessSpec::new("owner"), body)?;
+    let instance = address.ask(|reply| Order::Publish(owner, reply)).await??;
+    let mut exit = system.cluster()?.monitor(instance);
+    let named = system
+        .actor_named::<Wallet>(NAMES, &key)?
+        .within(caller.limit);
+    if let Either::Left((reply, _)) = select(pin!(named.call(Order::Read)), &mut exit).await {
+        unless!(reply, ActorError::NotDelivered(Rejection::NoReceiver));
+    } else {
+        return Ok(());
+    }
+    let Some(entry) = system.registry()?.lookup(NAMES, &key)? else {
+        return Ok(());
+    };
+    let at = system.actor_at(&entry)?.within(caller.limit);
+    let to = (&*key, Route::Send);
+    unless!(
+        Wallet::send(context, &at, to, Order::Tip).await,
+        ActorError::NotDelivered(Rejection::NoReceiver)
+    );
+    if let Down::Exited(_) = caller.within(exit).await? {
+        address.call(Order::Read).await?;
+        let stale = Wallet::call(context, &at, to, Order::Read).await;
+        caller.ensure(stale.is_err(), FAILED_CALL_IS_ERROR, stale);
+    }
+    Ok(())
 }
 
 /// Runs an actor on this node through a failure, which must spare its queued messages.

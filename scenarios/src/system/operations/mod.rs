@@ -80,6 +80,10 @@ pub(super) const BEFORE_A_STOP: [&str; 4] =
     [BACKLOG, CALLS_LATER, "actor.stream", "cluster.stream"];
 const CALLS_LATER: &str = "scripted.calls_later";
 
+/// The operations that a plan draws from a stream of their own. Among the others, they would change
+/// the last round of each stored plan.
+pub(super) const ADDITIONS: [&str; 2] = ["actor.remind", "actor.publish"];
+
 /// The operations that act as faults. The standard checkers verify less after them.
 pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 
@@ -123,6 +127,7 @@ pub(super) fn names() -> Vec<&'static str> {
             CALLS_LATER,
         ][..],
         &REVOCATIONS,
+        &ADDITIONS,
     ]
     .concat();
     names.filter(|name| !special.contains(name)).collect()
