@@ -376,7 +376,10 @@ impl<A: Actor> ActorRef<A> {
                 RemoteError::Failed(ReceiverError::Exited(*reason))
             }
             NoResult::Stopped => RemoteError::Failed(ReceiverError::Stopped),
-            NoResult::Ignored => RemoteError::Failed(ReceiverError::Ignored),
+            NoResult::Ignored => {
+                self.attest(|| ActorFact::Failed(ReceiverError::Ignored.to_string().into()));
+                RemoteError::Failed(ReceiverError::Ignored)
+            }
             NoResult::Forwarded => {
                 let problem = "a `ReplyTo` cannot be passed from or to a cluster actor";
                 self.failure(RemoteError::Failed(ReceiverError::InvalidResult(

@@ -299,6 +299,12 @@ impl<A: Actor> ActorContext<A> {
         self.replies.get_or_insert_default().push(by, to, value);
     }
 
+    pub(super) fn has_deferred_reply(&self) -> bool {
+        self.replies
+            .as_ref()
+            .is_some_and(|it| it.has_waiting_caller())
+    }
+
     /// Sends the replies of the handler or hook that has succeeded.
     pub(super) fn send_replies(&mut self) {
         if let Some(replies) = &mut self.replies {

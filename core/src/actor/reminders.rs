@@ -62,8 +62,9 @@ impl Reminder {
     }
 }
 
-/// The name and the time of a reminder whose handler has begun.
-pub(super) type Attempt = (Label, AlarmTime);
+/// The number of failures and the time of the next attempt, for each name whose last attempt has failed.
+/// An instance passes it to the next one, because the store may be the cause of the failures.
+pub(super) type Retries = Vec<(Label, u32, AlarmTime)>;
 
 enum Phase {
     /// The `start` hook runs, and has set these reminders. It runs for each reminder that activates the
@@ -71,7 +72,8 @@ enum Phase {
     Starting(Vec<Label>),
     Running,
     Firing {
-        attempt: Attempt,
+        name: Label,
+        failures: u32,
         /// Whether the handler has cancelled the reminder.
         is_removed: bool,
         /// The reminder that replaces it if the handler succeeds.
@@ -90,6 +92,7 @@ pub(super) struct Reminders {
     /// In the order in which they fire.
     pending: Vec<Reminder>,
     phase: Phase,
+    pub(super) retries: Retries,
 }
 
 impl Reminders {
@@ -99,8 +102,11 @@ impl Reminders {
         let list = value.strip_prefix(&[FORMAT_V4]);
         let parts = list.and_then(|list| postcard::take_from_bytes(list).ok());
         let (pending, state) = parts.unwrap_or((Vec::new(), value));
-        let phase = Phase::default();
-        (Self { pending, phase }, state)
+        let reminders = Self {
+            pending,
+            ..Self::default()
+        };
+        (reminders, state)
     }
 
     /// Returns the time of the first reminder in a stored value.
@@ -162,10 +168,11 @@ impl Reminders {
         match &mut self.phase {
             Phase::Starting(own) if replaced.is_none() => own.push(reminder.name.clone()),
             Phase::Firing {
-                attempt,
+                name,
                 is_removed: false,
                 next,
-            } if attempt.0 == reminder.name => {
+                ..
+            } if *name == reminder.name => {
                 *next = Some(Box::new(reminder));
                 return Ok(true);
             }
@@ -183,12 +190,16 @@ impl Reminders {
 
     pub(super) fn remove(&mut self, name: &str) -> Option<Reminder> {
         if let Phase::Firing {
-            attempt,
+            name: firing,
             is_removed,
             ..
         } = &mut self.phase
         {
-            *is_removed |= *attempt.0 == *name;
+            *is_removed |= **firing == *name;
+        }
+        // A `start` hook that replaces a failing reminder must not end its backoff.
+        if !matches!(self.phase, Phase::Starting(_)) {
+            self.retries.retain(|(failed, ..)| **failed != *name);
         }
         let position = self.pending.iter().position(|it| *it.name == *name)?;
         Some(self.pending.remove(position))
@@ -196,6 +207,7 @@ impl Reminders {
 
     pub(super) fn clear(&mut self) {
         self.pending.clear();
+        self.retries.clear();
     }
 
     /// Begins to handle the first reminder. It remains pending, so that a checkpoint in the middle of
@@ -203,7 +215,8 @@ impl Reminders {
     pub(super) fn fire(&mut self) -> Option<Reminder> {
         let first = self.pending.first()?;
         self.phase = Phase::Firing {
-            attempt: (first.name.clone(), first.due),
+            name: first.name.clone(),
+            failures: first.failures,
             is_removed: false,
             next: None,
         };
@@ -213,48 +226,62 @@ impl Reminders {
     /// Removes or replaces the reminder whose handler has returned, if there is one.
     pub(super) fn consume(&mut self) {
         if let Phase::Firing {
-            attempt,
+            name,
             is_removed: false,
             next,
+            ..
         } = &mut self.phase
         {
-            self.pending.retain(|it| it.name != attempt.0);
+            self.pending.retain(|it| it.name != *name);
             if let Some(next) = next.take() {
                 self.insert(*next);
             }
         }
     }
 
-    /// Ends the current handler or hook, and returns its attempt if it was that of a reminder.
-    pub(super) fn end_step(&mut self) -> Option<Attempt> {
-        match std::mem::replace(&mut self.phase, Phase::Running) {
-            Phase::Firing { attempt, .. } => Some(attempt),
-            Phase::Starting(_) | Phase::Running => None,
+    /// Ends a handler or hook that has succeeded, together with its checkpoint.
+    pub(super) fn succeed(&mut self) {
+        if let Phase::Firing { name, .. } = std::mem::replace(&mut self.phase, Phase::Running) {
+            self.retries.retain(|(failed, ..)| *failed != name);
         }
     }
 
-    /// Delays a reminder after a failed attempt, so that it blocks neither messages nor the other
-    /// reminders. Returns `false` if it has changed since. `now` is the wall-clock time.
-    pub(super) fn postpone(&mut self, (name, due): &Attempt, now: Duration) -> bool {
-        // The failed instance may have delayed it without storing that.
-        let is_same = |it: &Reminder| it.name == *name && it.due <= *due;
-        let Some(position) = self.pending.iter().position(is_same) else {
+    /// Schedules a retry, and returns `true`, if a reminder is firing. `now` reads the wall clock.
+    pub(super) fn fail(&mut self, now: impl FnOnce() -> Duration) -> bool {
+        let Phase::Firing { name, failures, .. } =
+            std::mem::replace(&mut self.phase, Phase::Running)
+        else {
             return false;
         };
-        let mut reminder = self.pending.remove(position);
-        let delay = RETRY_DELAY * 2_u32.saturating_pow(reminder.failures);
-        reminder.due = AlarmTime::after(now, delay.min(RETRY_DELAY_MAX));
-        reminder.failures = reminder.failures.saturating_add(1);
-        self.insert(reminder);
+        let is_pending = |failed: &Label| self.pending.iter().any(|it| it.name == *failed);
+        self.retries
+            .retain(|(failed, ..)| *failed != name && is_pending(failed));
+        let delay = (RETRY_DELAY * 2_u32.saturating_pow(failures)).min(RETRY_DELAY_MAX);
+        self.retries.push((
+            name,
+            failures.saturating_add(1),
+            AlarmTime::after(now(), delay),
+        ));
         true
     }
 
-    /// Delays all due reminders, because the store has rejected a postponement. Otherwise two failing
-    /// ones would restart the actor in turns, without a pause.
-    pub(super) fn pause(&mut self, now: Duration) {
-        for reminder in &mut self.pending {
-            reminder.due = reminder.due.max(AlarmTime::after(now, RETRY_DELAY));
+    /// Delays the reminders until their retries, so that they block neither messages nor other
+    /// reminders. Returns `true` if that has changed one.
+    pub(super) fn postpone(&mut self) -> bool {
+        let mut has_changed = false;
+        for (name, failures, due) in self.retries.clone() {
+            let is_early = |it: &Reminder| it.name == name && it.due < due;
+            if let Some(position) = self.pending.iter().position(is_early) {
+                let reminder = self.pending.remove(position);
+                self.insert(Reminder {
+                    due,
+                    failures,
+                    ..reminder
+                });
+                has_changed = true;
+            }
         }
+        has_changed
     }
 }
 

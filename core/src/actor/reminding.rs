@@ -7,7 +7,7 @@ use super::context::{ActorContext, Save};
 use super::definition::ClusterActor;
 use super::evidence::Step;
 use super::format;
-use super::reminders::{Attempt, Reminder, ReminderError};
+use super::reminders::{Reminder, ReminderError, Retries};
 use crate::cluster::{AlarmTime, Timer, wire};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
@@ -20,7 +20,7 @@ use crate::sync::Mutex;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The interval at which a due reminder checks whether its node takes reminders.
 const HELD_INTERVAL: Duration = Duration::from_millis(250);
-/// The number of failed attempts that a node remembers for one type. The others are repeated once
+/// The number of actors of one type whose retries a node remembers. The others retry once
 /// without a delay.
 const FAILED_MAX: usize = 4_096;
 
@@ -31,22 +31,22 @@ const FAILED_MAX: usize = 4_096;
 )]
 struct Undecodable(Label, Label);
 
-/// The attempts during which instances have exited, by actor. An instance that panics or is killed
+/// The retries of the actors that have exited in a reminder. An instance that panics or is killed
 /// cannot postpone its reminder, so the next one does, which usually runs on the same node.
 #[derive(Default)]
-pub(super) struct FailedAttempts(Mutex<SortedMap<Label, Attempt>>);
+pub(super) struct FailedAttempts(Mutex<SortedMap<Label, Retries>>);
 
 impl FailedAttempts {
-    pub(super) fn insert(&self, actor: Label, attempt: Attempt) {
+    pub(super) fn insert(&self, actor: Label, retries: Retries) {
         let mut attempts = self.0.lock();
         if attempts.len() >= FAILED_MAX {
             attempts.pop_first();
         }
-        attempts.insert(actor, attempt);
+        attempts.insert(actor, retries);
     }
 
-    pub(super) fn take(&self, actor: &Label) -> Option<Attempt> {
-        self.0.lock().remove(actor)
+    pub(super) fn take(&self, actor: &Label) -> Retries {
+        self.0.lock().remove(actor).unwrap_or_default()
     }
 }
 
@@ -69,9 +69,10 @@ impl<A: ClusterActor> ActorContext<A> {
     /// - If the handler fails, the reminder is retried after 1 second, and then with a delay that
     ///   doubles up to 10 minutes. This does not count towards the restart limit, and the actor handles
     ///   other messages and reminders meanwhile. A handler that sets its own reminder again replaces it
-    ///   only when it returns `Ok`.
+    ///   only when it returns `Ok`. If the actor moves with the failure, the first retry is immediate.
     /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
-    ///   it had accepted by then. None fires on a node that is starting or stopping.
+    ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
+    ///   stops while a reminder is due, that can take another second.
     /// - In a backlog, each node activates up to 256 actors at a time. An actor counts until it has
     ///   handled a reminder, for at most 5 seconds.
     /// - An actor is not passivated for being idle while a reminder is due within
@@ -82,7 +83,8 @@ impl<A: ClusterActor> ActorContext<A> {
     ///
     /// The time is stored as this node's wall-clock time plus `delay`, and compared with the wall clock
     /// of the node that runs the actor then. A reminder is therefore early or late by the difference
-    /// between those clocks, but is never lost. An active actor notices a jump within a minute.
+    /// between those clocks, but is never lost. The same applies to a retry. An active actor notices
+    /// a jump within a minute.
     ///
     /// # Changes of the message type
     ///
@@ -120,7 +122,9 @@ impl<A: ClusterActor> ActorContext<A> {
             return Ok(());
         }
         let name = name.into();
-        let step = Step::new(self).value(StepPart::SetsReminder, &name);
+        let step = Step::new(self)
+            .value(StepPart::SetsReminder, &name)
+            .value(StepPart::ReminderDelay, &format_args!("{delay:.0?}"));
         let reminder = Reminder {
             name,
             due: AlarmTime::after(self.runtime().unix_time(), delay),
@@ -188,8 +192,8 @@ impl<A: ClusterActor> ActorContext<A> {
         self.node().failure(error).report(Severity::Error);
         let now = self.runtime().unix_time();
         let reminders = &mut self.storage().reminders;
-        let attempt = reminders.end_step()?;
-        reminders.postpone(&attempt, now);
+        reminders.fail(|| now);
+        reminders.postpone();
         None
     }
 }

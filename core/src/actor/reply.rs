@@ -122,7 +122,7 @@ impl Call {
 /// The caller of an [`ask`](super::ActorRef::ask), which waits for a `T`.
 ///
 /// Pass it to [`ActorContext::reply`](super::ActorContext::reply), in the same handler or in a later
-/// one. While a caller waits, its cluster actor is not passivated for being idle.
+/// one. While a caller waits, its cluster actor is neither passivated for being idle nor rebalanced.
 ///
 /// If no reply can follow, the caller immediately gets [`Failed`](crate::cluster::RemoteError::Failed)
 /// with one of these causes:

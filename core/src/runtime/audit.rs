@@ -112,6 +112,8 @@ pub enum StepPart {
     StopsWithTimers,
     /// The name of a reminder that is set.
     SetsReminder,
+    /// Its delay.
+    ReminderDelay,
     /// The name of a reminder that is cancelled.
     CancelsReminder,
     /// The name of the reminder that the actor handles next.
@@ -138,6 +140,7 @@ impl StepPart {
             Self::Stops => "stops",
             Self::StopsWithTimers => "stops, and drops its timers",
             Self::SetsReminder => "sets the reminder",
+            Self::ReminderDelay => "with a delay of",
             Self::CancelsReminder => "cancels the reminder",
             Self::FiresReminder => "fires the reminder",
         }
@@ -197,6 +200,10 @@ pub enum ActorFact {
     NoHost,
     /// A request has failed for another reason. This may be the only evidence of the caller's type.
     RequestFailed,
+    /// The handler of a reminder has returned, with this error if it has failed.
+    Reminded(Option<Label>),
+    /// It has loaded a reminder that this node cannot decode. Contains the cause.
+    UnreadableReminder(Label),
 }
 
 /// Evidence about the user's actors. `actor` is the name of a Rust type.

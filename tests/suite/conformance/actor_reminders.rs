@@ -9,6 +9,7 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
 use super::actor_databases::Connection;
+use super::actor_replies::failure_of;
 use super::actors::is_reported;
 use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems};
 use super::harness::{SECOND, SharedLog};
@@ -45,7 +46,10 @@ impl Actor for Bell {
     type Reply = u32;
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        if context.key() == "eager" {
+        if context.key() == "stubborn" {
+            context.cancel_reminder("bad");
+            context.remind("bad", Duration::ZERO, Request::Panic)?;
+        } else if context.key() == "eager" {
             context.remind("start", LIMIT, Request::Ring("replaced".into()))?;
             context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
         }
@@ -204,6 +208,20 @@ fn reminder_does_not_overtake_a_timely_cancellation() {
 }
 
 #[test]
+fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
+    bells("stubborn", ActorType::new)
+        .nodes(1)
+        .run(async |world| {
+            systems(&world).await[0]
+                .actor::<Bell>("stubborn")?
+                .call(Request::Read)
+                .await?;
+            assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
+            Ok(())
+        });
+}
+
+#[test]
 fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
     bells("eager", in_store).nodes(1).run(async |world| {
         systems(&world).await[0]
@@ -290,4 +308,79 @@ fn reminder_that_cannot_be_stored_is_refused() {
         }
         Ok(())
     });
+}
+
+/// Each call sets a reminder with the message `M`. The releases with `FAILS` fail in its handler.
+#[derive(Default, Serialize, Deserialize)]
+struct Renewer<M, const DELAY_MS: u64, const FAILS: bool = false>(std::marker::PhantomData<M>);
+
+trait Data: Default + Serialize + serde::de::DeserializeOwned + Send + 'static {}
+impl Data for u8 {}
+impl Data for String {}
+
+impl<M: Data, const DELAY_MS: u64, const FAILS: bool> Actor for Renewer<M, DELAY_MS, FAILS> {
+    type Message = Option<M>;
+    type Reply = ();
+
+    async fn handle(&mut self, due: Option<M>, context: &mut ActorContext<Self>) -> ActorResult {
+        match due {
+            None => {
+                Ok(context.remind("renew", Duration::from_millis(DELAY_MS), Some(M::default()))?)
+            }
+            Some(_) if FAILS => Err("declined".into()),
+            Some(_) => Ok(()),
+        }
+    }
+}
+
+impl<M: Data, const DELAY_MS: u64, const FAILS: bool> ClusterActor for Renewer<M, DELAY_MS, FAILS> {
+    const NAME: &str = "renewers";
+}
+
+fn upgrade<Old: ClusterActor<Message: Default>, New: ClusterActor<Message: Default>>() {
+    let test = short("reminder_upgrade", 30)
+        .seeds(0..1)
+        .faults(|_| Vec::new());
+    let test = test.rolling_upgrade(SystemBuilder::actors::<Old>, SystemBuilder::actors::<New>);
+    test.run(async |world| {
+        while world.time() < SECOND * 29 {
+            let system = world.system(NodeId(1)).await;
+            // A call may fail while its node restarts.
+            if world.is_upgraded(NodeId(1)) {
+                drop(
+                    system
+                        .actor::<New>("a")?
+                        .within(SECOND)
+                        .call(Default::default())
+                        .await,
+                );
+            } else {
+                drop(
+                    system
+                        .actor::<Old>("a")?
+                        .within(SECOND)
+                        .call(Default::default())
+                        .await,
+                );
+            }
+            world.sleep(SECOND).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn upgrade_fails_if_only_its_reminders_fail() {
+    upgrade::<Renewer<u8, 1>, Renewer<u8, 2>>();
+    let report = failure_of(upgrade::<Renewer<u8, 1>, Renewer<u8, 1, true>>);
+    assert!(
+        report.contains("in the reminder \"renew\": declined"),
+        "{report}"
+    );
+}
+
+#[test]
+fn upgrade_fails_for_an_unreadable_reminder_that_its_calls_replace() {
+    let report = failure_of(upgrade::<Renewer<u8, 900_000>, Renewer<String, 900_000>>);
+    assert!(report.contains("its reminder \"renew\" is not"), "{report}");
 }

@@ -106,7 +106,7 @@ fn desks(name: &'static str) -> Test {
     })
 }
 
-fn failure_of(test: impl FnOnce()) -> String {
+pub(super) fn failure_of(test: impl FnOnce()) -> String {
     *catch_unwind(AssertUnwindSafe(test))
         .unwrap_err()
         .downcast()
@@ -271,18 +271,50 @@ fn exit_does_not_overtake_accepted_messages() {
 }
 
 #[test]
-fn reply_that_could_bypass_a_checkpoint_fails_the_call_and_the_test() {
-    let test = desks("forwarded").nodes(1);
-    let report = failure_of(|| {
-        test.run(async |world| {
-            let system = &systems(&world).await[0];
-            system.spawn(<Desk>::default).await?;
-            let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
-            assert!(reply.is_err());
-            Ok(())
-        })
+fn reply_that_could_bypass_a_checkpoint_fails_the_call() {
+    desks("forwarded").nodes(1).run(async |world| {
+        let system = &systems(&world).await[0];
+        system.spawn(<Desk>::default).await?;
+        let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
+        assert_matches!(
+            reply,
+            Err(ActorError::Failed(ReceiverError::InvalidResult(_)))
+        );
+        Ok(())
     });
-    assert!(report.contains("a `ReplyTo` cannot be passed"), "{report}");
+}
+
+#[test]
+fn rebalancing_fails_no_deferred_reply() {
+    desks("rebalanced").run(async |world| {
+        let system = &systems(&world).await[0];
+        system.cluster()?.drain(NodeId(2), LIMIT).await?;
+        let desks =
+            Vec::from_iter((0..9).map(|key| system.actor::<Desk>(key.to_string()).unwrap()));
+        let release = async {
+            world.sleep(SECOND).await;
+            system
+                .cluster()
+                .unwrap()
+                .undrain(NodeId(2), LIMIT)
+                .await
+                .unwrap();
+            world.sleep(LIMIT).await;
+            join_all(
+                desks
+                    .iter()
+                    .map(|it| it.send(Request::Release("done".into()))),
+            )
+            .await
+        };
+        let (replies, _) = join(
+            join_all(desks.iter().map(|it| it.ask(Request::Wait))),
+            release,
+        )
+        .await;
+        assert_eq!(replies, vec![Ok("done".into()); 9]);
+        Ok(())
+    });
 }
 
 #[test]

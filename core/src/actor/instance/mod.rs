@@ -165,27 +165,33 @@ fn attest<A: ClusterActor>(context: &ActorContext<A>, fact: ActorFact) {
     }
 }
 
-/// Takes the reminders from a loaded value, and postpones the one at which the last instance failed.
-async fn load_reminders(
-    storage: &mut Storage,
+/// Takes the reminders from a loaded value, and postpones those at which earlier instances have failed.
+async fn load_reminders<A: ClusterActor>(
+    context: &mut ActorContext<A>,
     value: Option<Value>,
     failed: &FailedAttempts,
 ) -> Result<(), SlotError> {
-    storage.slot.correct_alarm().await?;
+    let slot = &mut context.storage().slot;
+    slot.correct_alarm().await?;
     let (mut reminders, state) = Reminders::split(value.as_deref().unwrap_or_default());
-    if let Some(attempt) = failed.take(&storage.slot.actor().name)
-        && reminders.postpone(&attempt, storage.slot.directory().runtime().unix_time())
-    {
+    reminders.retries = failed.take(&slot.actor().name);
+    if reminders.postpone() {
         let value = reminders.join(state.to_vec().into());
-        // If this fails, a later instance retries the reminder sooner.
-        if Box::pin(storage.slot.save(Some(value), Urgency::Optional))
-            .await
-            .is_err()
-        {
-            reminders.pause(storage.slot.directory().runtime().unix_time());
-        }
+        // If this fails, the reminders are retried sooner after a move or a passivation.
+        drop(Box::pin(slot.save(Some(value), Urgency::Optional)).await);
     }
-    storage.reminders = reminders;
+    // Otherwise the next checkpoint would undo a conversion.
+    format::convert_messages::<A>(&mut reminders);
+    // The requests of a test may replace a reminder that an idle actor would keep.
+    if context.runtime().is_audited()
+        && let Some(problem) = reminders
+            .pending()
+            .iter()
+            .find_map(|it| format::message_of::<A>(it).err())
+    {
+        attest(context, ActorFact::UnreadableReminder(problem));
+    }
+    context.storage().reminders = reminders;
     Ok(())
 }
 
@@ -241,10 +247,8 @@ impl<A: ClusterActor> Instance<A> {
                 .report(Severity::Warning);
         }
         runner.context.set_resumed(resumed);
-        let loaded = load_reminders(runner.context.storage(), value, &shared.failed).await;
+        let loaded = load_reminders(&mut runner.context, value, &shared.failed).await;
         loaded.map_err(|error| ExitReason::error(&error))?;
-        // Otherwise its next checkpoint would undo a conversion.
-        format::convert_messages::<A>(&mut runner.context.storage().reminders);
         Ok(Ok(Box::new(Self {
             shared,
             actor,
@@ -293,6 +297,7 @@ impl<A: ClusterActor> Instance<A> {
                 hook.await?;
             }
         }
+        self.storage().reminders.postpone();
         let started = self.fingerprint();
         let layout = self.storage().layout;
         if started != self.storage().saved && layout.is_some() {
@@ -308,7 +313,7 @@ impl<A: ClusterActor> Instance<A> {
             self.activity.report(Report::Changed);
         }
         self.save_as_requested().await?;
-        self.storage().reminders.end_step();
+        self.storage().reminders.succeed();
         self.runner.context.send_replies();
         self.activity.report(Report::Started);
         attest(&self.runner.context, ActorFact::Started);
@@ -363,7 +368,7 @@ impl<A: ClusterActor> Instance<A> {
 
     fn poll_input(&mut self, task: &mut task::Context<'_>) -> Poll<Result<Input<A>, ExitReason>> {
         let may_move = self.activity.may_decline();
-        if !may_move {
+        if !may_move || self.runner.context.has_deferred_reply() {
             self.is_ready_to_move = false;
         }
         if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
@@ -401,10 +406,7 @@ impl<A: ClusterActor> Instance<A> {
     fn has_work(&mut self) -> bool {
         let context = &mut self.runner.context;
         context.has_timers()
-            || context
-                .replies
-                .as_ref()
-                .is_some_and(|it| it.has_waiting_caller())
+            || context.has_deferred_reply()
             || context
                 .next_reminder()
                 .is_some_and(|wait| wait <= self.shared.idle_limit)
@@ -421,6 +423,11 @@ impl<A: ClusterActor> Instance<A> {
             cause.message =
                 format!("in the reminder {:?}: {}", truncated(&name), cause.message).into();
         }
+        let error = result
+            .as_ref()
+            .err()
+            .map(|reason| reason.to_string().into());
+        attest(&self.runner.context, ActorFact::Reminded(error));
         result
     }
 
@@ -445,7 +452,7 @@ impl<A: ClusterActor> Instance<A> {
             result = saved.and(result);
         }
         if result.is_ok() {
-            self.storage().reminders.end_step();
+            self.storage().reminders.succeed();
             self.activity.report(Report::Handled);
             attest(&self.runner.context, ActorFact::Handled);
         }
@@ -487,10 +494,14 @@ impl<A: ClusterActor> Instance<A> {
 impl<A: ClusterActor> Drop for Instance<A> {
     fn drop(&mut self) {
         let storage = self.runner.context.storage();
-        if let Some(attempt) = storage.reminders.end_step() {
+        if storage
+            .reminders
+            .fail(|| storage.slot.directory().runtime().unix_time())
+        {
+            let retries = std::mem::take(&mut storage.reminders.retries);
             self.shared
                 .failed
-                .insert(storage.slot.actor().name, attempt);
+                .insert(storage.slot.actor().name, retries);
         }
     }
 }

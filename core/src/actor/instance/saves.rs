@@ -59,10 +59,11 @@ impl<A: ClusterActor> Instance<A> {
         self.storage().is_stored(fingerprint)
     }
 
-    /// Stores the state before an optional handover, and declines that if it would lose the state
-    /// or leave the actor unavailable.
+    /// Stores the state before an optional handover, and declines that if it would lose the state,
+    /// fail a deferred reply, or leave the actor unavailable.
     pub(super) async fn prepare_move(&mut self) {
-        let is_saved = self.save_if_changed(Urgency::Optional).await.is_ok();
+        let is_saved = !self.runner.context.has_deferred_reply()
+            && self.save_if_changed(Urgency::Optional).await.is_ok();
         let runtime = self.runner.context.runtime().clone();
         self.is_ready_to_move = is_saved
             && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);

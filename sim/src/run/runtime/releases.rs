@@ -87,6 +87,8 @@ pub(crate) struct ReleaseLog {
     handled: SortedMap<RegistryKey, Release>,
     /// By the `NAME` of the type, and the release.
     pub(crate) results: SortedMap<(Label, Release), Results>,
+    /// The same for reminders, which successful calls would otherwise outweigh.
+    pub(crate) reminders: SortedMap<(Label, Release), Results>,
     pub(crate) handlers: SortedMap<RegistryKey, Handler>,
     /// The actors whose states `Cluster::check_states` has found.
     pub(crate) stored: SortedSet<RegistryKey>,
@@ -164,6 +166,14 @@ impl ReleaseLog {
                 results.longest = results.longest.max(Duration::from_nanos(time - since));
             }
             ActorFact::Failed(reason) => self.on_failed_call(time, actor, reason),
+            ActorFact::Reminded(error) => self.on_reminder(time, release, actor, error.as_ref()),
+            // During the upgrade, an old node may hold a new reminder that is due only afterwards.
+            ActorFact::UnreadableReminder(cause)
+                if release == Release::New || self.has_changed_to(release) =>
+            {
+                let cause = format!("the {release} release loads {:?}, but {cause}", actor.name);
+                self.fail(time, &actor.scope, &cause);
+            }
             ActorFact::Unreadable => {
                 self.unreadable.insert(actor.clone(), release);
             }
@@ -176,8 +186,36 @@ impl ReleaseLog {
                     format!("the {release} release cannot load the state of {key:?}: {cause}");
                 self.fail(time, &actor.scope, &cause);
             }
-            ActorFact::NoHost | ActorFact::CannotStart(_) | ActorFact::RequestFailed => {}
+            ActorFact::NoHost
+            | ActorFact::CannotStart(_)
+            | ActorFact::UnreadableReminder(_)
+            | ActorFact::RequestFailed => {}
             _ => {}
+        }
+    }
+
+    fn on_reminder(
+        &mut self,
+        time: u64,
+        release: Release,
+        actor: &RegistryKey,
+        error: Option<&Label>,
+    ) {
+        let other = self.reminders.get(&(actor.scope.clone(), release.other()));
+        let is_inherited = other.is_some_and(|it| it.has_served);
+        let results = self
+            .reminders
+            .entry((actor.scope.clone(), release))
+            .or_default();
+        results.messages += 1;
+        results.has_served |= error.is_none();
+        if let Some(reason) = error.filter(|_| results.failed.len() < FAILED_MAX) {
+            results.failed.push(FailedCall {
+                time,
+                key: actor.name.clone(),
+                reason: reason.clone(),
+                is_inherited,
+            });
         }
     }
 
@@ -201,9 +239,11 @@ impl ReleaseLog {
     /// Returns whether all nodes have changed to a release that cannot read an actor's state. A node
     /// of the other release would run the actor, unless a fault prevents that.
     fn is_stranded(&self, actor: &RegistryKey, release: Release) -> bool {
-        self.has_upgraded
-            && self.unreadable.get(actor) == Some(&release)
-            && self.nodes.values().all(|other| *other == release)
+        self.has_changed_to(release) && self.unreadable.get(actor) == Some(&release)
+    }
+
+    fn has_changed_to(&self, release: Release) -> bool {
+        self.has_upgraded && self.nodes.values().all(|other| *other == release)
     }
 
     fn results_of(&mut self, actor: &RegistryKey, release: Release) -> &mut Results {

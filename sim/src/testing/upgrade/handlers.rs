@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
+use steadfast::Label;
 
 use super::{RETRY_DELAY, is_allowed, with_log};
 use crate::run::World;
@@ -70,9 +71,26 @@ fn compare<'a>(
 /// Describes a type whose handlers fail under one release only. Warns about those for which that may
 /// be a coincidence.
 pub(super) fn find_failing_type(world: &World) -> Option<String> {
-    let shared = world.shared();
     let results = with_log(world, |log| std::mem::take(&mut log.results));
-    let problem = results.iter().find_map(|((name, release), own)| {
+    let reminders = with_log(world, |log| std::mem::take(&mut log.reminders));
+    let problem = find_regression(world, &results).or_else(|| {
+        Some(format!(
+            "for reminders, {}",
+            find_regression(world, &reminders)?
+        ))
+    });
+    with_log(world, |log| {
+        (log.results, log.reminders) = (results, reminders)
+    });
+    problem
+}
+
+fn find_regression(
+    world: &World,
+    results: &SortedMap<(Label, Release), Results>,
+) -> Option<String> {
+    let shared = world.shared();
+    results.iter().find_map(|((name, release), own)| {
         let other = results.get(&(name.clone(), release.other()))?;
         let regression = compare(own, other, *release, |time| {
             shared.lock().injector.had_accident_at(time)
@@ -111,9 +129,7 @@ pub(super) fn find_failing_type(world: &World) -> Option<String> {
              if this is intended, add `.allow_site({name:?})`",
             calls.len()
         ))
-    });
-    with_log(world, |log| log.results = results);
-    problem
+    })
 }
 
 /// Describes a handler that does not return, although the faults and the workload have ended.

@@ -77,6 +77,8 @@ pub(super) struct Journal {
     pub(super) deleted: Vec<String>,
     pub(super) checks: Vec<Checked>,
     last_id: u64,
+    /// The actors and names of the reminders whose last attempt may have failed.
+    unfinished: Vec<(String, String)>,
     /// An actor that stops while a reminder is due may be activated only a second later.
     held_until: Duration,
     /// The number of attempts to handle each reminder, and the time of the last.
@@ -87,12 +89,16 @@ pub(super) struct Journal {
 struct Pending {
     id: u64,
     due: Duration,
+    /// Whether it may keep the backoff of a failed reminder of the same name.
+    may_back_off: bool,
 }
 
 #[derive(Default)]
 struct Instance {
     callers: Vec<ReplyTo<String>>,
     on_stop: Script,
+    /// The name of the reminder that is firing, and its replacement if the handler succeeds.
+    firing: Option<(String, Option<Pending>)>,
     /// Whether it has only handled reminders, and the time of the last.
     is_only_reminded: bool,
     reminded_at: Option<Duration>,
@@ -124,6 +130,26 @@ impl Planner {
         journal.last_id
     }
 
+    fn expect_reminder(&mut self, key: &str, name: String, id: u64, due: Duration) {
+        let may_back_off = self
+            .journal
+            .lock()
+            .unfinished
+            .contains(&(key.to_owned(), name.clone()));
+        let pending = Pending {
+            id,
+            due,
+            may_back_off,
+        };
+        if let Some((firing, next)) = &mut self.instance.firing
+            && *firing == name
+        {
+            *next = Some(pending);
+        } else {
+            self.pending.insert(name, pending);
+        }
+    }
+
     /// Returns whether the script has deleted the state.
     async fn follow(
         &mut self,
@@ -146,7 +172,7 @@ impl Planner {
                     let (id, due) = (self.next_id(), context.runtime().unix_time() + delay);
                     let set = context.remind(&name, delay, Message::Fire(name.clone(), id, script));
                     self.check(expect_eq!("a valid reminder", set, Ok(())));
-                    self.pending.insert(name, Pending { id, due });
+                    self.expect_reminder(context.key(), name, id, due);
                 }
                 Step::Oversize => {
                     let set = context.remind("x".repeat(64 << 10), SECOND, Message::Never);
@@ -159,6 +185,7 @@ impl Planner {
                 Step::Cancel(name) => {
                     context.cancel_reminder(&name);
                     self.pending.remove(&name);
+                    self.instance.firing.take_if(|(firing, _)| *firing == name);
                 }
                 Step::CheckpointNow => context.checkpoint_now(self).await?,
                 Step::Delete => {
@@ -211,8 +238,9 @@ impl Planner {
         }
         expect_matches!("a reminder is never early", (now, due), _ if now >= due)?;
         // Times are rounded to milliseconds.
-        let is_earlier =
-            |it: &&Pending| it.due + ms(1) < due && !journal.attempts.contains_key(&it.id);
+        let is_earlier = |it: &&Pending| {
+            it.due + ms(1) < due && !it.may_back_off && !journal.attempts.contains_key(&it.id)
+        };
         expect_matches!(
             "reminders fire in order",
             self.pending.values().find(is_earlier),
@@ -220,6 +248,7 @@ impl Planner {
         )?;
         let limit = match journal.trouble {
             Trouble::None => SLACK,
+            Trouble::FailingHandlers if own.is_some_and(|it| it.may_back_off) => return Ok(()),
             Trouble::FailingHandlers => SLACK + SECOND,
             Trouble::Any => return Ok(()),
         };
@@ -289,8 +318,18 @@ impl Actor for Planner {
                 self.instance.reminded_at = Some(now);
                 let failures = self.journal.lock().attempts.get(&id).map_or(0, |it| it.0);
                 self.journal.lock().attempts.insert(id, (failures + 1, now));
+                let reminder = (context.key().to_owned(), name.clone());
+                self.journal.lock().unfinished.push(reminder.clone());
+                self.instance.firing = Some((name, None));
                 is_deleted = self.follow(script, failures, context).await?;
+                // After a fault, the checkpoint of this handler may still fail.
+                if self.journal.lock().trouble != Trouble::Any {
+                    self.journal.lock().unfinished.retain(|it| *it != reminder);
+                }
                 self.pending.retain(|_, it| it.id != id);
+                if let Some((name, Some(next))) = self.instance.firing.take() {
+                    self.pending.insert(name, next);
+                }
             }
             Message::Never => self.check(Err("a reminder that was not set has fired".into())),
         }
