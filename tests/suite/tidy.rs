@@ -582,6 +582,7 @@ const BANS: &[Ban] = &[
             "core/src/process/panic_location.rs",
             // The reply channels of one message, while it is encoded or decoded.
             "core/src/cluster/remote_reply.rs",
+            "core/src/actor/reply.rs",
             // The deadline of one call, while it is decoded.
             "core/src/cluster/messaging/caller.rs",
             // A cache of facts about types, which are the same for all nodes.
