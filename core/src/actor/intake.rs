@@ -1,5 +1,6 @@
 //! The order in which an instance takes its inputs, and the end of its intake. Performs no I/O.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -63,14 +64,36 @@ struct Ending {
     own_messages: u16,
 }
 
+/// The sequence numbers of the queued messages, by which exits and reminders keep their places.
+#[derive(Default)]
+struct Numbers {
+    /// The numbers at the front of the queue, if shedding has left gaps between them.
+    sparse: VecDeque<u64>,
+    /// The number that follows those.
+    next: u64,
+}
+
+impl Numbers {
+    fn at(&self, position: usize) -> u64 {
+        let dense = || self.next + (position - self.sparse.len()) as u64;
+        self.sparse.get(position).copied().unwrap_or_else(dense)
+    }
+
+    fn pop(&mut self) -> u64 {
+        self.sparse.pop_front().unwrap_or_else(|| {
+            self.next += 1;
+            self.next - 1
+        })
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Intake {
     /// Boxed, because a node may have a million idle actors.
     ending: Option<Box<Ending>>,
     /// The number of queued messages that were already queued at the last failure that counted.
     repeats: usize,
-    /// The number of messages that have left the mailbox.
-    removed: u64,
+    numbers: Numbers,
     /// Whether the current handler has one of those.
     is_in_repeat: bool,
     /// The number of turns since the actor last yielded.
@@ -141,9 +164,10 @@ impl Intake {
     }
 
     /// Records that a message has left the mailbox, and returns its origin.
-    pub(super) const fn received(&mut self) -> Origin {
+    pub(super) fn received(&mut self) -> Origin {
         let is_repeat = self.repeats > 0;
-        self.skip(1);
+        self.repeats = self.repeats.saturating_sub(1);
+        self.numbers.pop();
         if is_repeat {
             Origin::Repeat
         } else {
@@ -151,15 +175,20 @@ impl Intake {
         }
     }
 
-    /// Records that calls were rejected.
-    pub(super) const fn skip(&mut self, count: usize) {
-        self.repeats = self.repeats.saturating_sub(count);
-        self.removed += count as u64;
+    /// Records which of the queued messages were rejected, in their order.
+    pub(super) fn shed(&mut self, are_rejected: &[bool]) {
+        let numbered = are_rejected.iter().map(|it| (self.numbers.pop(), it));
+        let mut kept =
+            VecDeque::from_iter(numbered.filter(|(_, it)| !**it).map(|(number, _)| number));
+        // Otherwise, as many later messages would count as repeats of the last failure.
+        self.repeats = self.repeats.saturating_sub(are_rejected.len() - kept.len());
+        kept.append(&mut self.numbers.sparse);
+        self.numbers.sparse = kept;
     }
 
     /// Returns the sequence numbers of the `queued` messages.
-    pub(super) const fn numbers(&self, queued: usize) -> Range<u64> {
-        self.removed..self.removed + queued as u64
+    pub(super) fn numbers(&self, queued: usize) -> Range<u64> {
+        self.numbers.at(0)..self.numbers.at(queued)
     }
 
     /// Records that the handler of a message from the mailbox begins.
@@ -206,5 +235,20 @@ impl Intake {
     /// would expire during a growing backoff, and so never get to reset it.
     pub(super) fn resets_backoff(&self, has_waiting_caller: impl FnOnce() -> bool) -> bool {
         self.has_taken && has_waiting_caller()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shedding_later_calls_does_not_advance_the_front() {
+        let mut intake = Intake::default();
+        let place = intake.numbers(2).end;
+        intake.shed(&[true, false, true, true, false]);
+        assert!(intake.numbers(2).start < place);
+        intake.received();
+        assert_eq!(intake.numbers(2), 4..6);
     }
 }

@@ -269,13 +269,15 @@ impl<A: Actor> Runner<A> {
         let Some(mut forecast) = overload.forecast(now, self.mailbox.is_full()) else {
             return;
         };
-        let late = self
-            .mailbox
-            .extract_if(|envelope, is_last| forecast.rejects(envelope.caller(), is_last));
+        let mut verdicts = Vec::new();
+        let late = self.mailbox.extract_if(|envelope, is_last| {
+            let rejects = forecast.rejects(envelope.caller(), is_last);
+            verdicts.push(rejects);
+            rejects
+        });
         overload.reviewed(now, &forecast);
         runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());
-        // Otherwise, as many later messages would count as repeats of the last failure.
-        self.intake.skip(late.len());
+        self.intake.shed(&verdicts);
         for envelope in late {
             overload.rejected(now);
             envelope.fail(NoResult::Overloaded);

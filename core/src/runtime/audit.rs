@@ -200,7 +200,9 @@ pub enum ActorFact {
     NoHost,
     /// A request has failed for another reason. This may be the only evidence of the caller's type.
     RequestFailed,
-    /// The handler of a reminder has returned, with this error if it has failed.
+    /// The next message that it handles is that of a reminder.
+    Reminds,
+    /// The handler of a reminder has ended, with this error if it has failed.
     Reminded(Option<Label>),
     /// It has loaded a reminder that this node cannot decode. Contains the cause.
     UnreadableReminder(Label),

@@ -1,5 +1,7 @@
 //! The methods through which actors use the registry and monitors.
 
+use std::time::Duration;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -8,10 +10,14 @@ use super::handle::System;
 use crate::actor::{Actor, ActorContext, ActorRef, ActorResult};
 use crate::cluster::{Down, Message};
 use crate::label::Label;
-use crate::process::ProcessId;
-use crate::registry::{Metadata, Registration, RegistryEntry};
-use crate::runtime::BoxFuture;
+use crate::process::{ExitReason, ProcessId};
+use crate::registry::{Metadata, Registration, RegistryEntry, Removal};
+use crate::runtime::{BoxFuture, Clock as _};
 use crate::types::Key;
+
+/// The least duration of a watch of a process that is already gone. A registry lists the holder on a lost
+/// node for seconds, so an actor that watches the holder again after each exit would otherwise spin.
+const WATCH_MIN: Duration = Duration::from_millis(100);
 
 impl System {
     /// Returns the address of whichever actor has [published](ActorContext::publish) a name, on any
@@ -62,7 +68,8 @@ impl System {
 
 impl<A: Actor> ActorContext<A> {
     /// Registers this instance under a name or in a group, so that any node can reach it through
-    /// [`System::actor_named`] or [`System::actor_at`]. Calling it again replaces the metadata.
+    /// [`System::actor_named`] or [`System::actor_at`]. Calling it again replaces the metadata. In
+    /// a group, the instance then briefly has both memberships.
     ///
     /// The registration ends with the instance, so call this in [`Actor::start`]. An actor that loses
     /// its name fails, and restarts. A name does not keep a cluster actor active.
@@ -86,14 +93,23 @@ impl<A: Actor> ActorContext<A> {
         let system = self.system()?;
         let registration = Registration::new(scope, name, self.id()).metadata(metadata);
         self.accept_as(system.cluster()?, registration.key.clone());
-        system.registry()?.register(registration).await?;
+        let (registry, process) = (system.registry()?, self.id());
+        let Key { scope, name } = registration.key.clone();
+        registry.register(registration).await?;
+        // Each registration in a group adds a membership, and each removal takes the oldest.
+        let members = registry.members(&scope, &name)?;
+        for _ in 1..members.iter().filter(|it| it.process == process).count() {
+            registry
+                .unregister(Removal::new(&scope, &name).of(process))
+                .await?;
+        }
         Ok(())
     }
 
     /// Monitors a process on any node. When it exits or its node becomes unreachable, this instance
-    /// handles the message that `message` returns. That happens once, even if the process has already
-    /// exited, and after the messages that the mailbox has accepted by then. It replaces
-    /// an earlier watch of the same process.
+    /// handles the message that `message` returns, once, after those that its mailbox has accepted
+    /// by then. For a process that is already gone, that takes at least 100 ms. This replaces an
+    /// earlier watch of the same process.
     ///
     /// Like a timer, a watch keeps a cluster actor from being passivated, and is cancelled when the
     /// instance stops, moves or fails. Keep the process in the state, and watch it again in
@@ -117,6 +133,15 @@ impl<A: Actor> ActorContext<A> {
         } else {
             Box::pin(self.system()?.cluster()?.monitor(process))
         };
-        Ok(self.add_watch(process, Box::pin(async { message(down.await) }))?)
+        let runtime = self.runtime().clone();
+        let earliest = runtime.now() + WATCH_MIN;
+        let exit = async move {
+            let down = down.await;
+            if let Down::Unreachable | Down::Exited(ExitReason::NoProcess) = down {
+                runtime.sleep_until(earliest).await;
+            }
+            message(down)
+        };
+        Ok(self.add_watch(process, Box::pin(exit))?)
     }
 }

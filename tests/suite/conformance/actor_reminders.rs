@@ -310,77 +310,91 @@ fn reminder_that_cannot_be_stored_is_refused() {
     });
 }
 
-/// Each call sets a reminder with the message `M`. The releases with `FAILS` fail in its handler.
+/// The way in which a release of [`Renewer`] behaves.
+#[derive(Default, Clone, Copy, PartialEq)]
+enum Behavior {
+    #[default]
+    Correct,
+    /// Each call postpones the reminder beyond the end of the test.
+    Postpones,
+    FailsCalls,
+    FailsReminders,
+    PanicsInReminders,
+}
+
+/// Has a periodic reminder with the message `M`.
 #[derive(Default, Serialize, Deserialize)]
-struct Renewer<M, const DELAY_MS: u64, const FAILS: bool = false>(std::marker::PhantomData<M>);
+struct Renewer<M>(std::marker::PhantomData<M>, #[serde(skip)] Behavior);
 
 trait Data: Default + Serialize + serde::de::DeserializeOwned + Send + 'static {}
 impl Data for u8 {}
 impl Data for String {}
 
-impl<M: Data, const DELAY_MS: u64, const FAILS: bool> Actor for Renewer<M, DELAY_MS, FAILS> {
+impl<M: Data> Actor for Renewer<M> {
     type Message = Option<M>;
     type Reply = ();
 
     async fn handle(&mut self, due: Option<M>, context: &mut ActorContext<Self>) -> ActorResult {
-        match due {
-            None => {
-                Ok(context.remind("renew", Duration::from_millis(DELAY_MS), Some(M::default()))?)
+        let delay = match (self.1, due) {
+            (Behavior::FailsCalls, None) | (Behavior::FailsReminders, Some(_)) => {
+                return Err("declined".into());
             }
-            Some(_) if FAILS => Err("declined".into()),
-            Some(_) => Ok(()),
-        }
+            (Behavior::PanicsInReminders, Some(_)) => panic!("declined"),
+            (Behavior::Postpones, _) => LIMIT * 100,
+            _ => TENTH * 6,
+        };
+        Ok(context.remind("renew", delay, Some(M::default()))?)
     }
 }
 
-impl<M: Data, const DELAY_MS: u64, const FAILS: bool> ClusterActor for Renewer<M, DELAY_MS, FAILS> {
+impl<M: Data> ClusterActor for Renewer<M> {
     const NAME: &str = "renewers";
 }
 
-fn upgrade<Old: ClusterActor<Message: Default>, New: ClusterActor<Message: Default>>() {
+/// Upgrades to a release whose reminders have the message `New`.
+fn upgrade<New: Data>(old: Behavior, new: Behavior) {
+    fn release<M: Data>(behavior: Behavior) -> impl Fn(SystemBuilder) -> SystemBuilder {
+        move |builder| {
+            builder.actors_with(ActorType::<Renewer<M>>::new().prepare(move |it| it.1 = behavior))
+        }
+    }
     let test = short("reminder_upgrade", 30)
         .seeds(0..1)
         .faults(|_| Vec::new());
-    let test = test.rolling_upgrade(SystemBuilder::actors::<Old>, SystemBuilder::actors::<New>);
-    test.run(async |world| {
-        while world.time() < SECOND * 29 {
-            let system = world.system(NodeId(1)).await;
-            // A call may fail while its node restarts.
-            if world.is_upgraded(NodeId(1)) {
-                drop(
-                    system
-                        .actor::<New>("a")?
-                        .within(SECOND)
-                        .call(Default::default())
-                        .await,
-                );
-            } else {
-                drop(
-                    system
-                        .actor::<Old>("a")?
-                        .within(SECOND)
-                        .call(Default::default())
-                        .await,
-                );
+    test.rolling_upgrade(release::<u8>(old), release::<New>(new))
+        .run(async |world| {
+            while world.time() < SECOND * 29 {
+                let system = world.system(NodeId(1)).await;
+                // The check of the upgrade must not depend on these results.
+                if world.is_upgraded(NodeId(1)) {
+                    drop(system.actor::<Renewer<New>>("a")?.call(None).await);
+                } else {
+                    drop(system.actor::<Renewer<u8>>("a")?.call(None).await);
+                }
+                world.sleep(SECOND).await;
             }
-            world.sleep(SECOND).await;
-        }
-        Ok(())
-    });
+            Ok(())
+        });
 }
 
 #[test]
-fn upgrade_fails_if_only_its_reminders_fail() {
-    upgrade::<Renewer<u8, 1>, Renewer<u8, 2>>();
-    let report = failure_of(upgrade::<Renewer<u8, 1>, Renewer<u8, 1, true>>);
-    assert!(
-        report.contains("in the reminder \"renew\": declined"),
-        "{report}"
-    );
+fn upgrade_fails_if_only_its_reminders_or_only_its_calls_fail() {
+    upgrade::<u8>(Behavior::Correct, Behavior::Correct);
+    for (behavior, text) in [
+        (Behavior::FailsCalls, "has served no actor"),
+        (
+            Behavior::FailsReminders,
+            "in the reminder \"renew\": declined",
+        ),
+        (Behavior::PanicsInReminders, "a reminder panicked"),
+    ] {
+        let report = failure_of(|| upgrade::<u8>(Behavior::Correct, behavior));
+        assert!(report.contains(text), "{report}");
+    }
 }
 
 #[test]
 fn upgrade_fails_for_an_unreadable_reminder_that_its_calls_replace() {
-    let report = failure_of(upgrade::<Renewer<u8, 900_000>, Renewer<String, 900_000>>);
+    let report = failure_of(|| upgrade::<String>(Behavior::Postpones, Behavior::Postpones));
     assert!(report.contains("its reminder \"renew\" is not"), "{report}");
 }

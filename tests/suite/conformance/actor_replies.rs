@@ -46,6 +46,11 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         if context.key().is_empty() {
+            for load in [1, 2] {
+                context
+                    .publish("groups", "desks", Metadata::new().with("load", load))
+                    .await?;
+            }
             let metadata = Metadata::new().with("node", i64::from(this_node()));
             context
                 .publish("names", this_node().to_string(), metadata)
@@ -101,6 +106,7 @@ fn desks(name: &'static str) -> Test {
         let desks = ActorType::<Desk>::new().passivate_after(SECOND);
         builder
             .names("names")
+            .groups("groups")
             .actors_with(desks)
             .actors::<Desk<true>>()
     })
@@ -195,6 +201,12 @@ fn name_follows_a_restart_but_an_entry_does_not() {
         let by_entry = all[0].actor_at::<Desk>(&found[0])?;
         assert_eq!(by_entry.ask(Request::Identify).await?, first);
 
+        let members = all[1].registry()?.members("groups", "desks")?;
+        assert_eq!(
+            Vec::from_iter(members.iter().map(|it| &it.metadata)),
+            [&Metadata::new().with("load", 2)]
+        );
+
         let plain = all[0].cluster()?.address("names", "2");
         let sent = plain.send(LIMIT, Request::Forget).await;
         assert_matches!(
@@ -236,10 +248,12 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
         };
         let watch = Request::Watch(crashing.ask(Request::Identify).await?);
         assert_eq!(join(wait_after(watch), events).await.0?, "Unreachable");
+        let watched_at = world.time();
         assert_eq!(
             wait_after(Request::Watch(process)).await?,
             "Exited(NoProcess)"
         );
+        assert!(world.time() >= watched_at + TENTH);
         Ok(())
     });
 }

@@ -416,6 +416,7 @@ impl<A: ClusterActor> Instance<A> {
         let Some((name, message)) = self.runner.context.fire_reminder() else {
             return Ok(self.save_as_requested().await?);
         };
+        attest(&self.runner.context, ActorFact::Reminds);
         let mut result = self
             .handle(Request::without_reply(message, Origin::Reminder))
             .await;
@@ -502,6 +503,12 @@ impl<A: ClusterActor> Drop for Instance<A> {
             self.shared
                 .failed
                 .insert(storage.slot.actor().name, retries);
+            if std::thread::panicking() {
+                attest(
+                    &self.runner.context,
+                    ActorFact::Reminded(Some("a reminder panicked".into())),
+                );
+            }
         }
     }
 }

@@ -89,6 +89,8 @@ pub(crate) struct ReleaseLog {
     pub(crate) results: SortedMap<(Label, Release), Results>,
     /// The same for reminders, which successful calls would otherwise outweigh.
     pub(crate) reminders: SortedMap<(Label, Release), Results>,
+    /// The actors that are handling a reminder, which must not count as a successful call.
+    reminding: SortedSet<RegistryKey>,
     pub(crate) handlers: SortedMap<RegistryKey, Handler>,
     /// The actors whose states `Cluster::check_states` has found.
     pub(crate) stored: SortedSet<RegistryKey>,
@@ -148,6 +150,7 @@ impl ReleaseLog {
             }
             ActorFact::Started => {
                 self.unreadable.remove(actor);
+                self.reminding.remove(actor);
                 self.started.insert(actor.clone(), release);
             }
             ActorFact::Handles(process) => {
@@ -156,16 +159,23 @@ impl ReleaseLog {
                     since: time,
                 };
                 self.handlers.insert(actor.clone(), handler);
-                self.results_of(actor, release).messages += 1;
+                self.results_of(actor, release).messages +=
+                    u64::from(!self.reminding.contains(actor));
             }
             ActorFact::Handled => {
-                let previous = self.handled.insert(actor.clone(), release);
+                let is_message = !self.reminding.remove(actor);
+                let previous = is_message
+                    .then(|| self.handled.insert(actor.clone(), release))
+                    .flatten();
                 let since = self.handlers.remove(actor).map_or(time, |it| it.since);
                 let results = self.results_of(actor, release);
                 results.has_served |= previous == Some(release.other());
                 results.longest = results.longest.max(Duration::from_nanos(time - since));
             }
             ActorFact::Failed(reason) => self.on_failed_call(time, actor, reason),
+            ActorFact::Reminds => {
+                self.reminding.insert(actor.clone());
+            }
             ActorFact::Reminded(error) => self.on_reminder(time, release, actor, error.as_ref()),
             // During the upgrade, an old node may hold a new reminder that is due only afterwards.
             ActorFact::UnreadableReminder(cause)
