@@ -1,7 +1,8 @@
 #!/bin/sh
 # Plants bugs in the library, one at a time, and shows that a scenario catches each within 100
 # seeds. guarantees.patch has one for each entry of docs/guarantees.md, which the checker of that
-# guarantee must catch; store.patch has those of the Raft store, and runtime.patch one of the inbox.
+# guarantee must catch; store.patch has those of the Raft store, runtime.patch one of the inbox, and
+# actors.patch those of replies, reminders and watches.
 # STEADFAST_PLANTED switches a bug on. An argument names a command that was built with the patches.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -76,5 +77,15 @@ transfer_has_a_deadline store_large_state
 compaction_ignores_bytes store_large_state
 leases_restart_at_full_ttl store_lease_churn
 dropped_receive_takes_a_message runtime_contract workload
+failed_instance_sends_replies actor_reply_model
+ask_ignores_the_instance actor_reply_model
+second_watch_keeps_the_first actor_reply_model
+decoder_keeps_the_reply_open actor_reply_model
+reply_precedes_checkpoint actor_reminder_model
+cancel_of_another_keeps_the_fired_reminder actor_reminder_model
+reminder_is_consumed_before_its_handler actor_reminder_model
+cancel_is_not_checkpointed actor_reminder_model
+alarm_follows_the_row actor_reminder_model
+alarm_ignores_new_hosts actor_reminder_model
 BUGS
 exit $missed

@@ -128,15 +128,17 @@ fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
                 Request::Cancel("cancelled".into()),
                 ring("later", 10),
                 ring("sooner", 5),
+                // This changes neither the state nor the first reminder.
+                ring("last", 16),
             ] {
                 bell.call(request).await?;
             }
-            for name in ["sooner", "later"] {
+            for name in ["sooner", "later", "last"] {
                 assert_eq!(rung_within(&world, SECOND * 4).await, [""; 0]);
                 assert_eq!(system.cluster()?.children(), []);
                 assert_eq!(rung_within(&world, TENTH * 14).await, [name]);
             }
-            assert_eq!(bell.call(Request::Read).await?, 2);
+            assert_eq!(bell.call(Request::Read).await?, 3);
             assert_eq!(count_alarms(system).await?, 0);
             Ok(())
         });
