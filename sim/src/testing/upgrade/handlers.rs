@@ -80,7 +80,7 @@ pub(super) fn find_failing_type(world: &World) -> Option<String> {
         ))
     });
     with_log(world, |log| {
-        (log.results, log.reminders) = (results, reminders)
+        (log.results, log.reminders) = (results, reminders);
     });
     problem
 }
