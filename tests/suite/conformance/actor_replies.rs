@@ -74,7 +74,7 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
                 }
             }
             Request::Watch(process) => {
-                context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?
+                context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?;
             }
             Request::Unwatch(process) => context.unwatch(process),
             Request::Ignore(_) => {}
@@ -340,7 +340,7 @@ fn ignored_caller_fails_the_test_of_an_actor() {
     let report = failure_of(|| {
         short("ignored", 20)
             .nodes(1)
-            .run_actor_asking::<Desk, _>(request)
+            .run_actor_asking::<Desk, _>(request);
     });
     assert!(report.contains("dropped its `ReplyTo`"), "{report}");
 }

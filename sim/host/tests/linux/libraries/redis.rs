@@ -1,5 +1,10 @@
 //! The `redis` client and a small server of its protocol on the real tokio.
 
+#![allow(
+    clippy::disallowed_macros,
+    reason = "the server is an ordinary program, whose randomness the simulator supplies"
+)]
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
