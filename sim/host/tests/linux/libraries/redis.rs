@@ -1,12 +1,9 @@
 //! The `redis` client and a small server of its protocol on the real tokio.
 
-#![allow(
-    clippy::disallowed_macros,
-    reason = "the server is an ordinary program, whose randomness the simulator supplies"
-)]
-
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use redis::{AsyncCommands as _, Commands as _};
 use steadfast_host::{Process, ProcessHosts as _};
@@ -30,13 +27,19 @@ pub(crate) async fn server() -> Checked {
     let (values, mut connections) = (Values::default(), JoinSet::new());
     let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
     loop {
-        tokio::select! {
-            accepted = listener.accept() => {
-                connections.spawn(serve(BufReader::new(accepted?.0), values.clone()));
+        let accepted = poll_fn(|task| {
+            while let Poll::Ready(Some(ended)) = connections.poll_join_next(task) {
+                println!("disconnected: {:?}", ended?);
             }
-            Some(ended) = connections.join_next() => println!("disconnected: {:?}", ended?),
-            received = &mut interrupt => return Ok(received?),
-        }
+            match interrupt.as_mut().poll(task) {
+                Poll::Ready(received) => Poll::Ready(received.map(|()| None)),
+                Poll::Pending => listener.poll_accept(task).map_ok(Some),
+            }
+        });
+        let Some((stream, _)) = accepted.await? else {
+            return Ok(());
+        };
+        connections.spawn(serve(BufReader::new(stream), values.clone()));
     }
 }
 
