@@ -68,7 +68,7 @@ impl Actor for Account {
         context.checkpoint();
         match message {
             AccountMessage::Apply(id, change, caller) => {
-                context.reply(caller, self.apply(id, change))
+                context.reply(caller, self.apply(id, change));
             }
             AccountMessage::Balance(caller) => context.reply(caller, self.balance),
         }
