@@ -38,7 +38,7 @@ impl Actor for FirstAccount {
         };
         match message {
             AccountMessage::Apply(id, change, caller) => {
-                context.reply(caller, account.apply(id, change))
+                context.reply(caller, account.apply(id, change));
             }
             AccountMessage::Balance(caller) => context.reply(caller, account.balance),
         }
