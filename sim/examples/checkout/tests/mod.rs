@@ -54,7 +54,7 @@ impl ClusterActor for FirstAccount {
 }
 
 /// Compiles the order again, because a call on one node needs the account's type of that release.
-#[path = "."]
+#[path = ".."]
 mod first {
     #[allow(clippy::duplicate_mod, reason = "each release has its own types")]
     pub(super) mod order;
