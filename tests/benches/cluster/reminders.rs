@@ -188,7 +188,7 @@ async fn run(count: usize, data: &str) {
     let mut steady = Vec::from_iter((0..count * 7 / 10).map(lateness));
     steady.sort();
     println!(
-        "lateness of the first 70 %: p50 {:.0?}, p99 {:.0?}; after SIGKILL at most {:.1?}, and none lost",
+        "lateness of the first 70 %: p50 {:.2?}, p99 {:.2?}; after SIGKILL at most {:.1?}, and none lost",
         steady[steady.len() / 2],
         steady[steady.len() * 99 / 100],
         (0..count).map(lateness).max().unwrap(),
