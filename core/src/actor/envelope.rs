@@ -47,6 +47,11 @@ impl<A: Actor> Envelope<A> {
         }
     }
 
+    /// Returns `true` if dropping it is a loss, because no caller would receive an error.
+    pub(super) const fn must_be_kept(&self) -> bool {
+        matches!(self, Self::Send(_))
+    }
+
     /// Drops the message, and fails it if it is a call.
     pub(super) fn fail(self, cause: NoResult) {
         match self {
@@ -91,7 +96,7 @@ pub(super) fn reject<A: Actor>(
 ) -> usize {
     let mut count = more;
     for envelope in envelopes {
-        count += usize::from(matches!(envelope, Envelope::Send(_)));
+        count += usize::from(envelope.must_be_kept());
         envelope.fail(NoResult::Unhandled);
     }
     if let Some(node) = node

@@ -15,13 +15,6 @@ pub(super) struct Inheritance<A: Actor> {
     pub(super) repeats: usize,
 }
 
-impl<A: Actor> Envelope<A> {
-    /// Returns `true` if dropping it is a loss, because no caller would receive an error.
-    const fn must_be_kept(&self) -> bool {
-        matches!(self, Self::Send(_))
-    }
-}
-
 pub(super) fn packer<A: ClusterActor>() -> Packer {
     Packer {
         pack: |messages, len_max| {

@@ -62,9 +62,16 @@ impl Reminder {
     }
 }
 
-/// The number of failures and the time of the next attempt, for each name whose last attempt has failed.
-/// An instance passes it to the next one, because the store may be the cause of the failures.
-pub(super) type Retries = Vec<(Label, u32, AlarmTime)>;
+/// The next attempt for a name whose last one has failed.
+#[derive(Clone)]
+pub(super) struct Retry {
+    name: Label,
+    failures: u32,
+    due: AlarmTime,
+}
+
+/// An instance passes these to the next one, because the store may be the cause of the failures.
+pub(super) type Retries = Vec<Retry>;
 
 enum Phase {
     /// The `start` hook runs, and has set these reminders. It runs for each reminder that activates the
@@ -199,7 +206,7 @@ impl Reminders {
         }
         // A `start` hook that replaces a failing reminder must not end its backoff.
         if !matches!(self.phase, Phase::Starting(_)) {
-            self.retries.retain(|(failed, ..)| **failed != *name);
+            self.retries.retain(|it| *it.name != *name);
         }
         let position = self.pending.iter().position(|it| *it.name == *name)?;
         Some(self.pending.remove(position))
@@ -242,7 +249,7 @@ impl Reminders {
     /// Ends a handler or hook that has succeeded, together with its checkpoint.
     pub(super) fn succeed(&mut self) {
         if let Phase::Firing { name, .. } = std::mem::replace(&mut self.phase, Phase::Running) {
-            self.retries.retain(|(failed, ..)| *failed != name);
+            self.retries.retain(|it| it.name != name);
         }
     }
 
@@ -255,13 +262,13 @@ impl Reminders {
         };
         let is_pending = |failed: &Label| self.pending.iter().any(|it| it.name == *failed);
         self.retries
-            .retain(|(failed, ..)| *failed != name && is_pending(failed));
+            .retain(|it| it.name != name && is_pending(&it.name));
         let delay = (RETRY_DELAY * 2_u32.saturating_pow(failures)).min(RETRY_DELAY_MAX);
-        self.retries.push((
+        self.retries.push(Retry {
             name,
-            failures.saturating_add(1),
-            AlarmTime::after(now(), delay),
-        ));
+            failures: failures.saturating_add(1),
+            due: AlarmTime::after(now(), delay),
+        });
         true
     }
 
@@ -269,7 +276,12 @@ impl Reminders {
     /// reminders. Returns `true` if that has changed one.
     pub(super) fn postpone(&mut self) -> bool {
         let mut has_changed = false;
-        for (name, failures, due) in self.retries.clone() {
+        for Retry {
+            name,
+            failures,
+            due,
+        } in self.retries.clone()
+        {
             let is_early = |it: &Reminder| it.name == name && it.due < due;
             if let Some(position) = self.pending.iter().position(is_early) {
                 let reminder = self.pending.remove(position);

@@ -162,6 +162,7 @@ impl<A: Actor> Runner<A> {
                 Poll::Ready(None) => return Poll::Ready(self.take_last_own_message()),
                 Poll::Pending => {
                     self.wait();
+                    // Even if they were polled above, a rejected call may have preceded an exit.
                     return self.poll_timers(task).map(Request::own).map(Some);
                 }
             };
@@ -321,7 +322,7 @@ impl<A: Actor> Runner<A> {
         let envelopes = self.drain();
         let remains = Remains {
             has_messages: !envelopes.is_empty(),
-            has_sends: envelopes.iter().any(|it| matches!(it, Envelope::Send(_))),
+            has_sends: envelopes.iter().any(Envelope::must_be_kept),
             is_awaited,
             has_dropped: self.reject(Vec::new()) > 0,
         };

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 use serde_json::json;
 use steadfast::__private::control::{
-    Change, Child, Command, Cursor, Failure, FailureKind, Reminder, Response,
+    ActorState, Change, Child, Command, Cursor, Failure, FailureKind, Reminder, Response,
 };
 use steadfast::Label;
 use steadfast::cluster::StateReport;
@@ -181,12 +181,17 @@ fn print(remote: &Remote<'_>, value: &impl Serialize) -> Result<(), Failure> {
     remote.output.raw((sanitize_json(&json) + "\n").as_bytes())
 }
 
-fn show(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
+fn read_state(remote: &Remote<'_>, actor: &ChildName) -> Result<ActorState, Failure> {
     let (actor_type, name) = actor.split()?;
     let Response::ActorState(state) = remote.client.call(Command::ActorState(actor_type, name))?
     else {
         return Err(unexpected());
     };
+    Ok(state)
+}
+
+fn show(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
+    let state = read_state(remote, actor)?;
     let document = match Document::named(&state) {
         Ok(document) => document,
         Err(problem) => {
@@ -206,17 +211,15 @@ fn show(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
     print(remote, &document)
 }
 
+/// The first version of the state format that has reminders.
+const REMINDERS_FORMAT: u8 = 4;
 /// The end of the year 9999, after which RFC 3339 has no times.
 const DATE_MAX_MS: u64 = 253_402_300_799_999;
 
 fn reminders(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
-    let (actor_type, name) = actor.split()?;
-    let Response::ActorState(state) = remote.client.call(Command::ActorState(actor_type, name))?
-    else {
-        return Err(unexpected());
-    };
+    let state = read_state(remote, actor)?;
     // A node of an earlier release lists no reminders, whether or not there are any.
-    if state.reminders.is_empty() && state.stored.first() > Some(&3) {
+    if state.reminders.is_empty() && state.stored.first() >= Some(&REMINDERS_FORMAT) {
         return Err(FailureKind::Failed
             .because("this node cannot read the state's format: use one with a later release"));
     }

@@ -78,16 +78,6 @@ impl Alarm {
     }
 }
 
-/// The relation of an actor to this node.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Duty {
-    /// It has a record.
-    Active,
-    /// This node must activate it.
-    Own,
-    Other,
-}
-
 struct Waking {
     since: Timestamp,
     has_exited: bool,
@@ -144,13 +134,14 @@ impl Alarms {
         }
     }
 
-    /// Returns the actors to activate. Each is repeated until it has a record.
+    /// Returns the actors to activate. Each is repeated until it has a record. `must_activate` returns
+    /// whether an actor has none, and this node is responsible for it.
     pub(super) fn turn(
         &mut self,
         now: Timestamp,
         unix_time: Duration,
         waking_max: usize,
-        duty: impl Fn(&Key) -> Duty,
+        must_activate: impl Fn(&Key) -> bool,
     ) -> Vec<Key> {
         let expired = self.waking.iter().filter(|(_, it)| {
             now.since(it.since)
@@ -171,7 +162,7 @@ impl Alarms {
             let Some((_, actor)) = self.queue.pop_first() else {
                 break;
             };
-            if duty(&actor) == Duty::Own {
+            if must_activate(&actor) {
                 let waking = Waking {
                     since: now,
                     has_exited: false,
@@ -182,7 +173,7 @@ impl Alarms {
             }
         }
         let waking = self.waking.iter();
-        let inactive = waking.filter(|(actor, it)| !it.has_exited && duty(actor) == Duty::Own);
+        let inactive = waking.filter(|(actor, it)| !it.has_exited && must_activate(actor));
         inactive.map(|(actor, _)| actor.clone()).collect()
     }
 
@@ -221,23 +212,15 @@ mod tests {
         alarms
     }
 
-    fn turn(alarms: &mut Alarms, second: u64, duty: impl Fn(&Key) -> Duty) -> Vec<Key> {
+    fn turn(alarms: &mut Alarms, second: u64, must_activate: impl Fn(&Key) -> bool) -> Vec<Key> {
         let now = Duration::from_secs(second);
-        alarms.turn(Timestamp::ZERO + now, now, 2, duty)
+        alarms.turn(Timestamp::ZERO + now, now, 2, must_activate)
     }
 
     #[test]
     fn backlog_is_activated_in_a_window_that_stuck_actors_leave() {
         let mut alarms = alarms(6);
-        let active_until = |last| {
-            move |it: &Key| {
-                if *it <= key(last) {
-                    Duty::Active
-                } else {
-                    Duty::Own
-                }
-            }
-        };
+        let active_until = |last| move |it: &Key| *it > key(last);
         assert_eq!(turn(&mut alarms, 0, |_| unreachable!()), []);
         assert_eq!(turn(&mut alarms, 9, active_until(0)), [key(1), key(2)]);
         assert_eq!(turn(&mut alarms, 9, active_until(2)), []);
@@ -249,14 +232,14 @@ mod tests {
     #[test]
     fn due_alarm_returns_when_its_instance_or_its_node_is_gone() {
         let mut alarms = alarms(1);
-        assert_eq!(turn(&mut alarms, 1, |_| Duty::Other), []);
+        assert_eq!(turn(&mut alarms, 1, |_| false), []);
         alarms.on_new_hosts();
-        assert_eq!(turn(&mut alarms, 1, |_| Duty::Own), [key(1)]);
+        assert_eq!(turn(&mut alarms, 1, |_| true), [key(1)]);
         alarms.on_passivation(&key(1));
-        assert_eq!(turn(&mut alarms, 1, |_| Duty::Own), []);
-        assert_eq!(turn(&mut alarms, 2, |_| Duty::Own), [key(1)]);
-        assert_eq!(turn(&mut alarms, 7, |_| Duty::Active), []);
+        assert_eq!(turn(&mut alarms, 1, |_| true), []);
+        assert_eq!(turn(&mut alarms, 2, |_| true), [key(1)]);
+        assert_eq!(turn(&mut alarms, 7, |_| false), []);
         alarms.on_passivation(&key(1));
-        assert_eq!(turn(&mut alarms, 7, |_| Duty::Own), [key(1)]);
+        assert_eq!(turn(&mut alarms, 7, |_| true), [key(1)]);
     }
 }

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::task::Waker;
 
-use super::alarms::{Alarm, Duty, WAKING_MAX};
+use super::alarms::{Alarm, WAKING_MAX};
 use super::directory::Directory;
 use super::view::View;
 use crate::runtime::{Clock as _, Identity as _};
@@ -38,16 +38,11 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         let (now, unix_time, own) = (runtime.now(), runtime.unix_time(), runtime.node());
         let pause = {
             let view = &mut *directory.view.lock();
-            let duty = |actor: &Key| {
-                if view.records.watched.contains_key(actor) {
-                    Duty::Active
-                } else if view.hosts.responsible_for_alarm(actor) == Some(own) {
-                    Duty::Own
-                } else {
-                    Duty::Other
-                }
+            let must_activate = |actor: &Key| {
+                !view.records.watched.contains_key(actor)
+                    && view.hosts.responsible_for_alarm(actor) == Some(own)
             };
-            for actor in view.alarms.turn(now, unix_time, waking_max, duty) {
+            for actor in view.alarms.turn(now, unix_time, waking_max, must_activate) {
                 if !view.activations.contains_key(&actor) {
                     view.activations.insert(actor, Waker::noop().clone());
                 }
