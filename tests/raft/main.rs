@@ -26,5 +26,6 @@ mod roles;
 mod slow_disks;
 mod stalls;
 mod system;
+mod traffic;
 mod transfers;
 mod unfinished_changes;

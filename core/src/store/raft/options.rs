@@ -29,9 +29,9 @@ pub struct RaftOptions {
     pub files: Label,
     /// Limits of keys, values, leases and history.
     pub limits: Limits,
-    /// The leader's heartbeat interval, and the timeout for heartbeat responses. Must
-    /// exceed the round-trip time between any two nodes of a quorum. A leader without
-    /// responses from a quorum stops sending, so that another can be elected.
+    /// The timeout for heartbeat responses. An idle leader sends heartbeats at 1.5 times this
+    /// interval. It must exceed the round-trip time between any two nodes of a quorum. A leader
+    /// without responses from a quorum stops sending, so that another can be elected.
     pub heartbeat: Duration,
     /// The election timeout. A node that has no contact with a leader for 1 to 1.5 times
     /// this duration starts an election if a majority would vote for it. It should be at least
@@ -224,8 +224,9 @@ impl RaftOptions {
         Config {
             cluster_name: self.files.to_string(),
             heartbeat_interval: millis(self.heartbeat),
-            // Elections are started by `pre_vote`.
+            // Elections are started by `pre_vote`, and heartbeats by `heartbeats`.
             enable_elect: false,
+            enable_heartbeat: false,
             // openraft uses the maximum as the leader lease. The minimum, which must be lower, is
             // its vote timeout; `replication/network.rs` replaces that.
             election_timeout_min: lease - 1,

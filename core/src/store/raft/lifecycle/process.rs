@@ -23,7 +23,8 @@ use crate::store::raft::membership::{bootstrap, change, join, repair};
 use crate::store::raft::options::Timeouts;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{
-    Candidates, Changes, Joining, Policy, Proposals, Replica, compaction, lease_expiry, proposals,
+    Candidates, Changes, Joining, Policy, Proposals, ReadRounds, Replica, compaction, heartbeats,
+    lease_expiry, proposals,
 };
 use crate::store::raft::replication::{Ballot, DiskDelay, Followers, Leadership, Peers};
 use crate::store::raft::server::listener;
@@ -213,6 +214,7 @@ async fn assemble(
         changes: Changes::default(),
         shared: engine.shared.clone(),
         proposals: Proposals::new(),
+        read_rounds: ReadRounds::new(),
         first_write: Mutex::default(),
         health: opened.health,
         files: opened.files,
@@ -242,6 +244,7 @@ fn spawn_children(
         |name, body: BoxFuture<'static, ExitReason>| spawn(name, Box::pin(replica.enter(body)));
     let options = &engine.options;
     let run = || replica.clone();
+    replica.host.spawn(Box::pin(heartbeats::run(run())));
     // The names are part of the process paths in events.
     spawn("proposals", Box::pin(proposals::run(run())))?;
     spawn("server", Box::pin(listener::run(run(), options.port)))?;

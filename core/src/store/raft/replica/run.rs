@@ -15,6 +15,7 @@ use super::first_write::FirstWrite;
 use super::health::Health;
 use super::joining::{Candidates, Joining};
 use super::proposals::Proposals;
+use super::read_rounds::ReadRounds;
 use super::snapshot_receiver::Incoming;
 use crate::failure::Severity;
 use crate::process::Node;
@@ -83,6 +84,7 @@ pub(crate) struct Replica {
     pub(crate) changes: Changes,
     pub(crate) shared: SharedState,
     pub(crate) proposals: Proposals,
+    pub(crate) read_rounds: ReadRounds,
     pub(crate) first_write: Mutex<FirstWrite>,
     pub(crate) peers: Peers,
     pub(crate) health: Health,
@@ -280,6 +282,10 @@ impl Replica {
 
     /// Returns the index that a linearizable read starting now must wait for.
     pub(crate) async fn read_index(&self) -> Result<u64, RpcError> {
+        self.read_rounds.join(|| self.confirm_leadership()).await
+    }
+
+    async fn confirm_leadership(&self) -> Result<u64, RpcError> {
         let confirmed = self.enter(self.raft.get_read_log_id());
         let mut confirmed = pin!(confirmed);
         let runtime = self.runtime();

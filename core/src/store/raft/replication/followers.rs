@@ -24,6 +24,8 @@ struct Follower {
     last_sent: Option<Timestamp>,
     /// The last index that it has acknowledged.
     acknowledged: Option<u64>,
+    /// The time at which the request that has raised `acknowledged` was sent.
+    advanced_at: Timestamp,
     /// The lowest index that a probe has not found in its log.
     lacked: Option<u64>,
     /// Set if it has been sent a snapshot.
@@ -57,6 +59,12 @@ impl Followers {
         self.with(vote, node, |follower| follower.acknowledged)?
     }
 
+    /// Returns the time at which the last entries that a node has acknowledged were sent, or zero.
+    pub(crate) fn advanced_at(&self, vote: Vote, node: u32) -> Timestamp {
+        self.with(vote, node, |follower| follower.advanced_at)
+            .unwrap_or_default()
+    }
+
     /// Records that a node has responded to a request sent at `sent`, and has the entries up to
     /// `index`.
     pub(crate) fn responded(&self, vote: Vote, node: u32, sent: Timestamp, index: Option<u64>) {
@@ -66,6 +74,7 @@ impl Followers {
                 && let Some(index) = index
             {
                 follower.acknowledged = Some(index);
+                follower.advanced_at = sent;
                 if let Some(hold) = &mut follower.hold {
                     hold.after = hold.after.max(index);
                     hold.progressed_at = sent;
