@@ -1,14 +1,16 @@
-//! The number of messages that the store sends.
+//! The number of messages and incidents that the store produces.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::{NetEvent, Record, TraceEvent};
 use steadfast_sim::{Test, TestError, World};
 
-use crate::fixture::{SLACK, ensure, leader, put, simulation};
+use crate::fixture::{NODES, SLACK, ensure, leader, make_leader, put, simulation};
+use crate::incidents::Incidents;
 
 /// A request to each follower, and its response.
 const ROUND: u64 = 4;
@@ -75,4 +77,24 @@ fn concurrent_reads_share_their_rounds() {
         ensure!((1..=7).contains(&rounds), "{rounds} rounds");
         Ok(())
     });
+}
+
+#[test]
+fn reads_do_not_repeat_the_incident_of_an_unreachable_follower() {
+    const CRASH_AT: Duration = Duration::from_secs(2);
+    let crash = Fault::Crash { wipe_disk: false };
+    let crash = Episode::during(crash, Target::Node(NODES[2]), CRASH_AT..CRASH_AT * 2);
+    simulation("raft_unreachable_follower", 0..2)
+        .faults(move |_| vec![crash.clone()])
+        .checker(|| Incidents::default().once("no connection to n3"))
+        .end_early()
+        .run(async |world| {
+            make_leader(&world, NODES[0]).await?;
+            let store = leader(&world).await?.raft.store();
+            while world.time() < CRASH_AT * 2 + SLACK {
+                store.get("key").await?;
+                world.sleep(Duration::from_millis(100)).await;
+            }
+            Ok(())
+        });
 }

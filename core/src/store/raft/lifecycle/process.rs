@@ -193,6 +193,7 @@ async fn assemble(
         followers: Followers::default(),
         ballot: Ballot::default(),
         disk_delay: DiskDelay::new(timeouts, machine.marks.clone()),
+        reported: Arc::default(),
         piece_len: options.piece_len(),
     };
     let config = Arc::new(context.track_failure(options.config().validate())?);

@@ -20,6 +20,7 @@ use super::disk_delay::DiskDelay;
 use super::followers::Followers;
 use super::leadership::Leadership;
 use super::snapshot_sender::SnapshotTransfer;
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -31,7 +32,7 @@ use crate::store::raft::options::Timeouts;
 use crate::store::raft::state::SharedState;
 use crate::store::raft::storage::{LogReader, MarkWriter};
 use crate::store::raft::transport::{Metadata, Request, Response, Transport};
-use crate::sync::first;
+use crate::sync::{Mutex, first};
 
 type RaftRpcError<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
 type Appended = Result<AppendEntriesResponse<u32>, PeerError>;
@@ -72,6 +73,9 @@ pub(crate) struct Peers {
     pub(crate) followers: Followers,
     pub(crate) ballot: Ballot,
     pub(crate) disk_delay: DiskDelay,
+    /// The peers with a reported send failure since their last response, each with the term of the
+    /// report. A client cannot keep this, because openraft creates new ones for every read.
+    pub(crate) reported: Arc<Mutex<SortedMap<NodeId, u64>>>,
     /// The size of the pieces of a snapshot, in bytes.
     pub(crate) piece_len: usize,
 }
@@ -289,8 +293,6 @@ struct LargeAppend {
 pub(crate) struct Peer {
     peers: Peers,
     target: NodeId,
-    /// Whether a send failure has been reported since the last successful request.
-    is_reported: bool,
     large: Option<LargeAppend>,
 }
 
@@ -301,22 +303,20 @@ impl RaftNetworkFactory<Types> for Peers {
         Peer {
             peers: self.clone(),
             target: NodeId(target),
-            is_reported: false,
             large: None,
         }
     }
 }
 
 impl Peer {
-    /// Reports a send failure once until the peer responds again. openraft handles all
+    /// Reports a send failure once per term, until the peer responds again. openraft handles all
     /// other errors by retrying.
-    fn report_outcome<T>(&mut self, outcome: Result<T, PeerError>) -> Result<T, PeerError> {
+    fn report_outcome<T>(&self, outcome: Result<T, PeerError>) -> Result<T, PeerError> {
         let error = match outcome {
             Err(PeerError::Request(error)) => error,
             Err(_) => return outcome,
             Ok(_) => {
-                if self.is_reported {
-                    self.is_reported = false;
+                if self.peers.reported.lock().remove(&self.target).is_some() {
                     self.peers.node.record_contact(self.target);
                 }
                 return outcome;
@@ -333,9 +333,10 @@ impl Peer {
             | RequestError::Closed { .. } => None,
         };
         let failure = self.peers.node.failure(error);
+        let term = self.peers.log.vote().map_or(0, |vote| vote.leader_id.term);
+        let is_new = || self.peers.reported.lock().insert(self.target, term) != Some(term);
         match severity {
-            Some(severity) if !self.is_reported => {
-                self.is_reported = true;
+            Some(severity) if is_new() => {
                 failure.report(severity);
             }
             Some(_) | None => drop(failure.into_error()),
