@@ -76,7 +76,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
 }
 
 /// Returns the model-based scenarios.
-fn models() -> Vec<Arc<dyn Scenario>> {
+pub(crate) fn models() -> Vec<Arc<dyn Scenario>> {
     vec![
         runtime::models::adapter::scenario(),
         supervision::models::failures::scenario(),

@@ -10,7 +10,7 @@ use steadfast_sim::check::Checker as _;
 use steadfast_sim::check::builtin::{ErrorAccounting, Orphans};
 
 use crate::assertions::ASSERTIONS;
-use crate::catalogue;
+use crate::catalogue::{catalogue, models};
 use crate::common::Uniform;
 use crate::specimens::specimens;
 
@@ -62,6 +62,9 @@ const QUICK: [&str; 12] = [
     "journal",
 ];
 
+/// The scenario that has found the most bugs in the library.
+const FAVOURED: &str = "whole_system";
+
 /// Runs the `steadfast` command with the given scenarios and specimens, whose names must be
 /// unique. Parses the process's arguments, executes the subcommand and returns its exit
 /// code.
@@ -78,13 +81,25 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
         example_specimen: Some("early_acknowledgement"),
         iterator_source,
         uniform: |scenario| Arc::new(Uniform(scenario)),
-        favoured: Some("whole_system"),
+        favoured: Some(FAVOURED),
+        weight_of,
         is_quick: |name| QUICK.contains(&name) || !is_in_catalogue(name),
         checks_guarantees,
         assertions_of,
         is_slow_build: !matches!(env!("STEADFAST_OPT_LEVEL"), "2" | "3"),
     };
     command_line_with(scenarios, specimens, builtins)
+}
+
+/// Returns a scenario's weight in a timed sweep. The models catch the most planted bugs.
+fn weight_of(name: &str) -> u32 {
+    static MODELS: LazyLock<Vec<&str>> =
+        LazyLock::new(|| models().iter().map(|it| it.name()).collect());
+    match name {
+        FAVOURED => 16,
+        _ if MODELS.contains(&name) => 3,
+        _ => 1,
+    }
 }
 
 /// Only the whole catalogue is expected to evaluate every assertion.

@@ -30,8 +30,11 @@ pub struct Builtins {
     pub iterator_source: fn(&str) -> Option<&'static str>,
     /// Returns a scenario with swarm testing disabled, as the baseline of `--compare`.
     pub uniform: fn(Arc<dyn Scenario>) -> Arc<dyn Scenario>,
-    /// The scenario that finds the most bugs, and so gets the most runs of a timed sweep.
+    /// The scenario that finds the most bugs. A timed sweep that includes it is divided by cost and
+    /// weight.
     pub favoured: Option<&'static str>,
+    /// Returns a scenario's relative number of seeds among those of the same cost. Not zero.
+    pub weight_of: fn(&str) -> u32,
     /// Returns whether `--quick` selects the scenario of this name.
     pub is_quick: fn(&str) -> bool,
     /// Returns whether a scenario is known to check all its tasks for orphans, and all its errors.
@@ -52,6 +55,7 @@ impl Default for Builtins {
             iterator_source: |_| None,
             uniform: |scenario| scenario,
             favoured: None,
+            weight_of: |_| 1,
             is_quick: |_| true,
             checks_guarantees: |_| false,
             assertions_of: |_| None,

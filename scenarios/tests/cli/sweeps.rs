@@ -194,16 +194,60 @@ fn time_limited_sweep_equals_a_sweep_of_fewer_seeds() {
 }
 
 #[test]
-fn time_limited_sweep_favours_whole_system_unless_it_has_seeds() {
+fn time_limited_sweep_with_whole_system_has_rounds_unless_it_has_seeds() {
     let steadfast = Steadfast::new();
-    let line = "run journal whole_system --for 1ms --format json --journal";
-    let header = |name: &str| steadfast.read(name).lines().next().unwrap().to_owned();
-    steadfast.run(&format!("{line} weighted"));
-    let weight = r#""weight":{"scenario":1,"factor":17}"#;
-    assert!(header("weighted").contains(weight));
-    steadfast.run(&format!("{line} equal --seeds 0..100000000"));
-    assert!(!header("equal").contains("weight"));
-    steadfast.assert_rejected("merge weighted equal", &["the weights"]);
+    let line = "run journal whole_system --for 1ns --format json --journal";
+    // Each shard completes its first round.
+    for shard in 1..=2 {
+        let part = steadfast.json(&format!("{line} {shard}.j --shard {shard}/2"));
+        assert_eq!(part["total"]["runs"], 2);
+        assert_eq!(part["interrupted_of"], Value::Null);
+    }
+    let alone = steadfast.json("run journal --seeds 0..2 --format json");
+    let merged = steadfast.json("merge 1.j 2.j --format json");
+    assert_eq!(merged["seeds"], "0..2");
+    assert_eq!(merged["scenarios"][0], alone["scenarios"][0]);
+    steadfast.assert_rejected("merge 1.j", &["shard 2/2 of seeds"]);
+    let with_seeds = format!("{line} 1.j --shard 1/2 --seeds 0..100000000");
+    steadfast.assert_rejected(&with_seeds, &["the weights", "in this sweep: equal"]);
+}
+
+#[test]
+fn sweep_with_rounds_resumes_in_the_same_order() {
+    let steadfast = Steadfast::new();
+    let line =
+        "run journal early_acknowledgement whole_system --fail-fast --shrink 0 --format json";
+    steadfast.run(&format!("{line} --for 1ns --journal j"));
+    // Inflate the work of `whole_system`, so that the next round has many seeds of the others. The
+    // specimen then ends the sweep before a second slow run.
+    let first = steadfast.read("j");
+    let (first, _) = first.rsplit_once(r#"{"round""#).unwrap();
+    let (before, after) = first.rsplit_once(r#""records":"#).unwrap();
+    steadfast.write("j", format!(r#"{before}"records":100000{after}"#));
+    let resume = |jobs: u8| steadfast.json(&format!("{line} --for 1h --journal j --jobs {jobs}"));
+    let whole = resume(2);
+    let runs = |scenario: usize| whole["scenarios"][scenario]["runs"].as_u64().unwrap();
+    assert_eq!((runs(0), runs(2)), (8, 1));
+    let journal = steadfast.read("j");
+    // Cut the journal before the second round, and within it.
+    for end in [journal.rfind(r#"{"round""#).unwrap(), journal.len() - 1] {
+        steadfast.write("j", &journal[..end]);
+        assert_eq!(result(&resume(1)), result(&whole));
+    }
+    steadfast.assert_rejected("merge j", &["is not finished"]);
+}
+
+#[test]
+fn journal_with_the_weight_of_an_earlier_release_is_merged() {
+    let steadfast = Steadfast::new();
+    // With this weight, both scenarios run seed 0, and only the second one runs seed 1.
+    steadfast.run("run journal node_crash --seeds 0 --journal 0.j");
+    steadfast.run("run node_crash --seeds 1 --journal 1.j");
+    let weight = r#""seeds":"0..2","weight":{"scenario":1,"factor":17}"#;
+    let first = steadfast.read("0.j").replace(r#""seeds":"0..1""#, weight);
+    let second = steadfast.read("1.j");
+    steadfast.write("j", first + second.split_once('\n').unwrap().1);
+    assert_eq!(steadfast.json("merge j --format json")["total"]["runs"], 3);
 }
 
 #[test]

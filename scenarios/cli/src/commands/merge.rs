@@ -117,9 +117,9 @@ fn check_parts(
                 "run the sweep again, or omit --require-assertions",
             ));
         }
-        let done = part.results.done;
-        let count = part.results.runs().count();
-        if done < count {
+        if !part.results.is_complete() {
+            let done = part.results.done;
+            let count = part.results.runs().count();
             let failed: u64 = part.results.groups.iter().map(|group| group.count).sum();
             let path = path.display();
             return Err(CommandError::usage(
@@ -161,7 +161,12 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
     {
         return Err(error);
     }
+    let has_rounds = planned[0].runs.has_rounds();
     check(planned)?;
+    if has_rounds {
+        // Even within a shard, each scenario ends at another seed.
+        return Ok(());
+    }
     let ends = journals
         .iter()
         .map(|(_, journal)| journal.results.runs().seeds.range().end);
@@ -235,6 +240,7 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep::runs::Division;
 
     fn checked(parts: &[(&str, &str)]) -> Result<(), String> {
         let parts = parts
@@ -246,7 +252,7 @@ mod tests {
                     scenarios: 3,
                     seeds: seeds.parse().unwrap(),
                     shard: shard.parse().unwrap(),
-                    weight: None,
+                    division: Division::Equal,
                 },
             });
         check(parts.collect())

@@ -19,7 +19,7 @@ use steadfast_sim::trace::Digest;
 
 use super::failure_groups::ShrunkRun;
 use super::results::{Batch, Results};
-use super::runs::{RunSet, Weight};
+use super::runs::{Division, RunSet, Weight};
 use super::shard::Shard;
 use crate::error::CommandError;
 
@@ -29,8 +29,9 @@ const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The prefix of every journal.
 const PREFIX: &[u8] = b"{\"header\":{\"journal_version\":";
 
-/// The format version that is written and read.
+/// The format version of a sweep without rounds, and of one with rounds.
 const VERSION: u32 = 1;
+const VERSION_WITH_ROUNDS: u32 = 2;
 
 /// The parameters that a journal's runs depend on. A sweep resumes only if all of them
 /// match.
@@ -59,6 +60,8 @@ enum Line {
     Header(Header),
     #[serde(rename = "runs")]
     Batch(Batch),
+    /// The start of a round, with the total number of runs that each scenario has after it.
+    Round(Vec<u64>),
     /// The result of shrinking a failure.
     #[serde(rename = "small")]
     Shrunk(Box<ShrunkRun>),
@@ -88,16 +91,28 @@ impl Header {
         runs: RunSet,
         test_file: Option<Digest>,
     ) -> Self {
+        let (journal_version, weight) = match runs.division {
+            Division::Equal => (VERSION, None),
+            Division::Weighted(weight) => (VERSION, Some(weight)),
+            Division::Rounds => (VERSION_WITH_ROUNDS, None),
+        };
         Self {
-            journal_version: VERSION,
+            journal_version,
             build,
             scenarios,
             seeds: runs.seeds.to_string(),
             shard: runs.shard,
-            weight: runs.weight,
+            weight,
             has_assertions: true,
             test_file,
         }
+    }
+
+    fn division(&self) -> Division {
+        if self.journal_version == VERSION_WITH_ROUNDS {
+            return Division::Rounds;
+        }
+        self.weight.map_or(Division::Equal, Division::Weighted)
     }
 
     fn runs(&self) -> Result<RunSet, String> {
@@ -106,7 +121,7 @@ impl Header {
             scenarios: self.scenarios.len(),
             seeds,
             shard: self.shard,
-            weight: self.weight,
+            division: self.division(),
         })
     }
 
@@ -133,10 +148,13 @@ impl Header {
             if self.test_file != other.test_file {
                 return Some("the test file has changed".to_owned());
             }
-            let describe = |header: &Self| header.weight.map_or("equal", |_| "set by --for");
+            let describe = |header: &Self| match header.division() {
+                Division::Equal => "equal",
+                Division::Rounds | Division::Weighted(_) => "set by --for",
+            };
             let weights =
                 describe_mismatch("the weights", names, &describe(self), &describe(other));
-            return (self.weight != other.weight).then_some(weights);
+            return (self.division() != other.division()).then_some(weights);
         }
         let left = only(self, other);
         let right = only(other, self);
@@ -212,6 +230,10 @@ impl Journal {
                 .add(log.take().map_err(|error| inputs_error(&error))?);
         }
         self.write(&Line::Batch(batch))
+    }
+
+    pub(crate) fn start_round(&mut self, round: &[u64]) -> Result<(), CommandError> {
+        self.write(&Line::Round(round.to_vec()))
     }
 
     pub(crate) fn add_shrunk(&mut self, shrunk: &ShrunkRun) -> Result<(), CommandError> {
@@ -327,7 +349,9 @@ fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, Comman
 
 fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), String> {
     match (&mut *contents, line) {
-        (None, Line::Header(header)) if header.journal_version == VERSION => {
+        (None, Line::Header(header))
+            if matches!(header.journal_version, VERSION | VERSION_WITH_ROUNDS) =>
+        {
             let names = header.scenarios.iter().map(String::as_str);
             *contents = Some(JournalContents {
                 results: Results::new(header.runs()?, names),
@@ -337,10 +361,11 @@ fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), Strin
             Ok(())
         }
         (None, Line::Header(header)) => Err(format!(
-            "journal_version is {}, but this build reads {VERSION}",
+            "journal_version is {}, but this build reads {VERSION} and {VERSION_WITH_ROUNDS}",
             header.journal_version
         )),
         (Some(contents), Line::Batch(batch)) => contents.results.add_batch(batch),
+        (Some(contents), Line::Round(round)) => contents.results.start_round(round),
         (Some(contents), Line::Shrunk(shrunk)) => {
             contents.results.groups.add_shrunk(*shrunk);
             Ok(())

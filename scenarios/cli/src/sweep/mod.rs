@@ -1,6 +1,6 @@
 //! The results of a sweep, which `run` produces and `merge` combines.
 //!
-//! [`runs`] and [`shard`] define the runs of a sweep and their order. [`results`] and
+//! [`runs`], [`rounds`] and [`shard`] define the runs of a sweep and their order. [`results`] and
 //! [`failure_groups`] accumulate the outcomes, and [`journal`] stores them with their [`inputs`].
 //! [`summary`], [`junit`] and [`annotations`] report them.
 
@@ -10,6 +10,7 @@ pub(crate) mod inputs;
 pub(crate) mod journal;
 pub(crate) mod junit;
 pub(crate) mod results;
+mod rounds;
 pub(crate) mod runs;
 pub(crate) mod shard;
 pub(crate) mod summary;

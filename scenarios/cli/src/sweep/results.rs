@@ -19,6 +19,7 @@ use steadfast_sim::trace::Digest;
 
 use super::failure_groups::{FailedRun, FailureGroups};
 use super::inputs::Inputs;
+use super::rounds::{Candidate, next_round};
 use super::runs::{RunId, RunSet};
 use super::shard::Shard;
 use crate::output::{note, warn};
@@ -105,10 +106,12 @@ pub(crate) struct BatchBuilder {
 pub(crate) struct Results {
     /// The planned runs.
     runs: RunSet,
-    /// The last completed run. All earlier runs are complete, too.
+    /// The total number of runs that each scenario has after the current round, if there is one.
+    round: Vec<u64>,
+    /// The highest completed run. Without rounds, all lower runs are complete, too.
     last: Option<RunId>,
     pub(crate) done: u64,
-    /// The seed before which the sweep stopped as requested. All earlier runs are complete.
+    /// The seed before which the sweep stopped as requested. All started runs are complete.
     ended_before: Option<u64>,
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
@@ -201,6 +204,7 @@ impl Results {
         let figures = Figures::new(names);
         Self {
             runs,
+            round: Vec::new(),
             last: None,
             done: 0,
             ended_before: None,
@@ -218,7 +222,7 @@ impl Results {
         }
     }
 
-    /// Returns the last completed run.
+    /// Returns the highest completed run.
     pub(crate) const fn last(&self) -> Option<RunId> {
         self.last
     }
@@ -226,6 +230,44 @@ impl Results {
     /// Returns the planned runs.
     pub(crate) const fn planned(&self) -> RunSet {
         self.runs
+    }
+
+    /// Returns the remaining runs of the current round, or of a sweep without rounds, in execution
+    /// order.
+    pub(crate) fn remaining(&self) -> Box<dyn Iterator<Item = RunId>> {
+        if !self.runs.has_rounds() {
+            return Box::new(self.runs.after(self.last));
+        }
+        let scenarios = self.digests.iter().zip(&self.round);
+        let positions = scenarios.map(|(done, target)| done.len()..*target as usize);
+        Box::new(self.runs.of_round(positions.collect()))
+    }
+
+    fn is_between_rounds(&self) -> bool {
+        self.runs.has_rounds() && self.remaining().next().is_none()
+    }
+
+    /// Returns the next round, if one is due.
+    pub(crate) fn next_round(&self, weight_of: fn(&str) -> u32) -> Option<Vec<u64>> {
+        let scenarios = self.scenarios.iter().enumerate();
+        let candidates = scenarios.map(|(scenario, figures)| Candidate {
+            figures,
+            weight: weight_of(&figures.name),
+            runs_max: self.runs.count_of(scenario),
+        });
+        self.is_between_rounds()
+            .then(|| next_round(&Vec::from_iter(candidates)))
+    }
+
+    /// Starts a round. Fails if it does not continue this sweep.
+    pub(crate) fn start_round(&mut self, round: Vec<u64>) -> Result<(), String> {
+        if self.is_between_rounds() && round.len() == self.scenarios.len() {
+            self.round = round;
+            if !self.is_between_rounds() {
+                return Ok(());
+            }
+        }
+        Err("the round does not continue the sweep".to_owned())
     }
 
     /// Removes the seeds that a time-limited sweep never started from the planned runs.
@@ -247,13 +289,28 @@ impl Results {
 
     /// Returns `true` if no run is missing.
     pub(crate) fn is_complete(&self) -> bool {
-        self.done == self.runs().count()
+        self.ended_before.is_some() || self.done == self.runs.count()
+    }
+
+    /// Returns the number of runs that an incomplete sweep should have had. Only its first round
+    /// is mandatory.
+    pub(crate) fn expected(&self) -> u64 {
+        if self.runs.has_rounds() {
+            self.done.max(self.scenarios.len() as u64)
+        } else {
+            self.runs.count()
+        }
     }
 
     /// Records that the sweep stopped before `seed`, as requested. Adding more runs clears
     /// this.
     pub(crate) fn end_before(&mut self, seed: u64) -> Result<(), String> {
-        if self.runs.before(seed).count() != self.done {
+        let is_reached = if self.runs.has_rounds() {
+            self.last.is_some_and(|last| last.seed + 1 == seed)
+        } else {
+            self.runs.before(seed).count() == self.done
+        };
+        if !is_reached {
             return Err(format!("runs of seeds before {seed} are missing"));
         }
         self.ended_before = Some(seed);
@@ -271,13 +328,13 @@ impl Results {
 
     /// Adds the next batch. Fails if the batch does not belong to this sweep.
     pub(crate) fn add_batch(&mut self, batch: Batch) -> Result<(), String> {
-        let mut order = self.runs.after(self.last);
+        let mut order = self.remaining();
         for digest in &batch.digests.0 {
             let run = order
                 .next()
                 .ok_or("the batch has more runs than the sweep")?;
             self.digests[run.scenario].push(*digest);
-            self.last = Some(run);
+            self.last = self.last.max(Some(run));
             self.done += 1;
             self.ended_before = None;
         }
@@ -451,6 +508,7 @@ mod tests {
     use steadfast_sim::{Plan, Run, RunReport};
 
     use super::*;
+    use crate::sweep::runs::Division;
 
     const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -487,7 +545,7 @@ mod tests {
             scenarios: NAMES.len(),
             seeds: Seeds::new(0..100).unwrap(),
             shard: Shard::WHOLE,
-            weight: None,
+            division: Division::Equal,
         };
         let mut results = Results::new(runs, NAMES);
         let stalled = result(RunId {
@@ -538,7 +596,7 @@ mod tests {
             scenarios: NAMES.len(),
             seeds: "5..16".parse().unwrap(),
             shard: shard.parse().unwrap(),
-            weight: None,
+            division: Division::Equal,
         };
         let mut figures = Figures::new(NAMES);
         for scenario in 0..NAMES.len() {
@@ -568,7 +626,7 @@ mod tests {
             scenarios: NAMES.len(),
             seeds: "0..1".parse().unwrap(),
             shard: Shard::WHOLE,
-            weight: None,
+            division: Division::Equal,
         };
         let mut results = completed(runs);
         let mut builder = BatchBuilder::new(NAMES.to_vec());

@@ -1,6 +1,7 @@
 //! The set of runs in a sweep, and their order.
 
 use std::num::NonZeroU64;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use steadfast_sim::sweep::Seeds;
@@ -14,7 +15,18 @@ pub(crate) struct RunSet {
     pub(crate) scenarios: usize,
     pub(crate) seeds: Seeds,
     pub(crate) shard: Shard,
-    pub(crate) weight: Option<Weight>,
+    pub(crate) division: Division,
+}
+
+/// The way in which a sweep divides its runs among the scenarios.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Division {
+    /// Every scenario runs every seed.
+    Equal,
+    /// Every scenario runs as many of its first seeds as the [rounds](super::rounds) assign to it.
+    Rounds,
+    /// Occurs only in the journals of releases up to 0.1.5.
+    Weighted(Weight),
 }
 
 /// A scenario that runs every seed, while the others run only one in `factor`.
@@ -24,7 +36,7 @@ pub(crate) struct Weight {
     pub(crate) factor: NonZeroU64,
 }
 
-/// One run: a seed and a scenario index. Runs are executed in ascending order.
+/// One run: a seed and a scenario index. Without rounds, runs are executed in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RunId {
     pub(crate) seed: u64,
@@ -41,6 +53,20 @@ impl RunSet {
             (0..self.scenarios).map(move |scenario| RunId { seed, scenario })
         });
         runs.filter(move |run| Some(*run) > last && self.contains(*run))
+    }
+
+    /// Returns the runs of a round in execution order, given the positions of each scenario's runs
+    /// among its seeds.
+    pub(crate) fn of_round(self, positions: Vec<Range<usize>>) -> impl Iterator<Item = RunId> {
+        let positions = positions.into_iter().enumerate();
+        positions.flat_map(move |(scenario, range)| {
+            let seeds = self.seeds_of(scenario).take(range.end).skip(range.start);
+            seeds.map(move |seed| RunId { seed, scenario })
+        })
+    }
+
+    pub(crate) const fn has_rounds(self) -> bool {
+        matches!(self.division, Division::Rounds)
     }
 
     /// Returns the seeds of one scenario, in ascending order.
@@ -63,20 +89,24 @@ impl RunSet {
 
     /// Returns the number of runs.
     pub(crate) fn count(self) -> u64 {
-        let of_scenario = |scenario| {
-            let seeds = self.seeds.count().div_ceil(self.stride_of(scenario));
-            let seeds = seeds.saturating_sub(self.offset_of(scenario));
-            seeds.div_ceil(self.shard.count())
-        };
         (0..self.scenarios)
-            .map(of_scenario)
+            .map(|scenario| self.count_of(scenario))
             .fold(0, u64::saturating_add)
+    }
+
+    /// Returns the number of runs of one scenario.
+    pub(crate) fn count_of(self, scenario: usize) -> u64 {
+        let seeds = self.seeds.count().div_ceil(self.stride_of(scenario));
+        let seeds = seeds.saturating_sub(self.offset_of(scenario));
+        seeds.div_ceil(self.shard.count())
     }
 
     /// Returns the distance between two seeds of a scenario, in all shards together.
     fn stride_of(self, scenario: usize) -> u64 {
-        let other = self.weight.filter(|weight| weight.scenario != scenario);
-        other.map_or(1, |weight| weight.factor.get())
+        match self.division {
+            Division::Weighted(weight) if weight.scenario != scenario => weight.factor.get(),
+            Division::Equal | Division::Rounds | Division::Weighted(_) => 1,
+        }
     }
 
     /// Returns the number of the scenario's seeds that precede its first one in this shard.
@@ -105,14 +135,14 @@ mod tests {
             scenarios,
             seeds: seeds.parse().unwrap(),
             shard: shard.parse().unwrap(),
-            weight: None,
+            division: Division::Equal,
         }
     }
 
     #[test]
     fn weight_thins_out_the_other_scenarios_in_every_shard() {
         let weighted = |shard| RunSet {
-            weight: Some(Weight {
+            division: Division::Weighted(Weight {
                 scenario: 1,
                 factor: NonZeroU64::new(3).unwrap(),
             }),
@@ -128,6 +158,13 @@ mod tests {
                 assert!(runs.map(|run| run.seed).eq(part.seeds_of(scenario)));
             }
         }
+    }
+
+    #[test]
+    fn round_continues_the_seeds_of_each_scenario_in_its_shard() {
+        let round = runs(3, "10..99", "2/2").of_round(vec![1..3, 0..1, 4..4]);
+        let round = round.map(|run| (run.scenario, run.seed));
+        assert!(round.eq([(0, 13), (0, 15), (1, 10)]));
     }
 
     #[test]

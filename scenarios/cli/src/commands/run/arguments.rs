@@ -58,8 +58,11 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
     /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
-    /// completed. Without --seeds, `whole_system` runs every seed and the other scenarios one in
-    /// 17, because it finds the most bugs. With --world real: the duration of each run.
+    /// completed. With --world real: the duration of each run.
+    ///
+    /// Without --seeds, a sweep that includes `whole_system` divides its time by cost and yield.
+    /// Every scenario runs at least one seed, and cheaper scenarios run more. Among all built-in
+    /// scenarios, `whole_system` gets by far the most time, because it finds the most bugs.
     #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
     /// Run only shard I of N equal shards. Use `merge` to combine their journals.

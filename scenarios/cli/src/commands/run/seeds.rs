@@ -1,7 +1,6 @@
 //! The default mode of `run`: a sweep over a range of seeds.
 
 use std::io;
-use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
 use steadfast_sim::Scenario;
-use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
+use steadfast_sim::sweep::{Hunt, Reachability, SeedResult, Sweep};
 
 use super::arguments::RunArguments;
 use super::failures::{FailureHandler, Overtaking};
@@ -27,7 +26,7 @@ use crate::output::{Output, note};
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{Batch, BatchBuilder, Findings, Results, Totals};
-use crate::sweep::runs::{RunId, RunSet, Weight};
+use crate::sweep::runs::{Division, RunId, RunSet};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{require_assertions, sweep_error, write_summary};
 
@@ -40,10 +39,6 @@ const RUNS_MAX: u64 = 100_000_000;
 /// Number of runs, and time, after which a batch is written to the journal.
 const BATCH_RUNS_MAX: usize = 10_000;
 const BATCH_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The weight of the favoured scenario. It is prime, so that the seeds of the others still have all
-/// remainders of a small divisor.
-const WEIGHT: NonZeroU64 = NonZeroU64::new(17).unwrap();
 
 /// The time, and the number of runs, from which an optimized build is worth its compile time.
 const LONG_TIME: Duration = Duration::from_secs(300);
@@ -61,23 +56,20 @@ fn select_runs(
     } else {
         SEEDS_DEFAULT
     };
-    let is_weighted = arguments.time.is_some() && arguments.seeds.is_none() && names.len() > 1;
-    let is_favoured = |name: &&str| is_weighted && Some(*name) == builtins.favoured;
+    let is_timed = arguments.time.is_some() && arguments.seeds.is_none();
+    let has_favoured = builtins.favoured.is_some_and(|it| names.contains(&it));
+    let division = if is_timed && has_favoured && names.len() > 1 {
+        note("cheaper scenarios run more seeds; with --seeds, all run the same ones");
+        Division::Rounds
+    } else {
+        Division::Equal
+    };
     let runs = RunSet {
         scenarios: names.len(),
         seeds: arguments.range(count)?,
         shard: arguments.shard,
-        weight: names.iter().position(is_favoured).map(|scenario| Weight {
-            scenario,
-            factor: WEIGHT,
-        }),
+        division,
     };
-    if let Some(weight) = runs.weight {
-        let name = names[weight.scenario];
-        note(&format!(
-            "{name} runs every seed, and the other scenarios one in {WEIGHT}"
-        ));
-    }
     let is_long = arguments
         .time
         .map_or(runs.count() >= LONG_RUNS, |time| time >= LONG_TIME);
@@ -107,7 +99,7 @@ pub(super) fn run_seeds(
     let interruption = Interruption::install()?;
     sweep.pending = test_file.map(|file| test::unexamined(&**file, arguments));
     let resumed = sweep.results.done;
-    let mut error = sweep.run(&scenarios, &interruption, output);
+    let mut error = sweep.run(&scenarios, builtins, &interruption, output);
     if let Some(file) = test_file.filter(|_| error.is_none()) {
         error = sweep.examine(&**file, resumed, &interruption).err();
     }
@@ -130,7 +122,7 @@ pub(super) fn run_seeds(
     if !is_complete && arguments.time.is_some() {
         sweep.results.drop_unstarted_seeds();
     }
-    let planned = (!is_complete).then(|| sweep.results.planned().count());
+    let planned = (!is_complete).then(|| sweep.results.expected());
     let mut totals = Totals::of(vec![sweep.results]);
     if error.is_none() && !interruption.is_requested() {
         let inconclusive = test_file.and_then(|_| test::inconclusive(&mut totals));
@@ -224,6 +216,7 @@ impl<'a> SeedSweep<'a> {
     fn run(
         &mut self,
         scenarios: &[Arc<dyn Scenario>],
+        builtins: &Builtins,
         interruption: &Interruption,
         output: &mut Output,
     ) -> Option<CommandError> {
@@ -239,24 +232,66 @@ impl<'a> SeedSweep<'a> {
             Some(time) => Progress::of_time(time, self.results.done),
             None => Progress::of_runs(runs.count(), self.results.done),
         };
-        let bar = progress.bar();
         let since = Stopwatch::start();
-        let last = self.results.last();
-        let mut cutoff = Cutoff::after(last, self.results.done);
+        let mut cutoff = Cutoff::after(&self.results);
         let is_time_over = || time.is_some_and(|time| since.elapsed() >= time);
-        let hunts = runs
-            .after(last)
-            .map_while(|run| cutoff.admit(run, is_time_over))
-            .fuse()
-            .map(|run| Hunt {
-                scenario: run.scenario,
-                first: run.seed,
-                seeds_max: 1,
-            });
         let sweep = self.arguments.sweep(scenarios.to_vec(), interruption);
-        let mut failure = None;
         self.since = Stopwatch::start();
         let overtaking = Overtaking::default();
+        let failure = loop {
+            let executed = self.next_runs(builtins).and_then(|runs| {
+                let runs = runs.map_while(|run| cutoff.admit(run, is_time_over));
+                self.execute(&sweep, runs, &mut progress, &overtaking, output)
+            });
+            let is_over = cutoff.end.is_some() || interruption.is_requested();
+            if executed.is_err() || is_over || self.should_stop() {
+                break executed.err();
+            }
+        };
+        progress.bar().finish_and_clear();
+        // The runs before an error keep their results.
+        let finished = self.finish(&cutoff);
+        let failure = failure.or(finished.err());
+        // The result of `--fail-fast` must not depend on the number of jobs.
+        if failure.is_some() || interruption.is_requested() {
+            for (result, is_from_seed) in overtaking.into_undelivered() {
+                let groups = &self.results.groups;
+                if let Some(failed) = self.failures.record(&result.planned, is_from_seed, groups) {
+                    self.results.add_out_of_order(&result, failed);
+                }
+            }
+        }
+        failure
+    }
+
+    /// Starts a round if one is due, and returns the runs that are planned so far.
+    fn next_runs(
+        &mut self,
+        builtins: &Builtins,
+    ) -> Result<Box<dyn Iterator<Item = RunId>>, CommandError> {
+        if let Some(round) = self.results.next_round(builtins.weight_of) {
+            self.write(|journal| journal.start_round(&round))?;
+            self.results.start_round(round).map_err(results_error)?;
+        }
+        Ok(self.results.remaining())
+    }
+
+    /// Executes `runs` and records their results.
+    fn execute(
+        &mut self,
+        sweep: &Sweep,
+        runs: impl Iterator<Item = RunId>,
+        progress: &mut Progress,
+        overtaking: &Overtaking,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
+        let hunts = runs.fuse().map(|run| Hunt {
+            scenario: run.scenario,
+            first: run.seed,
+            seeds_max: 1,
+        });
+        let bar = progress.bar();
+        let mut failure = None;
         let swept = sweep.hunt(
             hunts,
             |result| {
@@ -272,21 +307,8 @@ impl<'a> SeedSweep<'a> {
                 })
             },
         );
-        bar.finish_and_clear();
         let failure = failure.or_else(|| swept.err().map(|error| sweep_error(&error)));
-        // The runs before an error keep their results.
-        let finished = self.finish(&cutoff);
-        let failure = failure.or(finished.err());
-        // The result of `--fail-fast` must not depend on the number of jobs.
-        if failure.is_some() || interruption.is_requested() {
-            for (result, is_from_seed) in overtaking.into_undelivered() {
-                let groups = &self.results.groups;
-                if let Some(failed) = self.failures.record(&result.planned, is_from_seed, groups) {
-                    self.results.add_out_of_order(&result, failed);
-                }
-            }
-        }
-        failure
+        failure.map_or_else(|| self.flush(), Err)
     }
 
     /// Prints the findings of a test file's runs. If all have passed, also counts its leaks.
@@ -398,21 +420,21 @@ impl<'a> SeedSweep<'a> {
     }
 
     fn add_batch(&mut self, batch: Batch) -> Result<(), CommandError> {
-        let written = match &mut self.journal {
-            Some(journal) => journal.add(&batch),
-            None => Ok(()),
-        };
+        let written = self.write(|journal| journal.add(&batch));
+        written.and(self.results.add_batch(batch).map_err(results_error))
+    }
+
+    /// Appends a line to the journal, if there is one.
+    fn write(
+        &mut self,
+        append: impl FnOnce(&mut Journal) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        let written = self.journal.as_mut().map_or(Ok(()), append);
         if written.is_err() {
             // Nothing may be appended after a partially written line.
             self.journal = None;
         }
-        let added = self.results.add_batch(batch).map_err(|error| {
-            CommandError::internal(
-                "cannot record the sweep's results",
-                &io::Error::other(error),
-            )
-        });
-        written.and(added)
+        written
     }
 
     /// Flushes the last batch and records where the sweep stopped.
@@ -421,12 +443,10 @@ impl<'a> SeedSweep<'a> {
         let Some(End { seed, limit }) = cutoff.end else {
             return Ok(());
         };
-        // This fails if the sweep was interrupted before its last runs completed.
-        let ended = self.results.end_before(seed);
-        if ended.is_ok()
-            && let Some(journal) = &mut self.journal
-        {
-            journal.end_before(seed)?;
+        // The sweep may have been interrupted before its last runs completed.
+        if self.results.done == cutoff.runs {
+            self.results.end_before(seed).map_err(results_error)?;
+            self.write(|journal| journal.end_before(seed))?;
         }
         if limit == Limit::Runs {
             return Err(CommandError::usage(
@@ -438,10 +458,18 @@ impl<'a> SeedSweep<'a> {
     }
 }
 
+fn results_error(error: String) -> CommandError {
+    CommandError::internal(
+        "cannot record the sweep's results",
+        &io::Error::other(error),
+    )
+}
+
 /// Stops a sweep early only between seeds, so that the result equals that of a sweep over
-/// fewer seeds.
+/// fewer seeds. A sweep with rounds stops anywhere after the first round.
 struct Cutoff {
-    /// The most recently started seed.
+    planned: RunSet,
+    /// The highest seed that has been started.
     started: Option<u64>,
     /// The number of runs that have been started.
     runs: u64,
@@ -465,10 +493,11 @@ enum Limit {
 }
 
 impl Cutoff {
-    fn after(last: Option<RunId>, done: u64) -> Self {
+    fn after(results: &Results) -> Self {
         Self {
-            started: last.map(|last| last.seed),
-            runs: done,
+            planned: results.planned(),
+            started: results.last().map(|last| last.seed),
+            runs: results.done,
             end: None,
         }
     }
@@ -476,20 +505,23 @@ impl Cutoff {
     /// Counts and returns the next run, unless the sweep ends before it.
     fn admit(&mut self, run: RunId, is_time_over: impl Fn() -> bool) -> Option<RunId> {
         // The first seed always runs, because a range of seeds cannot be empty.
-        let may_end = self.runs > 0 && self.started != Some(run.seed);
+        let (may_end, seed) = match self.started {
+            None => (false, run.seed),
+            Some(highest) if self.planned.has_rounds() => {
+                (self.runs >= self.planned.scenarios as u64, highest + 1)
+            }
+            Some(highest) => (highest != run.seed, run.seed),
+        };
         let limit = if may_end && self.runs >= RUNS_MAX {
             Limit::Runs
         } else if may_end && is_time_over() {
             Limit::Time
         } else {
-            self.started = Some(run.seed);
+            self.started = self.started.max(Some(run.seed));
             self.runs += 1;
             return Some(run);
         };
-        self.end = Some(End {
-            seed: run.seed,
-            limit,
-        });
+        self.end = Some(End { seed, limit });
         None
     }
 }
