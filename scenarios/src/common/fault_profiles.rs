@@ -17,6 +17,10 @@ use super::uniform::is_uniform;
 /// sessions tolerate.
 const DRIFT_PPM_MAX: i64 = 40_000;
 
+/// The safety phase of a short plan, and the factor by which its timed faults start earlier.
+const SHORT_SAFETY: Duration = Duration::from_secs(4);
+const SHORT_SPEEDUP: u32 = 3;
+
 /// The steps of a write at which a fault can hit the leader, each with the highest
 /// occurrence to trigger on: the node became leader, only the leader stored an entry, a
 /// follower also stored it, and the entry was committed.
@@ -83,6 +87,29 @@ fn generate_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
         return swarm.clone().uniform().draw(plan.seed, &plan.topology);
     }
     swarm.draw(plan.seed, &plan.topology)
+}
+
+/// Returns `true` for three seeds in four, which get a short plan in an expensive scenario. The
+/// others reach the states that take time, such as a long log.
+pub(crate) fn is_short(plan: &Plan) -> bool {
+    Rng::new(plan.seed, "length").chance(0.75)
+}
+
+/// Sets the length of a plan and its episodes. A [short](is_short) plan has the same faults with
+/// less time between them, so the scenario must tolerate any overlap. The faults keep their
+/// durations, because those must exceed timeouts.
+pub(crate) fn set_length_and_faults(plan: &mut Plan, profile: fn(&Plan) -> Vec<Episode>) {
+    if !is_short(plan) {
+        plan.episodes = profile(plan);
+        return;
+    }
+    plan.limits.safety = SHORT_SAFETY;
+    plan.episodes = profile(plan);
+    for episode in &mut plan.episodes {
+        if let Start::At(at) = &mut episode.start {
+            *at = Duration::from_millis((*at / SHORT_SPEEDUP).as_millis() as u64);
+        }
+    }
 }
 
 /// Enables the fault points throughout the safety phase of one plan in three.

@@ -11,7 +11,7 @@ use steadfast_sim::check::linearizability::{Counter, Linearizable};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, SimRuntime};
 
-use crate::common::fault_profiles;
+use crate::common::{fault_profiles, generate_latency};
 use crate::coordination::workload::{
     COUNTERS, ConsensusImpl, CounterImpl, ELECTION, ElectionImpl, FINAL_TIMEOUT, LOCKS, LockClient,
     LockRequest, barriers_available, builder, close, counters_available, decisions_available,
@@ -102,7 +102,12 @@ pub(super) fn with_locks(
     } else if client.strict {
         scenario.checker(LockHolders::new).build()
     } else {
-        scenario.build()
+        // No plan is short: a holder must outlast its session, and resume after its successor.
+        let plan = move |plan: &mut Plan| {
+            generate_latency(plan);
+            plan.episodes = faults(plan);
+        };
+        scenario.plan(plan).build()
     }
 }
 

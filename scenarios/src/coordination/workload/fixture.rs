@@ -12,6 +12,7 @@ use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::fenced_resources::FencedResources;
+use crate::common::fault_profiles::set_length_and_faults;
 use crate::common::tree::one_for_one;
 use crate::common::{Checks as _, Handles, await_safety_end, generate_latency, panics};
 
@@ -102,7 +103,7 @@ where
     panics::builder(name, description)
         .plan(move |plan| {
             generate_latency(plan);
-            plan.episodes = faults(plan);
+            set_length_and_faults(plan, faults);
         })
         .takes_any_nodes()
         .boot(move |node, plan| {

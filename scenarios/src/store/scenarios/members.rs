@@ -27,9 +27,9 @@ const INITIAL_VOTERS: u32 = 3;
 /// Client request timeout.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Time by which all faults end. Any node may be a voter by then, so all nodes must be up
-/// for the store to be available.
-const FAULTS_END: Duration = Duration::from_millis(9_500);
+/// Time without faults at the end of the safety phase. Any node may be a voter by then, so all
+/// nodes must be up for the store to be available.
+const HEALED_TIME: Duration = Duration::from_millis(500);
 
 /// Time to watch for disruption by a removed node: several election timeouts.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
@@ -52,12 +52,12 @@ pub(crate) enum JoinMode {
     Bootstraps,
 }
 
-/// Truncates an episode so that it ends by [`FAULTS_END`].
-fn truncate(mut episode: Episode) -> Option<Episode> {
+/// Truncates an episode so that it ends by `end`.
+fn truncate(mut episode: Episode, end: Duration) -> Option<Episode> {
     let Start::At(at) = episode.start else {
         return None;
     };
-    let left = FAULTS_END.checked_sub(at)?;
+    let left = end.checked_sub(at)?;
     episode.duration = Some(episode.duration.map_or(left, |duration| duration.min(left)));
     Some(episode)
 }
@@ -165,11 +165,13 @@ pub(crate) fn build(
 
 fn plan(plan: &mut Plan) {
     plan.topology.nodes = NODES;
-    let episodes = fault_profiles::replicas(plan).into_iter();
-    plan.episodes = episodes.filter_map(truncate).collect();
+    fault_profiles::set_length_and_faults(plan, fault_profiles::replicas);
+    let end = plan.limits.safety - HEALED_TIME;
+    let episodes = std::mem::take(&mut plan.episodes).into_iter();
+    plan.episodes = episodes.filter_map(|it| truncate(it, end)).collect();
     let mut rng = Rng::new(plan.seed, "members");
     let changes = rng.between(4, 16);
-    plan.operations = rng.operations(changes, FAULTS_END, NODES, &CHANGES, 1);
+    plan.operations = rng.operations(changes, end, NODES, &CHANGES, 1);
     cues::add_cues(plan, cues::STORE);
 }
 

@@ -23,11 +23,14 @@ use crate::store::workload::{
     register_client,
 };
 
-/// Duration of the workload.
+/// Maximum duration of the workload.
 const LENGTH: Duration = Duration::from_secs(15);
 
+/// Number of restarts in a short plan. During the second, the quorum needs the restarted node.
+const SHORT_RESTARTS: u32 = 2;
+
 /// Time of the first restart.
-const FIRST_RESTART: Duration = Duration::from_secs(2);
+const FIRST_RESTART: Duration = Duration::from_secs(1);
 
 /// Grace period in which a node can shut down before it is killed.
 const GRACE_PERIOD: Duration = Duration::from_millis(700);
@@ -50,7 +53,7 @@ pub(crate) enum Operator {
     DoesNotWait,
 }
 
-/// Adds the sequence of restarts to the plan.
+/// Adds the sequence of restarts to the plan, and ends a short plan after them.
 fn restarts(plan: &mut Plan, operator: Operator) {
     let mut rng = Rng::new(plan.seed, "restarts");
     let first = rng.between(0, u64::from(NODES) - 1) as u32;
@@ -81,6 +84,11 @@ fn restarts(plan: &mut Plan, operator: Operator) {
             start: Start::At(gone),
             duration: Some(Duration::from_millis(downtime)),
         });
+        if number + 1 == SHORT_RESTARTS && fault_profiles::is_short(plan) {
+            // A gap that begins with this crash must have time to exceed its limit.
+            plan.limits.safety = next.max(gone + GAP_MAX * 4 / 3);
+            return;
+        }
         at = next;
     }
 }
