@@ -16,16 +16,80 @@ use steadfast::runtime::{
     Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError, TaskHandle,
     Timestamp,
 };
+use steadfast_sim::__private::FileVersions;
 
 use crate::common::Mutex;
 
 const READ_ONLY: &str = "recovery only lists and reads files";
+
+/// The contents of a file, which images share.
+#[derive(Clone, Default)]
+pub(super) struct FileCopy {
+    original: Vec<u8>,
+    /// The result of [`Recovery::strip_proposals`], which replaces `original[..rest]`.
+    stripped: Vec<u8>,
+    rest: usize,
+}
+
+impl FileCopy {
+    pub(super) const fn len(&self) -> usize {
+        self.original.len()
+    }
+
+    /// Sets the contents. If the file has only grown, only the new bytes are copied and decoded.
+    fn update(self: &mut Arc<Self>, store: &Label, file: &FileName, bytes: &[u8]) {
+        if !bytes.starts_with(&self.original) {
+            *self = Arc::default();
+        }
+        if bytes.len() > self.len() {
+            let copy = Arc::make_mut(self);
+            copy.original.extend_from_slice(&bytes[copy.len()..]);
+            let rest = &bytes[copy.rest..];
+            copy.rest += Recovery::strip_proposals(store, file, rest, &mut copy.stripped);
+        }
+    }
+
+    fn read(&self) -> Vec<u8> {
+        [&self.stripped, &self.original[self.rest..]].concat()
+    }
+}
+
+/// The files of an image.
+pub(super) type Files = SortedMap<FileName, Arc<FileCopy>>;
+
+/// The copies of the synced contents of a store's files.
+#[derive(Default)]
+pub(super) struct Copies(Files);
+
+impl Copies {
+    /// Returns a copy of the synced or the latest version of a file, if that exists.
+    pub(super) fn get(
+        &mut self,
+        store: &Label,
+        file: &FileVersions<'_>,
+        is_undone: bool,
+    ) -> Option<Arc<FileCopy>> {
+        let bytes = if is_undone { file.synced } else { file.latest }.bytes?;
+        let cached = self.0.entry(file.name.clone()).or_default();
+        // The next image may lack the unsynced bytes, and would then have to decode the whole file.
+        let is_synced = file.synced.bytes.is_none_or(|it| it.len() == bytes.len());
+        let is_kept = is_synced && file.latest.bytes.is_some();
+        let copy = if is_kept { cached } else { &mut cached.clone() };
+        copy.update(store, file.name, bytes);
+        Some(copy.clone())
+    }
+
+    pub(super) fn remove(&mut self, file: &FileName) {
+        self.0.remove(file);
+    }
+}
 
 /// The files on which the result of a recovery depends.
 #[derive(Default)]
 pub(super) struct Inputs {
     read: SortedSet<FileName>,
     listed: Vec<String>,
+    pub(super) bytes_read: usize,
 }
 
 impl Inputs {
@@ -39,7 +103,7 @@ impl Inputs {
 pub(super) type Recovered = Result<Option<Recovery>, Box<dyn Error>>;
 
 /// Runs the recovery of `store` on `files`.
-pub(super) fn load(store: &Label, files: SortedMap<FileName, Vec<u8>>) -> (Recovered, Inputs) {
+pub(super) fn load(store: &Label, files: Files) -> (Recovered, Inputs) {
     let image = Image {
         files: Arc::new(files),
         inputs: Arc::default(),
@@ -55,7 +119,7 @@ pub(super) fn load(store: &Label, files: SortedMap<FileName, Vec<u8>>) -> (Recov
 /// A runtime that has only read-only files.
 #[derive(Clone)]
 struct Image {
-    files: Arc<SortedMap<FileName, Vec<u8>>>,
+    files: Arc<Files>,
     inputs: Arc<Mutex<Inputs>>,
 }
 
@@ -70,9 +134,12 @@ macro_rules! unused {
 
 impl Storage for Image {
     async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
-        self.inputs.lock().read.insert(file.clone());
+        let mut inputs = self.inputs.lock();
+        inputs.read.insert(file.clone());
         let missing = || StorageError::NotFound { file: file.clone() };
-        self.files.get(file).cloned().ok_or_else(missing)
+        let bytes = self.files.get(file).ok_or_else(missing)?.read();
+        inputs.bytes_read += bytes.len();
+        Ok(bytes)
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {

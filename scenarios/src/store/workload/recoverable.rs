@@ -13,7 +13,7 @@ use steadfast_sim::__private::{DiskChange, FileVersions};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use super::disk_image::{Inputs, Recovered, load};
+use super::disk_image::{Copies, Files, Inputs, Recovered, load};
 use crate::common::{Rng, invariants};
 
 invariants! {
@@ -23,9 +23,13 @@ invariants! {
 /// The share of the changes, routine or not, that are checked with all images.
 const THOROUGH: f64 = 0.125;
 
-/// The size of a disk up to which each removal is checked at once. With small segments, a compaction
-/// removes many files in a row, and each check reads all that remain.
+/// The size of a disk above which removals are deferred and routine writes are sampled less often.
+/// With small segments, many files are created or removed in a row, and each check compares all files.
 const DISK_LEN_MAX: usize = 4 << 20;
+
+/// The number of bytes that the recoveries of one replica may read in a run. After that, a series of
+/// removals is checked only at its start, at its end and at the [`THOROUGH`] samples.
+const READ_BUDGET: usize = 1 << 20;
 
 /// The checker.
 #[derive(Default)]
@@ -46,7 +50,11 @@ struct Replica {
     is_damaged: bool,
     /// The inputs of the last check, if it covered the synced data. No other file affects it.
     inputs: Vec<Inputs>,
+    copies: Copies,
     checks: u64,
+    bytes_read: usize,
+    /// Whether the last change was a removal.
+    is_in_series: bool,
     deferred: Option<Deferred>,
     /// The number of replacements of each file since the store was opened.
     replacements: SortedMap<FileName, u32>,
@@ -76,7 +84,7 @@ fn loss(durable: &Recovery, may_wait: bool, recovered: &Recovered) -> Option<Str
 /// last of them, so one recovery at the end of the series suffices.
 #[derive(Default)]
 struct Deferred {
-    image: SortedMap<FileName, Vec<u8>>,
+    image: Files,
     /// The files with an unsynced replacement. Its sync could hide a loss, so it ends the series.
     replaced: Vec<FileName>,
     durable: Recovery,
@@ -100,14 +108,16 @@ impl Deferred {
     }
 
     /// Updates the image. Within a series, a file with the same length has the same contents.
-    fn copy(&mut self, files: &[FileVersions<'_>]) {
+    fn copy(&mut self, store: &Label, files: &[FileVersions<'_>], copies: &mut Copies) {
         for file in files {
             let Some(bytes) = file.latest.bytes.and(file.synced.bytes) else {
                 self.image.remove(file.name);
                 continue;
             };
-            if self.image.get(file.name).map(Vec::len) != Some(bytes.len()) {
-                self.image.insert(file.name.clone(), bytes.to_vec());
+            if self.image.get(file.name).map(|copy| copy.len()) != Some(bytes.len())
+                && let Some(copy) = copies.get(store, file, true)
+            {
+                self.image.insert(file.name.clone(), copy);
             }
         }
     }
@@ -125,10 +135,10 @@ impl Replica {
         !self.has_joined || self.damages > self.repaired
     }
 
-    fn defer(&mut self, files: &[FileVersions<'_>]) {
+    fn defer(&mut self, store: &Label, files: &[FileVersions<'_>]) {
         let may_wait = self.may_wait();
         let deferred = self.deferred.get_or_insert_with(|| Deferred::new(files));
-        deferred.copy(files);
+        deferred.copy(store, files, &mut self.copies);
         deferred.durable.clone_from(&self.durable);
         deferred.may_wait = may_wait;
     }
@@ -161,11 +171,15 @@ impl Replica {
 
     /// Returns whether a change of an undamaged disk with `len` bytes must be checked at once.
     fn is_due(&mut self, file: &FileVersions<'_>, len: usize, is_sampled: bool) -> bool {
-        if file.latest.bytes.is_none() {
-            let interval = len.div_ceil(DISK_LEN_MAX).pow(2).max(1);
-            return self.checks.is_multiple_of(interval as u64);
+        let interval = len.div_ceil(DISK_LEN_MAX).max(1) as u64;
+        let continues = std::mem::replace(&mut self.is_in_series, file.latest.bytes.is_none());
+        if self.is_in_series {
+            if continues && self.has_joined && !is_sampled && self.bytes_read > READ_BUDGET {
+                return false;
+            }
+            return self.checks.is_multiple_of(interval.pow(2));
         }
-        !self.is_routine(file) || is_sampled
+        !self.is_routine(file) || is_sampled && self.checks.is_multiple_of(interval)
     }
 
     /// Returns the description of an image that does not recover. Reports the loss of a series of
@@ -178,6 +192,7 @@ impl Replica {
     ) -> Option<String> {
         self.is_damaged |= self.damages != change.damages;
         self.damages = change.damages;
+        self.copies.remove(change.file);
         let is_input = |inputs: &Inputs| inputs.contains(change.file);
         if !self.inputs.is_empty() && !self.inputs.iter().any(is_input) {
             return None;
@@ -198,7 +213,7 @@ impl Replica {
         // After a fault, any change can make recovery depend on a damaged file.
         if self.damages == 0 && !self.is_due(changed, len, is_sampled) {
             if is_removal {
-                self.defer(&files);
+                self.defer(store, &files);
             }
             return None;
         }
@@ -213,18 +228,17 @@ impl Replica {
         };
         images.dedup();
         for undone in images {
-            let versions = files.iter().zip(undone).map(|(file, is_undone)| {
-                (
-                    file.name,
-                    if *is_undone { file.synced } else { file.latest },
-                )
+            let mut versions = files.iter().zip(undone);
+            let copies = versions.clone().filter_map(|(file, is_undone)| {
+                let copy = self.copies.get(store, file, *is_undone)?;
+                Some((file.name.clone(), copy))
             });
-            let copies = versions
-                .clone()
-                .filter_map(|(name, version)| Some((name.clone(), version.bytes?.to_vec())));
             let (recovered, inputs) = load(store, copies.collect());
-            let mut damaged = versions.filter(|(_, version)| version.is_damaged);
-            let reads_damage = damaged.any(|(name, _)| inputs.contains(name));
+            self.bytes_read += inputs.bytes_read;
+            let reads_damage = versions.any(|(file, is_undone)| {
+                let version = if *is_undone { file.synced } else { file.latest };
+                version.is_damaged && inputs.contains(file.name)
+            });
             if is_thorough || least == worst {
                 self.inputs.push(inputs);
             }
@@ -385,12 +399,20 @@ mod tests {
         }
     }
 
-    /// Returns whether steps on a large disk pass. Each removes (`-`), writes (`+`) or syncs (`=`) a
-    /// file. Only `log` has the vote at first.
-    fn passes(steps: &str) -> bool {
+    fn exhausted() -> Replica {
+        Replica {
+            has_joined: true,
+            bytes_read: READ_BUDGET + 1,
+            ..Replica::default()
+        }
+    }
+
+    /// Returns whether steps on a disk of about `len` bytes pass. Each removes (`-`), writes (`+`) or
+    /// syncs (`=`) a file. Only `log` has the vote at first.
+    fn passes(steps: &str, len: usize, mut replica: Replica) -> bool {
         let name = |name: &str| FileName::new(format!("store/{name}")).unwrap();
         let names = ["a", "b", "large", "log", "log-1"].map(name);
-        let large = vec![0_u8; 2 * DISK_LEN_MAX + 1];
+        let large = vec![0_u8; len];
         let contents = [Some(LOG), Some(LOG), Some(&large[..]), Some(LOG), None].map(version);
         let mut files = Vec::from_iter(names.iter().zip(contents).map(|(name, it)| FileVersions {
             name,
@@ -399,7 +421,8 @@ mod tests {
         }));
         let mut checker = Recoverable::default();
         let mut findings = Findings::new();
-        checker.replica(NODE, &Label::from("store")).durable.vote = Some((1, NODE));
+        replica.durable.vote = Some((1, NODE));
+        *checker.replica(NODE, &Label::from("store")) = replica;
         for step in steps.split(' ') {
             let (action, changed) = (&step[..1], name(&step[1..]));
             let file = files.iter_mut().find(|it| *it.name == changed).unwrap();
@@ -430,7 +453,40 @@ mod tests {
             ("+log-1 -a -log =log-1 -b", false),
             ("+log-1 -a =log-1 -log -b", true),
         ] {
-            assert_eq!(passes(steps), expected, "{steps}");
+            for (len, replica) in [(2 * DISK_LEN_MAX + 1, Replica::default()), (0, exhausted())] {
+                assert_eq!(passes(steps, len, replica), expected, "{steps} {len}");
+            }
+        }
+    }
+
+    #[test]
+    fn exhausted_budget_defers_all_removals_but_the_first_and_the_samples() {
+        let removal = FileVersions {
+            name: &FileName::new("log").unwrap(),
+            synced: version(Some(LOG)),
+            latest: version(None),
+        };
+        let mut replica = exhausted();
+        let due = [false, false, true].map(|is_sampled| replica.is_due(&removal, 1, is_sampled));
+        assert_eq!(due, [true, false, true]);
+    }
+
+    #[test]
+    fn copy_is_shared_until_its_file_changes() {
+        let (store, name) = (Label::from("store"), FileName::new("store/log").unwrap());
+        let mut copies = Copies::default();
+        let damaged = [b"?", &LOG[1..]].concat();
+        for bytes in [&LOG[..9], LOG, &damaged[..], LOG, &LOG[..9]] {
+            let file = FileVersions {
+                name: &name,
+                synced: version(Some(bytes)),
+                latest: version(Some(bytes)),
+            };
+            let [copy, again] = [true, false].map(|it| copies.get(&store, &file, it).unwrap());
+            assert!(std::sync::Arc::ptr_eq(&copy, &again));
+            let (recovered, _) = load(&store, Files::from([(name.clone(), copy)]));
+            let vote = recovered.ok().flatten().and_then(|found| found.vote);
+            assert_eq!(vote.is_some(), bytes == LOG);
         }
     }
 
