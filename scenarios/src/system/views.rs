@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence};
-use steadfast::__private::collections::SortedMap;
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast_sim::check::{Checker, Findings, Subject};
@@ -27,17 +27,20 @@ struct Span {
 
 #[derive(Default)]
 pub(super) struct Views {
-    /// All spans of the run, which has a few hundred.
     spans: Vec<Span>,
+    /// The last revision and the index of each span.
+    ends: SortedSet<(u64, usize)>,
     /// The index of each node's latest span.
     latest: SortedMap<Member, usize>,
     violation: Option<(String, [Member; 2])>,
 }
 
 impl Views {
+    /// Compares a new or extended span with those that overlap it, and adds it to `ends`.
     fn compare(&mut self, index: usize) {
         let span = &self.spans[index];
-        for other in &self.spans {
+        for (_, other) in self.ends.range((*span.revisions.start(), 0)..) {
+            let other = &self.spans[*other];
             let first = *span.revisions.start().max(other.revisions.start());
             let last = *span.revisions.end().min(other.revisions.end());
             if first <= last && span.contents != other.contents {
@@ -54,9 +57,10 @@ impl Views {
                 );
                 self.violation
                     .get_or_insert((detail, [span.node, other.node]));
-                return;
+                break;
             }
         }
+        self.ends.insert((*span.revisions.end(), index));
     }
 }
 
@@ -89,6 +93,7 @@ impl Checker for Views {
         let previous = self.latest.insert(*from, self.spans.len());
         if !is_loaded && let Some(previous) = previous {
             let revisions = &mut self.spans[previous].revisions;
+            self.ends.remove(&(*revisions.end(), previous));
             *revisions = *revisions.start()..=revision.saturating_sub(1);
             self.compare(previous);
         }
