@@ -248,6 +248,7 @@ pub(super) async fn convert(caller: &mut Caller) -> Outcome {
 
 /// Passivates actors whose states need half to twice the quota and its reserve, and deletes them.
 pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
+    const GROUP_LEN: usize = 12;
     caller.note(Note::Disturbs(Cause::Restart));
     let len = HEALTHY_LEN_MAX;
     let fitting = (SMALL_QUOTA as u64 + RESERVE) / len;
@@ -255,18 +256,23 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
     let large = (0..caller.rng.between(fitting / 2, fitting * 2)).map(|_| len);
     // Ever smaller states take the room that remains.
     let smaller = (2..32).map(|step| len >> (step / 2));
-    // The retries of the saves that do not fit slow down each further activation.
+    let states = Vec::from_iter(large.chain(smaller).enumerate());
+    // Each activation waits behind the retries of the saves that do not fit, which write their whole
+    // states to the log. The actors of a group share that wait.
     let runtime = caller.context.runtime();
     let fill_until = runtime.now() + CALL_MAX / 3;
-    for (number, len) in large.chain(smaller).enumerate() {
+    for group in states.chunks(GROUP_LEN) {
         if runtime.now() >= fill_until {
             break;
         }
-        let key = format!("large-{number}");
-        let address = caller.system.actor::<Wallet>(&key)?;
-        let steps = vec![Step::Tip, Step::Grow(len), Step::Passivate];
-        addresses.push(address.clone());
-        if let Err(error) = address.call(Order::Run(steps)).await {
+        let mut calls = Vec::new();
+        for (number, len) in group {
+            let address = caller.system.actor::<Wallet>(format!("large-{number}"))?;
+            let steps = vec![Step::Tip, Step::Grow(*len), Step::Passivate];
+            addresses.push(address.clone());
+            calls.push(async move { address.call(Order::Run(steps)).await });
+        }
+        for error in join_all(calls).await.into_iter().filter_map(Result::err) {
             caller.complain(Scope::NoAccident, DELETE_WHEN_FULL, error);
         }
     }
