@@ -15,11 +15,9 @@ use tokio::time::sleep;
 
 use super::children::{await_node, placement, restart_all};
 use super::report::Program;
-use super::{Nodes, resident};
+use super::{Nodes, cpu_time, resident};
 
 const CALLERS: usize = 512;
-/// The number of actors above which each is passivated right after its creation.
-const ACTIVE_MAX: usize = 100_000;
 /// The number of sequential calls for a latency.
 const SAMPLES: usize = 500;
 const THROUGHPUT_TIME: Duration = Duration::from_secs(10);
@@ -183,49 +181,78 @@ impl Gateway {
         );
     }
 
-    /// Creates all actors, and leaves the first `active` ones active.
-    async fn populate(&self, active: usize, programs: &[Program]) {
+    /// Starts three nodes and a gateway for `count` actors.
+    async fn start(nodes: &Nodes, count: usize) -> (Self, Vec<Program>) {
+        let programs = Vec::from([1, 2, 3].map(|id| nodes.spawn(id)));
+        let system = nodes.builder(4).start().await.unwrap();
+        for id in 1..=3 {
+            await_node(system.cluster().unwrap(), id).await;
+        }
+        let balances = (0..count).map(|_| AtomicU64::new(0)).collect();
+        (Self { system, balances }, programs)
+    }
+
+    /// Creates and passivates all actors, a tenth at a time, and activates the first tenth again.
+    /// Returns the number of active actors.
+    async fn populate(&self, programs: &[Program]) -> usize {
         let count = self.balances.len();
-        if count > ACTIVE_MAX {
-            for first in (0..count).step_by(ACTIVE_MAX) {
-                let keys = first..count.min(first + ACTIVE_MAX);
-                let load = Load::OnceThenStop(Operation::AddAndCheckpoint);
-                self.apply("create and stop", keys, load, async {}).await;
-                self.print_nodes(programs).await;
-            }
-        } else {
-            let load = Load::Once(Operation::AddAndCheckpoint);
-            self.apply("create", 0..count, load, async {}).await;
-            self.print_nodes(programs).await;
-            let load = Load::OnceThenStop(Operation::Read);
-            self.apply("stop", active..count, load, async {}).await;
-        }
-        let start = Instant::now();
+        let tenth = count.div_ceil(10);
         let cluster = self.system.cluster().unwrap();
-        while cluster.children().len() > active && start.elapsed() < MINUTE {
-            sleep(Duration::from_millis(500)).await;
+        let used = || {
+            let nodes = programs.iter().map(|program| cpu_time(program.0.id()));
+            nodes.sum::<Duration>() + cpu_time(std::process::id())
+        };
+        let mut rates = Vec::new();
+        for first in (0..count).step_by(tenth) {
+            let keys = first..count.min(first + tenth);
+            let len = keys.len() as f64;
+            let (start, before) = (Instant::now(), used());
+            let load = Load::OnceThenStop(Operation::AddAndCheckpoint);
+            self.apply("create and stop", keys, load, async {}).await;
+            let stopped = Instant::now();
+            while !cluster.children().is_empty() {
+                assert!(stopped.elapsed() < MINUTE, "actors were not passivated");
+                sleep(Duration::from_millis(10)).await;
+            }
+            let rate = len / start.elapsed().as_secs_f64();
+            let cpu = used().saturating_sub(before).div_f64(len);
+            rates.push(format!("{rate:.0} ({:.0})", cpu.as_secs_f64() * 1e6));
         }
-        println!("passivation took another {:.1?}", start.elapsed());
+        let rates = rates.join(", ");
+        println!("created and passivated per second (CPU µs each), by tenth: {rates}");
         let load = Load::Once(Operation::Read);
-        self.apply("read a tenth", 0..active, load, async {}).await;
+        self.apply("read a tenth", 0..tenth, load, async {}).await;
+        self.print_nodes(programs).await;
+        tenth
+    }
+
+    async fn restart_under_load(&self, nodes: &Nodes, active: usize, programs: &mut [Program]) {
+        // An orderly stop must also keep the changes that have no checkpoint.
+        let operations = &[Operation::Add, Operation::AddAndCheckpoint];
+        let load = Load::Until(Arc::default(), operations);
+        let restart = restart_all(nodes, self.system.cluster().unwrap(), programs);
+        self.apply("rolling restart", 0..active, load, restart)
+            .await;
         self.print_nodes(programs).await;
     }
 }
 
+/// Measures only the rates of creating and of moving actors.
+pub(crate) async fn run_rates(data: &Path, count: usize) {
+    let nodes = Nodes::new::<4>(Some(data));
+    let (gateway, mut programs) = Gateway::start(&nodes, count).await;
+    let active = gateway.populate(&programs).await;
+    gateway
+        .restart_under_load(&nodes, active, &mut programs)
+        .await;
+    let load = Load::Once(Operation::Read);
+    gateway.apply("read back", 0..active, load, async {}).await;
+}
+
 pub(crate) async fn run(data: &Path, count: usize) {
     let nodes = Nodes::new::<5>(Some(data));
-    let mut programs = Vec::from([1, 2, 3].map(|id| nodes.spawn(id)));
-    let system = nodes.builder(4).start().await.unwrap();
-    let cluster = system.cluster().unwrap();
-    for id in 1..=3 {
-        await_node(cluster, id).await;
-    }
-    let gateway = Gateway {
-        system: system.clone(),
-        balances: (0..count).map(|_| AtomicU64::new(0)).collect(),
-    };
-    let active = count.div_ceil(10);
-    gateway.populate(active, &programs).await;
+    let (gateway, mut programs) = Gateway::start(&nodes, count).await;
+    let active = gateway.populate(&programs).await;
 
     for (name, keys, operation) in [
         ("cold call", active..count, Operation::Read),
@@ -238,14 +265,9 @@ pub(crate) async fn run(data: &Path, count: usize) {
     let wait = sleep(THROUGHPUT_TIME);
     gateway.apply("checkpoints", 0..active, load, wait).await;
     gateway.print_nodes(&programs).await;
-
-    // An orderly stop must also keep the changes that have no checkpoint.
-    let operations = &[Operation::Add, Operation::AddAndCheckpoint];
-    let load = Load::Until(Arc::default(), operations);
-    let restart = restart_all(&nodes, cluster, &mut programs);
-    let name = "rolling restart";
-    gateway.apply(name, 0..active, load, restart).await;
-    gateway.print_nodes(&programs).await;
+    gateway
+        .restart_under_load(&nodes, active, &mut programs)
+        .await;
 
     // One read a minute keeps the actors active, and checks their states.
     let load = Load::Once(Operation::Read);

@@ -154,7 +154,10 @@ pub(crate) async fn await_node(cluster: &Cluster, id: u32) {
 
 /// Stops each node gracefully and starts it again, one after the other.
 pub(crate) async fn restart_all(nodes: &Nodes, cluster: &Cluster, programs: &mut [Program]) {
+    let mut moved = 0;
+    let mut stopping = Duration::ZERO;
     for (id, program) in (1..).zip(programs) {
+        let count = placement(cluster).remove(&NodeId(id)).unwrap_or(0);
         let start = Instant::now();
         drop(program.0.stdin.take());
         while program.0.try_wait().unwrap().is_none() {
@@ -164,8 +167,12 @@ pub(crate) async fn restart_all(nodes: &Nodes, cluster: &Cluster, programs: &mut
         *program = nodes.spawn(id);
         await_node(cluster, id).await;
         let started = start.elapsed() - stopped;
-        println!("  node {id} stopped in {stopped:.1?} and started in {started:.1?}");
+        println!("  node {id} with {count} stopped in {stopped:.1?} and started in {started:.1?}");
+        moved += count;
+        stopping += stopped;
     }
+    let rate = moved as f64 / stopping.as_secs_f64();
+    println!("moved per second of a stop: {rate:.0}");
 }
 
 async fn start_all(cluster: &Cluster, count: usize) {

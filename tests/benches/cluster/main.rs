@@ -7,6 +7,7 @@
 //! | `local` | sends within one node, through each kind of address |
 //! | `children COUNT` | a rolling restart and a `SIGKILL` of three nodes with children |
 //! | `actors COUNT` | memory, latency, checkpoints, a rolling restart and a join, with actors |
+//! | `actor-rates COUNT` | of that, only the actors created and moved per second |
 //! | `checkpoints BASELINE` | checkpoints per second, against another build of this program |
 //! | `overload` | the replies of an actor at 1, 3 and 10 times its capacity |
 //! | `flood SECONDS` | memory and elections while a receiver does not read its mailbox |
@@ -171,6 +172,14 @@ fn resident(process: u32) -> String {
     line.unwrap().trim().to_owned()
 }
 
+/// Returns the CPU time of a process. Needs Linux, which reports it in units of 10 ms.
+fn cpu_time(process: u32) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
+    let fields = stat.rsplit_once(") ").unwrap().1.split(' ');
+    let ticks = fields.skip(11).take(2).map(|it| it.parse::<u64>().unwrap());
+    Duration::from_millis(ticks.sum::<u64>() * 10)
+}
+
 async fn flood(data: &Path, length: Duration) {
     let nodes = Nodes::new::<3>(Some(data));
     let [receiver, _third] = [2, 3].map(|id| nodes.spawn(id));
@@ -222,6 +231,9 @@ fn main() {
             runtime.block_on(children::run(data().path(), count.parse().unwrap()));
         }
         ["actors", count] => runtime.block_on(actors::run(data().path(), count.parse().unwrap())),
+        ["actor-rates", count] => {
+            runtime.block_on(actors::run_rates(data().path(), count.parse().unwrap()));
+        }
         ["checkpoints", baseline] => checkpoints::compare(Path::new(baseline)),
         ["checkpoint-rounds"] => checkpoints::serve_rounds(&runtime, data().path()),
         ["overload"] => runtime.block_on(overload::run(data().path())),
@@ -237,8 +249,8 @@ fn main() {
             runtime.block_on(node(id.parse().unwrap(), nodes));
         }
         _ => println!(
-            "usage: cluster loopback | local | children COUNT | actors COUNT | checkpoints BASELINE | \
-             overload | flood SECONDS"
+            "usage: cluster loopback | local | children COUNT | actors COUNT | actor-rates COUNT | \
+             checkpoints BASELINE | overload | flood SECONDS"
         ),
     }
 }
