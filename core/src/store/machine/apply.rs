@@ -260,22 +260,27 @@ impl Machine {
 
     /// Checks all puts before applying any, so that a rejected transaction changes nothing.
     fn check_puts(&self, operations: &[Operation]) -> Result<(), Refusal> {
-        let mut bytes = self.keys.live_bytes();
-        let mut puts = false;
-        for operation in operations {
-            if let Operation::Put { key, value, lease } = operation {
-                if let Some(lease) = lease.filter(|lease| !self.leases.contains(*lease)) {
-                    return Err(Refusal::LeaseNotFound(lease));
-                }
-                let replaced = self.keys.entry_at(key, self.revision());
-                let freed = replaced.map_or(0, |entry| key.len() + entry.value.len());
-                bytes = bytes.saturating_sub(freed) + key.len() + value.len();
-                puts = true;
-            }
+        let puts = operations.iter().filter_map(|operation| match operation {
+            Operation::Put { key, value, lease } => Some((key, key.len() + value.len(), *lease)),
+            Operation::Delete(_) | Operation::Read(_) => None,
+        });
+        let mut leases = puts.clone().filter_map(|(_, _, lease)| lease);
+        if let Some(lease) = leases.find(|lease| !self.leases.contains(*lease)) {
+            return Err(Refusal::LeaseNotFound(lease));
         }
+        let mut bytes = self.keys.live_bytes();
         let bytes_max = self.limits.bytes_max;
+        // Only a store near its quota needs the sizes of the replaced values.
+        if bytes + puts.clone().map(|(_, len, _)| len).sum::<usize>() <= bytes_max {
+            return Ok(());
+        }
+        for (key, len, _) in puts {
+            let replaced = self.keys.entry_at(key, self.revision());
+            let freed = replaced.map_or(0, |entry| key.len() + entry.value.len());
+            bytes = bytes.saturating_sub(freed) + len;
+        }
         // A store above its quota still accepts puts that do not make it grow.
-        if puts && bytes > bytes_max && bytes > self.keys.live_bytes() {
+        if bytes > bytes_max && bytes > self.keys.live_bytes() {
             return Err(Refusal::Full { bytes, bytes_max });
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::ops::{Bound, Deref};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::paged_map::PagedMap;
+use super::paged_map::{PagedMap, Position};
 #[cfg(feature = "raft")]
 use super::pieces::Item;
 use crate::store::{Change, Changes, Entry, Key, KeyRange, LeaseId, Limits, Revision, Value};
@@ -104,6 +104,9 @@ impl Serialize for Row {
     }
 }
 
+/// The position of a key's row, or as an error the gap for it.
+type Place = Result<Position, Position>;
+
 /// All keys with their history.
 ///
 /// Each key's versions are stored in ascending order, one per revision that changed it.
@@ -182,9 +185,14 @@ impl KeySpace {
         range: &'a KeyRange,
         revision: Revision,
     ) -> impl Iterator<Item = Entry> + 'a {
-        let rows = range.bounds().map(|bounds| self.versions.range(bounds));
-        rows.into_iter()
-            .flatten()
+        // A single key takes one search instead of two.
+        let (row, bounds) = match range.single() {
+            Some(key) => (self.versions.get_key_value(key), None),
+            None => (None, range.bounds()),
+        };
+        let rows = bounds.map(|bounds| self.versions.range(bounds));
+        row.into_iter()
+            .chain(rows.into_iter().flatten())
             .filter_map(move |(key, versions)| {
                 at(versions, revision).and_then(|version| version.entry(key))
             })
@@ -292,9 +300,10 @@ impl KeySpace {
     /// Removes the unreadable versions of a key. A tombstone at the compaction revision
     /// itself is kept for watches.
     fn trim(&mut self, key: &Key) {
-        let Some(versions) = self.versions.get(key) else {
+        let Ok(position) = self.versions.find(key) else {
             return;
         };
+        let versions = self.versions.at(position);
         let visible = versions.partition_point(|version| version.revision <= self.compacted);
         // The newest version at the compaction revision is still readable, unless it is a
         // tombstone.
@@ -308,24 +317,30 @@ impl KeySpace {
         let freed = versions[..removed].iter().map(|version| version.bytes(key));
         self.history_bytes -= freed.sum::<usize>();
         if removed == versions.len() {
-            self.versions.remove(key);
-        } else if removed > 0
-            && let Some(row) = self.versions.get_mut(key)
-        {
+            self.versions.remove_at(position);
+        } else if removed > 0 {
+            let row = self.versions.at_mut(position);
             row.edit(|versions| drop(versions.drain(..removed)));
         }
     }
 
+    /// Searches for a key. Returns its place, and its newest version if it has one.
+    fn newest(&self, key: &Key) -> (Place, Option<&Version>) {
+        let place = self.versions.find(key);
+        (place, place.ok().and_then(|it| self.versions.at(it).last()))
+    }
+
     /// Adds the newest version of a key.
-    fn push(&mut self, key: &Key, version: Version) {
+    fn push(&mut self, place: Place, key: &Key, version: Version) {
         // A tombstone counts as history immediately.
         match version.live {
             Some(_) => self.live_bytes += version.bytes(key),
             None => self.history_bytes += version.bytes(key),
         }
         self.hash = self.hash.wrapping_add(version.hash(key));
-        let Some(row) = self.versions.get_mut(key) else {
-            return self.versions.insert(key.clone(), Row::One(version));
+        let row = match place {
+            Ok(position) => self.versions.at_mut(position),
+            Err(gap) => return self.versions.insert_at(gap, key.clone(), Row::One(version)),
         };
         if let Some(before) = row.last().filter(|before| before.live.is_some()) {
             self.history_bytes += before.bytes(key);
@@ -414,7 +429,7 @@ impl KeySpace {
         similar: Option<&Self>,
     ) -> [Option<LeaseId>; 2] {
         let lease = |version: &Version| version.live.as_ref()?.lease;
-        let before = self.versions.get(key).and_then(|row| row.last());
+        let (place, before) = self.newest(key);
         let leases = [before.and_then(lease), lease(&version)];
         let known = similar.and_then(|similar| {
             let (key, row) = similar.versions.get_key_value(key)?;
@@ -424,8 +439,8 @@ impl KeySpace {
             ))
         });
         match known {
-            Some((key, version)) => self.push(key, version.clone()),
-            None => self.push(key, version),
+            Some((key, version)) => self.push(place, key, version.clone()),
+            None => self.push(place, key, version),
         }
         leases
     }
@@ -455,11 +470,6 @@ pub(super) struct Writing<'a> {
 }
 
 impl Writing<'_> {
-    /// Returns the entry of a key, including changes in this revision.
-    pub(super) fn entry(&self, key: &Key) -> Option<Entry> {
-        self.keys.entry_at(key, self.revision)
-    }
-
     /// Returns the key space, including changes in this revision.
     pub(super) const fn keys(&self) -> &KeySpace {
         self.keys
@@ -472,12 +482,14 @@ impl Writing<'_> {
 
     /// Puts a value. Returns the previous entry.
     pub(super) fn put(&mut self, key: &Key, value: Value, lease: Option<LeaseId>) -> Option<Entry> {
-        let previous = self.entry(key);
+        let (place, newest) = self.keys.newest(key);
+        let previous = newest.and_then(|version| version.entry(key));
         let (create_revision, version) = match &previous {
             Some(entry) => (entry.create_revision, entry.version + 1),
             None => (self.revision, 1),
         };
         self.push(
+            place,
             key,
             Some(Live {
                 value,
@@ -491,8 +503,9 @@ impl Writing<'_> {
 
     /// Deletes a key, if it exists. Returns the previous entry.
     pub(super) fn delete(&mut self, key: &Key) -> Option<Entry> {
-        let previous = self.entry(key)?;
-        self.push(key, None);
+        let (place, newest) = self.keys.newest(key);
+        let previous = newest?.entry(key)?;
+        self.push(place, key, None);
         Some(previous)
     }
 
@@ -506,12 +519,12 @@ impl Writing<'_> {
         self.keys.revision
     }
 
-    fn push(&mut self, key: &Key, live: Option<Live>) {
+    fn push(&mut self, place: Place, key: &Key, live: Option<Live>) {
         let version = Version {
             revision: self.revision,
             live,
         };
-        self.keys.push(key, version);
+        self.keys.push(place, key, version);
         self.changed.push(key.clone());
     }
 }

@@ -15,9 +15,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The maximum number of entries in a page.
 const PAGE_LEN: usize = 128;
 
-/// The position of an entry, or of the gap where one would be inserted.
+/// The position of an entry, or of the gap where one would be inserted. It is valid until the next
+/// insertion or removal.
 #[derive(Clone, Copy)]
-struct Position {
+pub(super) struct Position {
     page: usize,
     offset: usize,
 }
@@ -57,7 +58,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     /// Returns the position of `key`, or as an error the position at which it would be inserted.
-    fn find(&self, key: &K) -> Result<Position, Position> {
+    pub(super) fn find(&self, key: &K) -> Result<Position, Position> {
         let position = self.partition(|other| other < key);
         match self
             .pages
@@ -95,8 +96,15 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let Position { page, offset } = self.find(key).ok()?;
-        Some(&mut Arc::make_mut(&mut self.pages[page])[offset].1)
+        Some(self.at_mut(self.find(key).ok()?))
+    }
+
+    pub(super) fn at(&self, Position { page, offset }: Position) -> &V {
+        &self.pages[page][offset].1
+    }
+
+    pub(super) fn at_mut(&mut self, Position { page, offset }: Position) -> &mut V {
+        &mut Arc::make_mut(&mut self.pages[page])[offset].1
     }
 
     /// Returns the entries between two bounds, in order.
@@ -125,16 +133,15 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn insert(&mut self, key: K, value: V) {
-        let Position {
-            mut page,
-            mut offset,
-        } = match self.find(&key) {
-            Ok(Position { page, offset }) => {
-                Arc::make_mut(&mut self.pages[page])[offset].1 = value;
-                return;
-            }
-            Err(position) => position,
-        };
+        match self.find(&key) {
+            Ok(position) => *self.at_mut(position) = value,
+            Err(gap) => self.insert_at(gap, key, value),
+        }
+    }
+
+    /// Inserts an entry into the gap that [`find`](Self::find) has returned for its key.
+    pub(super) fn insert_at(&mut self, gap: Position, key: K, value: V) {
+        let (mut page, mut offset) = (gap.page, gap.offset);
         self.len += 1;
         if offset == 0 {
             // At a page boundary. Filling the earlier one keeps ascending insertions dense.
@@ -161,7 +168,10 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        let Position { page, offset } = self.find(key).ok()?;
+        Some(self.remove_at(self.find(key).ok()?))
+    }
+
+    pub(super) fn remove_at(&mut self, Position { page, offset }: Position) -> V {
         let entries = Arc::make_mut(&mut self.pages[page]);
         let (_, value) = entries.remove(offset);
         if entries.is_empty() {
@@ -171,7 +181,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
             entries.shrink_to_fit();
         }
         self.len -= 1;
-        Some(value)
+        value
     }
 
     /// Returns the entries in order, and releases each page once it has been visited.
