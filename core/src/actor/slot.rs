@@ -23,7 +23,8 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::{
-    self, Entry, Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value,
+    self, Consistency, EngineKind, Entry, KeyRange, Operation, Read, ReadError, Reading, Reserve,
+    Revision, TransactError, Transaction, Value,
 };
 use crate::sync::Semaphore;
 use crate::types::{FencingToken, Key};
@@ -244,10 +245,30 @@ impl Slot {
         }
     }
 
+    /// Reads the state from this node's Raft replica, which takes no message. Returns `None` if it must
+    /// be read linearizably instead.
+    ///
+    /// The fences of all earlier instances have ended by the revision of the token, so a replica that
+    /// has reached it has all their writes. etcd needs the linearizable read to detect a restore.
+    async fn read_replica(&self, key: &store::Key) -> Option<Reading> {
+        let store = self.directory.store();
+        if store.engine_kind() != EngineKind::Raft {
+            return None;
+        }
+        let read = Read::new(KeyRange::key(key)).consistency(Consistency::Local);
+        // The linearizable read retries, and returns an error that lasts.
+        let reading = store.read(read).await.ok()?;
+        // A later instance may have moved the value, which must not be set aside as a second state.
+        let must_move = self.saver.database.is_some() && !reading.entries.is_empty();
+        (reading.revision >= self.token.0 && !must_move).then_some(reading)
+    }
+
     async fn read_key(&mut self) -> Result<Option<Value>, ReadError> {
-        let entry = self
-            .read(&self.directory.loads, self.saver.store_key(&self.key))
-            .await?;
+        let key = self.saver.store_key(&self.key);
+        let entry = match self.read_replica(&key).await {
+            Some(reading) => reading.into_first(),
+            None => self.read(&self.directory.loads, key).await?,
+        };
         self.revision = entry
             .as_ref()
             .map_or(Revision::NONE, |entry| entry.mod_revision);

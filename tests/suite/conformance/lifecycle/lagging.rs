@@ -1,6 +1,7 @@
 //! A host whose replica of the store falls behind.
 
 use steadfast::runtime::NodeId;
+use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::fault::{Fault, Target};
 
 use super::{Counter, Job, nodes};
@@ -29,6 +30,31 @@ fn host_serves_again_once_its_view_has_caught_up_although_a_handover_continues()
         let other = all[0].actor::<Counter>("other")?.within(SECOND * 5);
         other.call(Job::Read).await?;
         assert_eq!(busy.call(Job::Read).await?.count, 45);
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_on_a_lagging_replica_starts_from_its_last_checkpoint() {
+    let test = nodes("stale_replica", 3).system(|builder| match this_node() {
+        3 => builder.actors::<Counter>(),
+        _ => builder.messaging().store(),
+    });
+    let stall = on_note(1, Fault::Hold, Target::disk(NodeId(3)), SECOND * 30);
+    let test = test.seeds(0..1).faults(move |_| vec![stall.clone()]);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let counter = all[2].actor::<Counter>("a")?;
+        counter.call(Job::Checkpoint).await?;
+        world.note("fault");
+        world.sleep(SECOND / 10).await;
+        counter.call(Job::Checkpoint).await?;
+        counter.call(Job::Fail).await.unwrap_err();
+        assert_eq!(counter.call(Job::Read).await?.count, 2);
+        let state = Read::new(KeyRange::key("steadfast-actors/counters/a"));
+        let state = state.consistency(Consistency::Local);
+        let replica = all[2].store()?.read(state).await?;
+        assert_eq!(replica.entries[0].version, 1, "the replica did not lag");
         Ok(())
     });
 }
