@@ -390,8 +390,13 @@ impl<'a> Host<'a> {
         // Until the hosts include this one, it is no candidate for any child.
         if changed.hosts && hosts_at >= joined_at {
             let records = &view.records;
-            let keys = records.watched.keys().chain(records.ahead.keys());
-            self.children.due.extend(keys.cloned());
+            // A child of another live host concerns this one only if it has a slot here.
+            let is_other = |owner| owner != self.session.id() && hosts.is_alive(owner);
+            let watched = records.watched.iter();
+            let watched = watched.filter(|(_, it)| !it.record.owner.is_some_and(is_other));
+            let keys = watched.map(|(key, _)| key).chain(records.ahead.keys());
+            let slots = self.children.keys();
+            self.children.due.extend(keys.cloned().chain(slots));
             let child_types = self.settings.cluster.0.child_types.values();
             let singletons = child_types.filter_map(ChildType::singleton_key);
             self.children.due.extend(singletons);
