@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
-use crate::cluster::{Fence, batch_len_max};
+use crate::cluster::{Fence, batch_len_max, transact_batch};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
@@ -27,7 +27,10 @@ use crate::sync::{Semaphore, first, join};
 use crate::types::{ErrorCause, FencingToken};
 
 const QUEUED_MAX: usize = 4_096;
-const BATCH_LEN_MAX: usize = 126;
+/// The number of saves in a batch. In the system's store, they are eight concurrent transactions.
+const BATCH_LEN_MAX: usize = 504;
+/// The number of those for the database.
+const ROWS_MAX: usize = 126;
 /// The size of a batch's values at which no more are added.
 const BATCH_BYTES: usize = 256 << 10;
 /// The time after which the next batch no longer waits for one in the database.
@@ -184,7 +187,7 @@ impl Saver {
                         rows.push((row, instance));
                     }
                 }
-                if bytes >= bytes_max {
+                if bytes >= bytes_max || rows.len() == ROWS_MAX {
                     break;
                 }
             }
@@ -197,7 +200,7 @@ impl Saver {
                 let is_slow = timeout(runtime, limit, &mut write).await.is_err();
                 is_slow.then_some(write)
             };
-            let writes = join(write_to_store(puts), to_database);
+            let writes = join(write_to_store(runtime, puts), to_database);
             let ((), unfinished) = first(writes, drive(&mut slow)).await;
             slow.extend(unfinished);
         }
@@ -228,21 +231,25 @@ async fn drive<T>(writes: &mut FuturesUnordered<BoxFuture<'_, ()>>) -> T {
     pending().await
 }
 
-async fn write_to_store(batch: Vec<(Put, ReplySender<Outcome>)>) {
+async fn write_to_store(runtime: &AnyRuntime, batch: Vec<(Put, ReplySender<Outcome>)>) {
     let (puts, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
     let Some(first) = puts.first() else { return };
     // Each write has two comparisons, and at most two operations.
     let len_max = (batch_len_max(&first.store) / 2).max(1);
-    let outcomes = join_all(puts.chunks(len_max).map(transact_or_split)).await;
+    let outcomes = join_all(
+        puts.chunks(len_max)
+            .map(|it| transact_or_split(runtime, it)),
+    )
+    .await;
     for (instance, outcome) in instances.into_iter().zip(outcomes.into_iter().flatten()) {
         drop(instance.send(outcome));
     }
 }
 
 /// Writes a batch, and repeats the writes that failed only because of another member.
-async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
+async fn transact_or_split(runtime: &AnyRuntime, puts: &[Put]) -> Vec<Outcome> {
     let puts = Vec::from_iter(puts);
-    let mut outcomes = transact(&puts).await;
+    let mut outcomes = transact(runtime, &puts).await;
     // The others must not wait for a later batch, which may have stale members again. In a
     // drain, each actor's record changes once after its start.
     let is_blameless = |put: &Put, outcome: &Outcome| {
@@ -254,7 +261,7 @@ async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
         .filter(|(put, outcome)| is_blameless(put, outcome))
         .unzip();
     if !blameless.is_empty() {
-        for (slot, outcome) in slots.into_iter().zip(transact(&blameless).await) {
+        for (slot, outcome) in slots.into_iter().zip(transact(runtime, &blameless).await) {
             *slot = outcome;
         }
         return outcomes;
@@ -263,14 +270,14 @@ async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
     if let [Outcome::Rejected(_), _, ..] = outcomes[..] {
         outcomes.clear();
         for put in puts.chunks(1) {
-            outcomes.append(&mut transact(put).await);
+            outcomes.append(&mut transact(runtime, put).await);
         }
     }
     outcomes
 }
 
 /// Writes at least one key in one transaction.
-async fn transact(puts: &[&Put]) -> Vec<Outcome> {
+async fn transact(runtime: &AnyRuntime, puts: &[&Put]) -> Vec<Outcome> {
     let mut transaction = Transaction::default();
     for put in puts {
         let unchanged = Compare::mod_revision(&put.key, put.replaces);
@@ -289,11 +296,7 @@ async fn transact(puts: &[&Put]) -> Vec<Outcome> {
     let store = &puts[0].store;
     // A batch may use only a reserve to which every member is entitled. `None` is the least.
     let reserve = puts.iter().map(|put| put.reserve).min().flatten();
-    let done = match reserve {
-        Some(reserve) => store.transact_with_reserve(reserve, transaction).await,
-        None => store.transact(transaction).await,
-    };
-    match done {
+    match transact_batch(runtime, store, reserve, transaction).await {
         Ok(done) if done.succeeded => {
             let revision =
                 |put: &&Put| put.value.as_ref().map_or(Revision::NONE, |_| done.revision);

@@ -74,7 +74,12 @@ impl Destination for Name {
         self.child_lane
     }
 
-    fn resolve(&self, task: &Waker) -> Result<Holder, Rejection> {
+    fn awaits_activation(&self) -> bool {
+        let directory = self.cluster.0.directory.as_ref();
+        self.is_on_demand && directory.is_some_and(|it| it.awaits_activation(&self.key))
+    }
+
+    fn resolve(&self, task: Option<&Waker>) -> Result<Holder, Rejection> {
         let shared = &self.cluster.0;
         let key = &self.key;
         let problem = match &shared.registry {
@@ -88,7 +93,7 @@ impl Destination for Name {
         };
         let directory = shared.directory.as_ref();
         let directory = directory.ok_or_else(|| invalid_name(problem))?;
-        let node = directory.locate(key, self.is_on_demand.then_some(task))?;
+        let node = directory.locate(key, task.filter(|_| self.is_on_demand))?;
         Ok(Holder::Child(node))
     }
 }
@@ -376,7 +381,7 @@ impl<M: Message> ClusterAddress<M> {
                 QueueId::new(&name.key, Some(member)),
                 Some(Holder::Process(member)),
             ),
-            None => (name.queue, name.resolve(Waker::noop()).ok()),
+            None => (name.queue, name.resolve(None).ok()),
         };
         let is_remote = holder.is_some_and(|holder| holder.node() != hub.runtime().node());
         if let Some(holder) = holder

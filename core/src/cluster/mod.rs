@@ -90,7 +90,7 @@ pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
     Activity, Alarm, AlarmTime, Body, Deployment, Directory, Ending, Fence, Limits, Mail, Messages,
     Origin, Packer, Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey,
-    Visit, batch_len_max,
+    Visit, batch_len_max, transact_batch,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

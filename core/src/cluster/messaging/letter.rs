@@ -46,8 +46,11 @@ pub(crate) trait Destination: Send + Sync {
     /// Returns [`Lane::of_child`] of the key.
     fn child_lane(&self) -> Lane;
 
-    /// Returns the holder. If there is none, it may wake `task` when there is one.
-    fn resolve(&self, task: &Waker) -> Result<Holder, Rejection>;
+    /// Returns `true` if it is an actor whose activation will wake the task of `resolve`.
+    fn awaits_activation(&self) -> bool;
+
+    /// Returns the holder. Given a task, it requests the activation of an actor that has none.
+    fn resolve(&self, task: Option<&Waker>) -> Result<Holder, Rejection>;
 }
 
 /// The result of a successful delivery.
@@ -197,11 +200,15 @@ impl Letter {
         }
     }
 
+    pub(super) fn awaits_activation(&self) -> bool {
+        self.to.awaits_activation()
+    }
+
     pub(super) fn resolve(&self, task: &Waker) -> Result<Holder, Rejection> {
         match (&self.waits_at, self.member) {
             (Some((holder, _)), _) => Ok(*holder),
             (None, Some(member)) => Ok(Holder::Process(member)),
-            (None, None) => self.to.resolve(task),
+            (None, None) => self.to.resolve(Some(task)),
         }
     }
 

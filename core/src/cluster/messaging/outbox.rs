@@ -32,6 +32,8 @@ use crate::types::Key;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(1);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
+/// The least backoff during an activation, which wakes the queue unless it fails.
+const ACTIVATION_BACKOFF: Duration = Duration::from_millis(20);
 /// The time for which a queue remembers the instance of a child after its last message.
 const LINGER: Duration = Duration::from_secs(1);
 /// The least time for which a cast waits for a child after its sender has continued.
@@ -235,6 +237,10 @@ impl Queue {
                 }
                 Err(cause) if Holder::may_recover(holder.ok(), &cause) => {
                     self.rejected(cause, turn.now);
+                    // A queue that has been rejected keeps its backoff for the next instance.
+                    if !self.is_moving && entry.letter.awaits_activation() {
+                        self.backoff = self.backoff.max(ACTIVATION_BACKOFF);
+                    }
                     return self.unsent.push_front(entry);
                 }
                 Err(cause) => self.fail(turn, entry, RemoteError::NotDelivered(cause)),

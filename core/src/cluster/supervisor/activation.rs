@@ -7,6 +7,8 @@
 use std::convert::Infallible;
 use std::task::Waker;
 
+use futures_util::future::join_all;
+
 use super::directory::{Directory, RETRY_DELAY, batch_len_max};
 use super::placement;
 use super::record::{self, Record, StoredRecord};
@@ -16,6 +18,9 @@ use crate::failure::Severity;
 use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::{Compare, Operation, Reserve, TransactError, Transaction};
 use crate::types::Key;
+
+/// The number of batches that are written concurrently.
+const IN_FLIGHT_MAX: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot activate actors; retrying")]
@@ -29,14 +34,18 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         let is_requested = || !directory.view.lock().activations.is_empty();
         directory.requested.until(is_requested).await;
         let mut requests = Vec::from_iter(std::mem::take(&mut directory.view.lock().activations));
-        requests.retain(|(key, _)| directory.view.lock().records.get(key).is_none());
+        let exists = |(key, _): &mut (Key, Waker)| directory.view.lock().records.get(key).is_some();
+        for (_, sender) in requests.extract_if(.., exists) {
+            sender.wake();
+        }
         // Each host of a batch takes a comparison too.
         let len_max = batch_len_max(directory.store());
         let hosts = directory.view.lock().newest_hosts().1.nodes().count();
         let batch_len = len_max.saturating_sub(hosts).max(len_max.div_ceil(2));
         let batch_len = runtime.threshold("cluster.activations", batch_len);
-        for batch in requests.chunks(batch_len) {
-            let Err(error) = create(directory, batch).await else {
+        for group in requests.chunks(batch_len * IN_FLIGHT_MAX) {
+            let writes = group.chunks(batch_len).map(|it| create(directory, it));
+            let Some(error) = join_all(writes).await.into_iter().find_map(Result::err) else {
                 is_failing = false;
                 continue;
             };
@@ -110,8 +119,9 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
         .await
         .unwrap_or(());
     if !done.succeeded {
-        return Ok(());
+        created.clear();
     }
+    let mut later = Vec::new();
     directory.change(|view| {
         for (key, record) in created {
             let stored = StoredRecord {
@@ -121,9 +131,10 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
             };
             view.learn(key, done.revision, Some(stored));
             // Its senders have retried meanwhile, which must not create it again after it has stopped.
-            view.activations.remove(key);
+            later.extend(view.activations.remove(key));
         }
     });
-    batch.iter().for_each(|(_, sender)| sender.wake_by_ref());
+    let senders = batch.iter().map(|(_, sender)| sender);
+    senders.chain(&later).for_each(Waker::wake_by_ref);
     Ok(())
 }

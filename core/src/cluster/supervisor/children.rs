@@ -138,7 +138,7 @@ impl<'a> Children<'a> {
             };
             self.step(mode, now, &key.clone(), Input::Review);
         }
-        self.writes.flush();
+        self.writes.flush_unless_busy();
         if self.writes.has_room() && !self.due.is_empty() {
             return now;
         }

@@ -15,7 +15,7 @@ use crate::label::Label;
 use crate::process::{Loss, Node};
 use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId};
-use crate::store::{LeaseId, Revision, Store};
+use crate::store::{LeaseId, Reserve, Revision, Store, TransactError, Transacted, Transaction};
 use crate::sync::{Mutex, Notify, Semaphore};
 use crate::types::Key;
 
@@ -23,6 +23,8 @@ use crate::types::Key;
 pub(super) const PAGE: usize = 512;
 /// The number of states that are read at a time, far below a store's limit on requests in flight.
 const LOADS_MAX: usize = 128;
+/// The number of reads after a conflict up to which a batch includes them in its first attempt.
+const EAGER_READS_MAX: usize = 16;
 /// The delay before a failed request to the store is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time for the view to catch up after a transaction has lost a race.
@@ -32,6 +34,32 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 /// a host's key and of the reserve.
 pub(crate) fn batch_len_max(store: &Store) -> usize {
     store.limits().transaction_len_max.saturating_sub(2).max(1)
+}
+
+/// Runs a batch of conditional writes whose failure branch only reads.
+///
+/// Those reads are over a third of the bytes that every replica logs, and conflicts are rare. A large
+/// batch is therefore sent without them, and repeated with them if a comparison has failed.
+pub(crate) async fn transact_batch(
+    runtime: &AnyRuntime,
+    store: &Store,
+    reserve: Option<Reserve>,
+    batch: Transaction,
+) -> Result<Transacted, TransactError> {
+    let transact = |transaction| async move {
+        match reserve {
+            Some(reserve) => store.transact_with_reserve(reserve, transaction).await,
+            None => store.transact(transaction).await,
+        }
+    };
+    if batch.failure.len() > runtime.threshold("cluster.batch.reads", EAGER_READS_MAX) {
+        let writes = Transaction::when(batch.compares.clone()).then(batch.success.clone());
+        let done = transact(writes).await?;
+        if done.succeeded {
+            return Ok(done);
+        }
+    }
+    transact(batch).await
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -185,6 +213,13 @@ impl Directory {
         }
         drop(view);
         self.requested.notify_all();
+    }
+
+    /// Returns `true` if the senders to an actor wait for `activation.rs`, which wakes them. On a
+    /// stopping node, its host may create the actor instead.
+    pub(crate) fn awaits_activation(&self, actor: &Key) -> bool {
+        let view = self.view.lock();
+        view.records.get(actor).is_none() && !view.closing.takes_requests()
     }
 
     fn check_name(&self, key: &Key) -> Result<(), Rejection> {

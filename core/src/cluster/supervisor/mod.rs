@@ -74,7 +74,7 @@ pub(crate) use alarms::{Alarm, AlarmTime};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use closing::Limits;
-pub(crate) use directory::{Directory, batch_len_max};
+pub(crate) use directory::{Directory, batch_len_max, transact_batch};
 pub(crate) use exit::Ending;
 pub(super) use follow::run_directory;
 pub(crate) use handover::STOP_GRACE;

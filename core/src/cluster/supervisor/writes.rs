@@ -5,7 +5,7 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::directory::{Directory, batch_len_max};
+use super::directory::{Directory, batch_len_max, transact_batch};
 use super::record::{self, HostRecord, StoredRecord};
 use super::slot::{Input, Interruption, Write};
 use crate::cluster::jobs::Jobs;
@@ -120,7 +120,15 @@ impl<'a> Writes<'a> {
         }
     }
 
-    pub(super) fn flush(&mut self) {
+    /// Sends a batch that is not full, unless half of the room is taken. It then grows until an earlier
+    /// one returns, so that a trickle of exits does not congest the host and delay its next wave.
+    pub(super) fn flush_unless_busy(&mut self) {
+        if self.in_flight.len() < self.in_flight_max.div_ceil(2) {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
         if self.batch.is_empty() {
             return;
         }
@@ -157,8 +165,9 @@ impl<'a> Writes<'a> {
             transaction.success.extend(marks);
         }
         let store = self.directory.store().clone();
+        let runtime = self.directory.runtime().clone();
         let transact = async move {
-            let outcome = store.transact_with_reserve(reserve, transaction).await;
+            let outcome = transact_batch(&runtime, &store, Some(reserve), transaction).await;
             (batch, outcome)
         };
         self.sent += 1;

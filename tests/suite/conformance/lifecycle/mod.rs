@@ -1,6 +1,7 @@
 //! Starts, handovers and stops of cluster children: a planned operation loses nothing, and its
 //! result is accurate.
 
+mod batches;
 mod lagging;
 mod late_writes;
 mod mail;
