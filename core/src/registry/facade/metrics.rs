@@ -97,11 +97,17 @@ impl OperationStats {
     pub const SAMPLED: u64 = 16;
 }
 
+/// A healthy backend can miss a shorter timeout, because a change may need a quorum and its disks.
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
 #[derive(Default)]
 struct Counters {
     count: AtomicU64,
     refused: AtomicU64,
+    /// The failures, except for those in `hurried`.
     failed: AtomicU64,
+    /// The calls that have exceeded a timeout below [`TIMEOUT_MIN`].
+    hurried: AtomicU64,
     timed: AtomicU64,
     nanoseconds_total: AtomicU64,
     nanoseconds_max: AtomicU64,
@@ -128,6 +134,7 @@ impl Metrics {
         counters.count.fetch_add(1, Ordering::Relaxed);
         let Some(error) = error else { return };
         let counter = match error {
+            RegistryError::DeadlineExceeded { limit } if *limit < TIMEOUT_MIN => &counters.hurried,
             RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. } => {
                 &counters.failed
             }
@@ -165,6 +172,15 @@ impl Metrics {
 
     /// Returns the current statistics, in the order of [`RegistryOperation::ALL`].
     pub(super) fn read(&self) -> Vec<OperationStats> {
+        self.read_with(|stats, hurried| stats.failed += hurried)
+    }
+
+    /// Returns them without the calls whose timeout was too short to show the backend's health.
+    pub(super) fn read_for_health(&self) -> Vec<OperationStats> {
+        self.read_with(|stats, hurried| stats.count = stats.count.saturating_sub(hurried))
+    }
+
+    fn read_with(&self, adjust: fn(&mut OperationStats, u64)) -> Vec<OperationStats> {
         let operations = RegistryOperation::ALL.into_iter();
         operations
             .map(|operation| {
@@ -173,7 +189,8 @@ impl Metrics {
                 // Read the errors first, so that they never exceed the total count.
                 let refused = read(&counters.refused);
                 let failed = read(&counters.failed);
-                OperationStats {
+                let hurried = read(&counters.hurried);
+                let mut stats = OperationStats {
                     operation,
                     count: read(&counters.count),
                     refused,
@@ -181,7 +198,9 @@ impl Metrics {
                     timed: read(&counters.timed),
                     time_total: Duration::from_nanos(read(&counters.nanoseconds_total)),
                     time_max: Duration::from_nanos(read(&counters.nanoseconds_max)),
-                }
+                };
+                adjust(&mut stats, hurried);
+                stats
             })
             .collect()
     }
@@ -218,6 +237,18 @@ mod tests {
         metrics.record_result(RegistryOperation::Register, Some(&failure));
         let stats = metrics.read()[RegistryOperation::Register as usize];
         assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
+    }
+
+    #[test]
+    fn short_timeout_is_a_failure_that_does_not_affect_the_health() {
+        let metrics = Metrics::default();
+        for limit in [TIMEOUT_MIN / 2, TIMEOUT_MIN] {
+            let failure = RegistryError::DeadlineExceeded { limit };
+            metrics.record_result(RegistryOperation::Register, Some(&failure));
+        }
+        let stats = [metrics.read(), metrics.read_for_health()];
+        let stats = stats.map(|all| all[RegistryOperation::Register as usize]);
+        assert_eq!(stats.map(|it| (it.count, it.failed)), [(2, 2), (1, 1)]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::runtime::{Clock, panic_text};
 
 /// Checks the backend periodically. Never returns.
 pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorConfig) {
-    let mut previous_stats = registry.operation_stats();
+    let mut previous_stats = registry.shared.metrics.read_for_health();
     let mut kind = registry.backend_kind();
     let mut tracker = StatusTracker::new(monitor.threshold);
     if let Some(reported) = *registry.tree.health.lock() {
@@ -29,10 +29,10 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
         if kind != registry.backend_kind() {
             // The backend was switched, so discard the earlier measurements.
             kind = registry.backend_kind();
-            previous_stats = registry.operation_stats();
+            previous_stats = registry.shared.metrics.read_for_health();
             tracker = StatusTracker::new(monitor.threshold);
         }
-        let now = registry.operation_stats();
+        let now = registry.shared.metrics.read_for_health();
         let mut window = Window::between(&previous_stats, &now);
         previous_stats = now;
         let latency_max = Duration::from_millis(monitor.latency_max_ms);
