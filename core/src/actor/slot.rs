@@ -34,6 +34,9 @@ pub(super) const MOVING: u8 = 0;
 /// The time for which the last save of an instance is retried.
 const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+/// The factor by which the delay is longer after a rejection. A full store still writes each attempt
+/// to its log.
+const REJECTED_FACTOR: u32 = 5;
 /// The conflicts that a save retries at once, whatever its deadline. A cancelled save, a change of
 /// the actor's record and another member of the batch can each cause one in a healthy store.
 const ROUTINE_CONFLICTS: u32 = 3;
@@ -395,6 +398,7 @@ impl Slot {
             is_retry = true;
             let is_conflict = matches!(outcome, Outcome::Conflict(..));
             runtime.sometimes("steadfast.actor.save_conflicts", is_conflict);
+            let is_rejected = matches!(outcome, Outcome::Rejected(_));
             let problem = match outcome {
                 Outcome::Saved(_) if to == Destination::Database => return Ok(()),
                 Outcome::Saved(revision) => {
@@ -433,7 +437,8 @@ impl Slot {
             if runtime.now() >= deadline {
                 return Err(SlotError::Save(problem));
             }
-            let pause = runtime.interval("actor.saves.retry", delay);
+            let factor = if is_rejected { REJECTED_FACTOR } else { 1 };
+            let pause = runtime.interval("actor.saves.retry", delay * factor);
             runtime.sleep(pause).await;
             delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
