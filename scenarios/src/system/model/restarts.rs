@@ -6,7 +6,7 @@ use steadfast::membership::MembershipConfig;
 use steadfast::process::{Context, Node};
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, Registry};
-use steadfast::runtime::{FileName, NodeId, Storage as _};
+use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
 use steadfast::store::{Store, Value};
 use steadfast::{Label, StoreSettings, System, SystemError};
 use steadfast_sim::World;
@@ -27,6 +27,9 @@ pub(super) struct Disk {
     /// The cluster of its Raft store, if it has one.
     cluster: Option<Label>,
     quota: Option<usize>,
+    /// The quotas of the starts since the last check. The leader proposes its quota periodically, so
+    /// a start that fails after the store's may not have applied it.
+    unconfirmed_quotas: Vec<usize>,
     value: Option<Value>,
     is_identity_lost: bool,
 }
@@ -148,7 +151,7 @@ impl Disk {
             if *self.cluster.get_or_insert(config.cluster.clone()) != config.cluster {
                 return Ok(vec![Outcome::Start("store")]);
             }
-            self.quota = config.quota_bytes.or(self.quota);
+            self.unconfirmed_quotas.extend(config.quota_bytes);
         }
         let mut errors = Vec::new();
         if config
@@ -173,7 +176,12 @@ impl Disk {
         let (lease, ttl) = (store.lease(session.id()).await?, config.session_ttl);
         expect_eq!("the session TTL", lease.ttl, ttl + ttl / 10)?;
         session.close().await?;
-        system.lock("lock", ms(1_000)).await?.release().await?;
+        // Each custom store is new and has its own tokens, but the checkers cannot distinguish them.
+        let name = match store.kind() {
+            "faulty" => format!("lock {}", system.node().runtime().incarnation().0),
+            _ => "lock".to_owned(),
+        };
+        system.lock(name, ms(1_000)).await?.release().await?;
         let value = store.get("key").await?.map(|entry| entry.value);
         let mut quota = config.quota_bytes;
         if let Ok(raft) = system.raft() {
@@ -196,6 +204,9 @@ impl Disk {
                 is_due
             )?;
             expect_eq!("the voters", status()?.voters, ids(&[1]))?;
+            let found = status()?.bytes_max;
+            let applied = self.unconfirmed_quotas.drain(..).find(|it| *it == found);
+            self.quota = quota.or(applied).or(self.quota);
             quota = self.quota;
         } else {
             expect_eq!("only Raft keeps its keys", value, None)?;
