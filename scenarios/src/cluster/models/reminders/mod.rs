@@ -2,7 +2,8 @@
 //!
 //! Each operation is a round. Some `planner`s get random scripts, and a fault follows one of their
 //! handlers within the time of its writes. The client then sends nothing until no alarm and no active
-//! actor remains. The first node has the client and the store, and the others run the actors.
+//! actor remains. The first node has the client and the store, and the others run the actors, in
+//! some runs with different state versions.
 
 mod planner;
 
@@ -12,16 +13,16 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::{try_join, try_join_all};
-use steadfast::System;
-use steadfast::actor::{ActorError, ActorType, ClusterActor as _};
+use steadfast::actor::{ActorError, ActorType};
 use steadfast::cluster::{ChildError, Interruption, ReceiverError};
 use steadfast::process::{Context, ProcessId};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
+use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
-use self::planner::{Journal, Message, Planner, Script, Step, Trouble};
+use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
 use super::database::{Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
 use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, retry_start};
@@ -37,6 +38,7 @@ actions! {
         Crash = "crash",
         Stop = "stop",
         Skew = "skew",
+        Convert = "convert",
     }
 }
 
@@ -55,6 +57,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Crash,
         Action::Stop,
         Action::Skew,
+        Action::Convert,
     ],
 };
 
@@ -133,7 +136,8 @@ fn script(rng: &mut Rng, depth: u8, may_fail: bool) -> Script {
             Step::Remind(name.clone(), delay, vec![]),
         ];
         steps.push(match rng.between(0, 19) {
-            0..=8 if depth > 0 => Step::Remind(name, delay, script(rng, depth - 1, may_fail)),
+            0..=5 if depth > 0 => Step::Remind(name, delay, script(rng, depth - 1, may_fail)),
+            6..=8 if depth > 0 => Step::Revise(name, delay, script(rng, depth - 1, may_fail)),
             9 | 10 => Step::Cancel(name),
             11 | 12 => Step::CheckpointNow,
             13 | 14 => Step::Stop,
@@ -159,12 +163,28 @@ struct Client {
     database: Database,
     /// The time from which a host starts with the database.
     adoption: Duration,
+    /// The host that has the second release.
+    upgraded: Option<NodeId>,
     journal: Arc<Mutex<Journal>>,
 }
 
 impl Client {
     fn system(&self) -> Checked<System> {
         Ok(Handles::own(&self.link.runtime).ok_or("the client has no system")?)
+    }
+
+    fn add_planners<const RELEASE: u32>(&self, builder: SystemBuilder) -> SystemBuilder {
+        let journal = self.journal.clone();
+        let mut planners = ActorType::<Planner<RELEASE>>::new()
+            .prepare(move |planner| planner.journal = journal.clone())
+            .passivate_after(self.journal.lock().idle_limit)
+            .intensity(1_000, ms(500))
+            .backoff(ms(20), ms(20))
+            .rebalance(0);
+        if self.world.time() >= self.adoption {
+            planners = planners.checkpoints(self.database.clone());
+        }
+        builder.actors_with(planners)
     }
 
     /// Starts the systems that are not running.
@@ -186,18 +206,10 @@ impl Client {
                 .messaging()
                 .store_from(move |_| Store::new(Arc::new(link.clone())))
                 .configure(|config| config.session_ttl = SESSION_TTL);
-            if HOSTS.contains(&id) {
-                let journal = self.journal.clone();
-                let mut planners = ActorType::<Planner>::new()
-                    .prepare(move |planner| planner.journal = journal.clone())
-                    .passivate_after(self.journal.lock().idle_limit)
-                    .intensity(1_000, ms(500))
-                    .backoff(ms(20), ms(20))
-                    .rebalance(0);
-                if self.world.time() >= self.adoption {
-                    planners = planners.checkpoints(self.database.clone());
-                }
-                builder = builder.actors_with(planners);
+            if self.upgraded == Some(id) {
+                builder = self.add_planners::<2>(builder);
+            } else if HOSTS.contains(&id) {
+                builder = self.add_planners::<1>(builder);
             }
             let start = || async {
                 Handles::publish(node.runtime(), builder.clone().start_on(&node).await?);
@@ -240,7 +252,7 @@ impl Client {
         let entry = self
             .link
             .store
-            .get(format!("steadfast-actors/{}/{key}", Planner::NAME))
+            .get(format!("steadfast-actors/{NAME}/{key}"))
             .await?;
         let row = self.database.table.lock().rows.get(key).cloned();
         let is_stored = entry.is_some_and(|it| has_mark(&it.value))
@@ -271,9 +283,24 @@ impl Client {
     async fn passivate_all(&self) -> Checked {
         let system = self.system()?;
         let cluster = system.cluster()?;
-        let stops =
-            KEYS.map(async |key| tolerate(cluster.stop_child(Planner::NAME, key, LIMIT).await));
+        let stops = KEYS.map(async |key| tolerate(cluster.stop_child(NAME, key, LIMIT).await));
         try_join_all(stops).await.map(drop)
+    }
+
+    /// Converts the states to the release of each host in turn, while their actors come and go.
+    async fn convert(&self, rng: &mut Rng) -> Checked {
+        for (_, system) in Handles::<System>::running(&self.world).split_off(1) {
+            match system.cluster()?.convert_states(NAME, LIMIT).await {
+                Ok(report) => expect_matches!("all states are readable", report.unreadable, 0)?,
+                // Only one host may have the database.
+                Err(ChildError::States(_)) if self.adoption == OUTAGE => {}
+                Err(ChildError::Read(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.check_alarms().await?;
+            self.world.sleep(ms(rng.one_of(&[0, 100, 700]))).await;
+        }
+        Ok(())
     }
 
     async fn disturb(&self, action: Action, cue: String, rng: &mut Rng) -> Checked {
@@ -288,6 +315,7 @@ impl Client {
                 let system = self.system()?;
                 tolerate(system.cluster()?.drain(host, LIMIT).await)?;
             }
+            Action::Convert => self.convert(rng).await?,
             Action::Kill => {
                 let node = node(&self.world, host)?;
                 instance.into_iter().for_each(|it| node.kill(it));
@@ -322,7 +350,7 @@ impl Client {
         let table = self.database.table.lock();
         for key in KEYS {
             let value = |kind| {
-                let key = format!("steadfast-{kind}/{}/{key}", Planner::NAME);
+                let key = format!("steadfast-{kind}/{NAME}/{key}");
                 Some(&*entries.iter().find(|it| *it.key == *key.as_bytes())?.value)
             };
             let alarm =
@@ -457,6 +485,7 @@ async fn run(world: World, context: Context) -> Checked {
             table: Arc::default(),
         },
         adoption: rng.one_of(&[Duration::ZERO, Duration::ZERO, OUTAGE, Duration::MAX]),
+        upgraded: rng.chance(0.6).then_some(HOSTS[1]),
         journal: Arc::default(),
         world: world.clone(),
     };

@@ -8,13 +8,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, ReminderError, ReplyTo};
+use steadfast::actor::{
+    Actor, ActorContext, ActorResult, ClusterActor, ReminderError, ReplyTo, StoredState,
+};
 use steadfast::process::ProcessId;
 use steadfast::runtime::Clock as _;
 
 use crate::common::model::{Checked, expect_eq, expect_matches, ms};
 use crate::common::{Mutex, Rng};
 
+pub(super) const NAME: &str = "planners";
 /// The time by which an undisturbed actor may exceed a deadline.
 const SLACK: Duration = ms(600);
 /// The delay of the first retry, and of the passivation after a reminder.
@@ -24,6 +27,11 @@ const SECOND: Duration = ms(1_000);
 pub(super) enum Step {
     /// Sets the reminder of this name, with its delay and the script of its handler.
     Remind(String, Duration, Script),
+    /// Like `Remind`, but first stores it with another message, so that the next checkpoint changes
+    /// nothing else.
+    Revise(String, Duration, Script),
+    /// The script of that other message, with the ID of its reminder.
+    Draft(u64),
     /// Tries to set a reminder that is too large.
     Oversize,
     Cancel(String),
@@ -77,6 +85,8 @@ pub(super) struct Journal {
     pub(super) deleted: Vec<String>,
     pub(super) checks: Vec<Checked>,
     last_id: u64,
+    /// The reminders whose revised message is stored.
+    revised: Vec<u64>,
     /// The actors and names of the reminders whose last attempt may have failed.
     unfinished: Vec<(String, String)>,
     /// An actor that stops while a reminder is due may be activated only a second later.
@@ -106,8 +116,9 @@ struct Instance {
     stops_when_idle: bool,
 }
 
+/// Each release migrates the states of the others.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Planner {
+pub(super) struct Planner<const RELEASE: u32 = 1> {
     pending: BTreeMap<String, Pending>,
     /// A random text for each reply, which the client can find in the stored bytes.
     marks: Vec<String>,
@@ -118,7 +129,7 @@ pub(super) struct Planner {
     pub(super) journal: Arc<Mutex<Journal>>,
 }
 
-impl Planner {
+impl<const RELEASE: u32> Planner<RELEASE> {
     /// Passes a violation to the client, because a restart would hide a failure of the actor.
     fn check(&self, result: Checked) {
         self.journal.lock().checks.push(result);
@@ -150,6 +161,29 @@ impl Planner {
         }
     }
 
+    async fn revise(
+        &mut self,
+        name: String,
+        delay: Duration,
+        script: Script,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult {
+        let (id, due) = (self.next_id(), context.runtime().unix_time() + delay);
+        context.remind(
+            &name,
+            delay,
+            Message::Fire(name.clone(), id, vec![Step::Draft(id)]),
+        )?;
+        self.expect_reminder(context.key(), name.clone(), id, due);
+        context.checkpoint_now(self).await?;
+        if let Some(delay) = due.checked_sub(context.runtime().unix_time()) {
+            context.remind(&name, delay, Message::Fire(name.clone(), id, script))?;
+            context.checkpoint_now(self).await?;
+            self.journal.lock().revised.push(id);
+        }
+        Ok(())
+    }
+
     /// Returns whether the script has deleted the state.
     async fn follow(
         &mut self,
@@ -160,7 +194,7 @@ impl Planner {
         let mut is_deleted = false;
         for step in script {
             match step {
-                Step::Remind(..) | Step::Oversize if is_deleted => {
+                Step::Remind(..) | Step::Revise(..) | Step::Oversize if is_deleted => {
                     let set = context.remind("x", SECOND, Message::Never);
                     self.check(expect_eq!(
                         "a refused reminder",
@@ -173,6 +207,13 @@ impl Planner {
                     let set = context.remind(&name, delay, Message::Fire(name.clone(), id, script));
                     self.check(expect_eq!("a valid reminder", set, Ok(())));
                     self.expect_reminder(context.key(), name, id, due);
+                }
+                Step::Revise(name, delay, script) => {
+                    self.revise(name, delay, script, context).await?
+                }
+                Step::Draft(id) => {
+                    let is_revised = self.journal.lock().revised.contains(&id);
+                    self.check(expect_eq!("a draft never fires", is_revised, false));
                 }
                 Step::Oversize => {
                     let set = context.remind("x".repeat(64 << 10), SECOND, Message::Never);
@@ -272,7 +313,7 @@ impl Planner {
     }
 }
 
-impl Actor for Planner {
+impl<const RELEASE: u32> Actor for Planner<RELEASE> {
     type Message = Message;
     type Reply = ();
 
@@ -360,6 +401,11 @@ impl Actor for Planner {
     }
 }
 
-impl ClusterActor for Planner {
-    const NAME: &str = "planners";
+impl<const RELEASE: u32> ClusterActor for Planner<RELEASE> {
+    const NAME: &str = NAME;
+    const STATE_VERSION: u32 = RELEASE;
+
+    fn migrate_state(stored: StoredState<'_>) -> ActorResult<Self> {
+        stored.decode()
+    }
 }
