@@ -1,4 +1,4 @@
-//! A `CheckpointStore` in memory, whose saves fail on demand.
+//! A `CheckpointStore` in memory, whose calls fail on demand.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use crate::common::model::ms;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SaveFault {
     Rejected,
+    Panic,
     /// Only the first row of a batch is written, and the save fails.
     Partial,
     /// The save fails, and its rows arrive after those of the next one.
@@ -28,6 +29,8 @@ pub(super) struct Table {
     pub(super) rows: SortedMap<String, Checkpoint>,
     /// The faults of the next saves, last first.
     pub(super) faults: Vec<SaveFault>,
+    /// The number of loads and lists that fail next.
+    pub(super) failing_reads: u8,
     /// A key that fails each batch that contains it, and the number of those batches.
     pub(super) bad_row: Option<(String, usize)>,
     /// The rows that arrive again after each save.
@@ -42,6 +45,14 @@ impl Table {
             let id = |it: &Checkpoint| (it.key.clone(), it.token, it.sequence);
             self.late.retain(|late| id(late) != id(row));
         }
+    }
+
+    fn admit_read(&mut self) -> ActorResult {
+        if self.failing_reads == 0 {
+            return Ok(());
+        }
+        self.failing_reads -= 1;
+        Err("injected failure of a read".into())
     }
 
     fn write(&mut self, new: &Checkpoint) -> ActorResult {
@@ -64,6 +75,7 @@ impl CheckpointStore for Database {
     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
         self.world.sleep(ms(1)).await;
         let mut table = self.table.lock();
+        table.admit_read()?;
         let new = Checkpoint::new(key, token, 0, None);
         let row = table.rows.entry(key.into()).or_insert(new);
         if token < row.token {
@@ -91,6 +103,10 @@ impl CheckpointStore for Database {
         }
         match fault {
             Some(SaveFault::Rejected) => {}
+            Some(SaveFault::Panic) => {
+                drop(table);
+                panic!("injected panic in a save");
+            }
             Some(SaveFault::Partial) => table.write(&checkpoints[0])?,
             Some(SaveFault::Late) => table.late.extend_from_slice(checkpoints),
             Some(SaveFault::Repeated | SaveFault::Slow) | None => {
@@ -110,7 +126,8 @@ impl CheckpointStore for Database {
 
     async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
         self.world.sleep(ms(1)).await;
-        let table = self.table.lock();
+        let mut table = self.table.lock();
+        table.admit_read()?;
         let rows = table.rows.values().filter(|row| &*row.key > after);
         Ok(rows.take(limit.min(3)).cloned().collect())
     }

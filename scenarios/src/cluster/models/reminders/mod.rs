@@ -39,6 +39,7 @@ actions! {
         Stop = "stop",
         Skew = "skew",
         Convert = "convert",
+        Restore = "restore",
     }
 }
 
@@ -58,6 +59,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Stop,
         Action::Skew,
         Action::Convert,
+        Action::Restore,
     ],
 };
 
@@ -303,6 +305,17 @@ impl Client {
         Ok(())
     }
 
+    /// Deletes the alarms, as a restore of the store from an earlier time than the database does.
+    async fn lose_alarms(&self) -> Checked {
+        self.passivate_all().await?;
+        for key in KEYS {
+            let alarm = format!("steadfast-cluster/alarms/{NAME}/{key}");
+            self.link.store.delete(KeyRange::key(alarm)).await?;
+        }
+        self.world.sleep(POLL_INTERVAL).await;
+        Ok(())
+    }
+
     async fn disturb(&self, action: Action, cue: String, rng: &mut Rng) -> Checked {
         let instance = self.await_writes(rng).await;
         let host = instance.map_or(HOSTS[0], |it| it.node);
@@ -310,7 +323,7 @@ impl Client {
         self.check_alarms().await?;
         let mut outage = OUTAGE;
         match action {
-            Action::Calm | Action::Fail => return Ok(()),
+            Action::Calm | Action::Fail | Action::Restore => return Ok(()),
             Action::Drain => {
                 let system = self.system()?;
                 tolerate(system.cluster()?.drain(host, LIMIT).await)?;
@@ -393,6 +406,8 @@ impl Client {
             Trouble::None
         } else if action == Action::Fail {
             Trouble::FailingHandlers
+        } else if action == Action::Restore {
+            Trouble::Any
         } else {
             let count = rng.one_of(&[0, 5, 30]);
             let faults =
@@ -409,6 +424,11 @@ impl Client {
         let asks =
             (0..rng.between(3, 8)).map(|_| self.ask(rng.between(0, u32::MAX.into()), trouble));
         let (marks, ()) = try_join(try_join_all(asks), self.disturb(action, cue, rng)).await?;
+        // The conversion needs the database on both hosts or on neither.
+        if action == Action::Restore && self.adoption != OUTAGE {
+            self.lose_alarms().await?;
+            self.convert(rng).await?;
+        }
         self.settle().await?;
         self.heal().await?;
         self.audit(marks.into_iter().flatten().collect()).await

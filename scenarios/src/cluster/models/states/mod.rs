@@ -34,6 +34,7 @@ actions! {
         CallMany = "call_many",
         Unstorable = "unstorable",
         BadRow = "bad_row",
+        Leftover = "leftover",
         Passivate = "passivate",
         Move = "move",
         Delete = "delete",
@@ -54,6 +55,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::CallMany,
         Action::Unstorable,
         Action::BadRow,
+        Action::Leftover,
         Action::Passivate,
         Action::Move,
         Action::Delete,
@@ -74,6 +76,9 @@ const SAVE_LIMIT: Duration = ms(10_000);
 /// The time within which restarts end and all views are current.
 const SETTLED: Duration = ms(150);
 const STATE_LEN_MAX: usize = 128 << 10;
+/// The first byte of a value that is moving to the database, and of one in a future format.
+const MOVING: u8 = 0;
+const FUTURE_FORMAT: u8 = 99;
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "actors' states are stored, checked, converted and deleted across releases \
@@ -200,10 +205,10 @@ impl Client {
 
     /// Sends random commands, while the store and the database fail in ways that retries hide.
     async fn call_with_faults(&mut self, mut keys: Vec<String>, rng: &mut Rng) -> Checked {
-        use SaveFault::{Late, Partial, Rejected, Repeated, Slow};
+        use SaveFault::{Late, Panic, Partial, Rejected, Repeated, Slow};
         keys.retain(|key| self.model.is_readable(key, self.model.release));
-        let faults =
-            (0..rng.between(0, 3)).map(|_| rng.one_of(&[Rejected, Partial, Late, Repeated, Slow]));
+        let faults = (0..rng.between(0, 3))
+            .map(|_| rng.one_of(&[Rejected, Panic, Partial, Late, Repeated, Slow]));
         self.database.table.lock().faults = faults.collect();
         self.link.conditions.lock().faults = rng.one_of(&[0, 3]);
         let commands = keys
@@ -218,10 +223,8 @@ impl Client {
         Ok(())
     }
 
-    /// Calls an actor whose state no node can read, and then removes the actor or its state.
-    async fn call_unreadable(&mut self, key: &str, rng: &mut Rng) -> Checked {
+    async fn expect_refusal(&self, key: &str, rng: &mut Rng) -> Checked {
         let system = &self.systems[rng.one_of(&[0, 1])];
-        self.model.load(key);
         expect_matches!(
             "a call of an actor whose state is unreadable",
             self.model
@@ -232,6 +235,13 @@ impl Client {
         )?;
         let warning = format!("reported the cluster child {NAME}:");
         expect_emitted(&self.world, IDS.len(), &warning);
+        Ok(())
+    }
+
+    /// Calls an actor whose state no node can read, and then removes the actor or its state.
+    async fn call_unreadable(&mut self, key: &str, rng: &mut Rng) -> Checked {
+        self.model.load(key);
+        self.expect_refusal(key, rng).await?;
         if rng.chance(0.5) {
             return self.passivate(key).await;
         }
@@ -350,6 +360,79 @@ impl Client {
         expect_matches!("the retries of a save", attempts, Some((_, 20..200)))
     }
 
+    async fn value(&self, key: &str) -> Checked<Option<Vec<u8>>> {
+        Ok(self.link.store.get(key).await?.map(|it| it.value.to_vec()))
+    }
+
+    /// Stores a sample with a new instance, which then stops. Returns the stored bytes.
+    async fn store(&mut self, key: &str, sample: Sample, rng: &mut Rng) -> Checked<Vec<u8>> {
+        self.passivate(key).await?;
+        self.call(key, Command::Checkpoint(sample), rng).await?;
+        self.passivate(key).await?;
+        let value = self.value(&store_key(key)).await?;
+        let row = self.database.table.lock().rows.get(key).cloned();
+        Ok(row
+            .and_then(|it| it.state)
+            .or(value)
+            .ok_or("a checkpoint is not stored")?)
+    }
+
+    /// Activates an actor whose move to the database was interrupted after any of its steps, or for
+    /// which release 0.1.3 has left an older state in the store. The first load may fail.
+    async fn resume_move(&mut self, key: &str, rng: &mut Rng) -> Checked {
+        let old = self.store(key, Sample::Unit, rng).await?;
+        let new = self.store(key, Sample::Char('n'), rng).await?;
+        let (left, row) = match rng.between(0, 3) {
+            0 => (prefixed(MOVING, &new), None),
+            1 => (prefixed(MOVING, &old), Some(new)),
+            2 => (vec![MOVING], Some(new)),
+            _ => (old, Some(new)),
+        };
+        self.link.store.put(store_key(key), left.clone()).await?;
+        {
+            let table = &mut *self.database.table.lock();
+            table.rows.get_mut(key).ok_or("a row is missing")?.state = row;
+            table.failing_reads = rng.one_of(&[0, 1]);
+        }
+        self.call(key, Command::Read, rng).await?;
+        let superseded = (left[0] != MOVING).then_some(left);
+        expect_emitted(
+            &self.world,
+            superseded.is_some().into(),
+            "reported an actor has a state both",
+        );
+        let copy = format!("steadfast-superseded/{NAME}/{key}");
+        expect_eq!(
+            "a superseded state is kept",
+            self.value(&copy).await?,
+            superseded
+        )?;
+        self.link.store.delete(KeyRange::key(copy)).await?;
+        Ok(())
+    }
+
+    /// Calls an actor whose value is of a later release, or moving to a database that no node has.
+    async fn call_foreign(&mut self, key: &str, rng: &mut Rng) -> Checked {
+        let own = self.store(key, Sample::Unit, rng).await?;
+        let is_moving = self.model.adoption == Adoption::None && rng.chance(0.7);
+        let foreign = prefixed(if is_moving { MOVING } else { FUTURE_FORMAT }, &own);
+        self.link.store.put(store_key(key), foreign.clone()).await?;
+        self.expect_refusal(key, rng).await?;
+        self.passivate(key).await?;
+        self.systems[1]
+            .cluster()?
+            .convert_states(NAME, LIMIT)
+            .await?;
+        self.model.convert();
+        expect_eq!(
+            "a refused state is kept",
+            self.value(&store_key(key)).await?,
+            Some(foreign)
+        )?;
+        self.link.store.put(store_key(key), own).await?;
+        self.call(key, Command::Read, rng).await
+    }
+
     async fn survey(&mut self, converts: bool, rng: &mut Rng) -> Checked {
         let index = rng.one_of(&[0, 1]);
         let cluster = self.systems[index].cluster()?;
@@ -359,6 +442,11 @@ impl Client {
             unknown,
             Err(ChildError::States(_))
         )?;
+        if self.has_database(index) {
+            self.database.table.lock().failing_reads = 1;
+            let partial = cluster.check_states(NAME, LIMIT).await;
+            expect_matches!("a failed list", partial, Err(ChildError::States(_)))?;
+        }
         let report = if converts {
             for key in self.model.active.keys() {
                 self.database.table.lock().forget_repetitions(key);
@@ -394,7 +482,7 @@ impl Client {
             let stored = self.model.stored.iter().filter(|(_, it)| it.place == place);
             Vec::from_iter(stored.map(|(key, _)| key.clone()))
         };
-        let prefix = format!("steadfast-actors/{NAME}/");
+        let prefix = store_key("");
         let read = Read::new(KeyRange::prefix(prefix.as_str()));
         let entries = self.link.store.read(read).await?.entries;
         let entries = entries.iter().filter(|entry| !entry.value.is_empty());
@@ -434,6 +522,10 @@ impl Client {
                 self.call_unreadable(key, rng).await
             }
             Action::Call | Action::BadRow => self.call_with_faults(vec![key.into()], rng).await,
+            Action::Leftover if self.model.adoption == Adoption::All => {
+                self.resume_move(key, rng).await
+            }
+            Action::Leftover => self.call_foreign(key, rng).await,
             Action::Unstorable => self.unstorable(key, rng).await,
             Action::Move => {
                 self.call(key, Command::Read, rng).await?;
@@ -446,6 +538,14 @@ impl Client {
             }
         }
     }
+}
+
+fn store_key(key: &str) -> String {
+    format!("steadfast-actors/{NAME}/{key}")
+}
+
+fn prefixed(first: u8, value: &[u8]) -> Vec<u8> {
+    [&[first], value].concat()
 }
 
 #[track_caller]
