@@ -26,6 +26,7 @@ actions! {
         HandOver = "hand_over",
         Activate = "activate",
         Arrive = "arrive",
+        Carry = "carry",
     }
 }
 
@@ -37,6 +38,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::HandOver,
         Action::Activate,
         Action::Arrive,
+        Action::Carry,
     ],
 };
 
@@ -448,6 +450,39 @@ impl Client {
         Ok(cluster.undrain(source, TIMEOUT).await?)
     }
 
+    /// Sends to an actor whose starts fail so slowly that it accepts the messages, and must take them
+    /// to another node.
+    async fn carry(&self, rng: &mut Rng) -> Checked {
+        let nodes = self.activate(rng).await?;
+        // At most three starts fail: one that takes less than a second is retried twice in place.
+        let (delay, count) = rng.one_of(&[(99, 1), (101, 1), (999, 1), (1_100, 1), (1_100, 2)]);
+        let broken = &nodes[..count];
+        self.break_starts(broken, &[Step::Sleep(delay), Step::Fail]);
+        let sender = rng.one_of(&NODES);
+        let address = self.address(sender)?;
+        self.cluster(sender)?
+            .restart_child(TYPE, &self.key, TIMEOUT)
+            .await?;
+        let last = rng.one_of(&[2, 4]);
+        for number in 2..=last {
+            address.send(vec![Step::Push(number)]).await?;
+        }
+        self.world.sleep(ms(delay) * 3 + PROMPT).await;
+        let what = "accepted messages are handled once and in order";
+        expect_eq!(what, address.call(vec![]).await?, Vec::from_iter(1..=last))?;
+        let node = self.location(sender).await?;
+        expect_eq!(
+            "an actor runs where it can start",
+            broken.contains(&node),
+            false
+        )?;
+        // The next instance must not receive them again.
+        self.cluster(sender)?
+            .restart_child(TYPE, &self.key, TIMEOUT)
+            .await?;
+        expect_eq!(what, address.call(vec![]).await?, Vec::from_iter(1..=last))
+    }
+
     /// Removes the current actor, and repairs all nodes.
     async fn reset(&self) -> Checked {
         for (_, stage) in self.nodes.values() {
@@ -477,6 +512,7 @@ async fn run(world: World, context: Context) -> Checked {
         match action {
             Action::HandOver => client.hand_over(&mut rng).await?,
             Action::Activate => client.activate_anywhere(&mut rng).await?,
+            Action::Carry => client.carry(&mut rng).await?,
             Action::Arrive => client.arrive(&mut rng).await?,
         }
         client.reset().await?;
