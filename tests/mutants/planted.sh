@@ -1,8 +1,8 @@
 #!/bin/sh
 # Plants bugs in the library, one at a time, and shows that a scenario catches each within 100
 # seeds. guarantees.patch has one for each entry of docs/guarantees.md, which the checker of that
-# guarantee must catch; store.patch has those of the Raft store, runtime.patch one of the inbox, and
-# actors.patch those of replies, reminders and watches.
+# guarantee must catch; store.patch has those of the Raft store, runtime.patch one of the inbox,
+# actors.patch those of replies, reminders and watches, and stops.patch those of stops and moves.
 # STEADFAST_PLANTED switches a bug on. An argument names a command that was built with the patches.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -87,5 +87,10 @@ reminder_is_consumed_before_its_handler actor_reminder_model
 cancel_is_not_checkpointed actor_reminder_model
 alarm_follows_the_row actor_reminder_model
 alarm_ignores_new_hosts actor_reminder_model
+conversion_drops_reminders actor_reminder_model
+fingerprint_covers_only_the_first_reminder actor_reminder_model
+stop_has_16_rounds system_stops workload
+last_voter_waits_3_seconds system_stops
+moved_actor_rejects_calls_forever whole_system whole_system
 BUGS
 exit $missed
