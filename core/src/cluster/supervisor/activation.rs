@@ -118,12 +118,9 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
     timeout(runtime, limit, directory.until(is_shown))
         .await
         .unwrap_or(());
-    if !done.succeeded {
-        created.clear();
-    }
     let mut later = Vec::new();
     directory.change(|view| {
-        for (key, record) in created {
+        for (key, record) in created.into_iter().filter(|_| done.succeeded) {
             let stored = StoredRecord {
                 record,
                 created: done.revision,
