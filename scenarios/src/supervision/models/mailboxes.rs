@@ -24,6 +24,7 @@ actions! {
         Close = "close",
         Call = "call",
         LastAddress = "last_address",
+        LimitBytes = "limit_bytes",
     }
 }
 
@@ -41,6 +42,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Close,
         Action::Call,
         Action::LastAddress,
+        Action::LimitBytes,
     ],
 };
 
@@ -57,6 +59,7 @@ type Sent = Result<(), DeliveryError<u64>>;
 struct Model {
     address: Address<u64>,
     capacity: usize,
+    bytes_max: usize,
     policy: FullPolicy,
     messages: VecDeque<u64>,
     waiting: VecDeque<(u64, Polled<'static, Sent>)>,
@@ -64,7 +67,34 @@ struct Model {
     closed: bool,
 }
 
+const fn size(message: u64) -> usize {
+    (message % 5) as usize
+}
+
 impl Model {
+    fn has_room(&self, message: u64) -> bool {
+        let bytes: usize = self
+            .messages
+            .iter()
+            .copied()
+            .chain([message])
+            .map(size)
+            .sum();
+        self.messages.is_empty() || self.messages.len() < self.capacity && bytes <= self.bytes_max
+    }
+
+    /// Accepts the waiting messages in order, for as long as they fit.
+    fn refill(&mut self) -> Checked {
+        while !self.closed
+            && self.waiting.front().is_some_and(|it| self.has_room(it.0))
+            && let Some((message, mut sending)) = self.waiting.pop_front()
+        {
+            self.messages.push_back(message);
+            expect_eq!("a sender who has room", sending.output(), Some(Ok(())))?;
+        }
+        Ok(())
+    }
+
     fn send(&mut self, message: u64, waits: bool) -> Checked {
         let address = self.address.clone();
         let mut sending = Polled::start(async move {
@@ -78,7 +108,9 @@ impl Model {
         let mut expected = Some(Ok(()));
         match self.policy {
             _ if self.closed => expected = Some(Err(DeliveryError::Closed(message))),
-            _ if self.messages.len() < self.capacity => self.messages.push_back(message),
+            _ if self.waiting.is_empty() && self.has_room(message) => {
+                self.messages.push_back(message);
+            }
             FullPolicy::Wait if waits => {
                 self.waiting.push_back((message, sending));
                 expected = None;
@@ -88,9 +120,11 @@ impl Model {
             }
             FullPolicy::DropNewest => self.discarded += 1,
             FullPolicy::DropOldest => {
-                self.messages.pop_front();
+                while !self.has_room(message) {
+                    self.messages.pop_front();
+                    self.discarded += 1;
+                }
                 self.messages.push_back(message);
-                self.discarded += 1;
             }
         }
         expect_eq!("a send", found, expected)
@@ -103,11 +137,8 @@ impl Model {
                 let rejected = Some(Err(DeliveryError::Closed(message)));
                 expect_eq!("a sender at a closed mailbox", sending.output(), rejected)?;
             }
-        } else if let Some((message, mut sending)) = self.waiting.pop_front() {
-            self.messages.push_back(message);
-            expect_eq!("a sender who has room", sending.output(), Some(Ok(())))?;
         }
-        Ok(())
+        self.refill()
     }
 
     /// Receives a message. If the mailbox is empty, sends `message` while the receive is
@@ -134,6 +165,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut model = Model {
         address: durable.address(),
         capacity,
+        bytes_max: usize::MAX,
         policy,
         messages: VecDeque::new(),
         waiting: VecDeque::new(),
@@ -154,6 +186,10 @@ async fn run(world: World, context: Context) -> Checked {
             }
             (Action::Receive, Some(mailbox)) => model.receive(mailbox, message, rng.chance(0.5))?,
             (Action::TryReceive, Some(mailbox)) => model.received(mailbox.try_receive())?,
+            (Action::LimitBytes, Some(mailbox)) => {
+                model.bytes_max = rng.one_of(&[0, 3, 4, 5, usize::MAX]);
+                mailbox.limit_bytes(model.bytes_max, |message| size(*message));
+            }
             (Action::Close, Some(mailbox)) => {
                 if rng.chance(0.1) {
                     mailbox.close();
@@ -161,6 +197,7 @@ async fn run(world: World, context: Context) -> Checked {
                 }
             }
         }
+        model.refill()?;
         expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
         if let Some(mailbox) = &lent {
             expect_eq!("messages", mailbox.len(), model.messages.len())?;
