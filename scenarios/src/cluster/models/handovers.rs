@@ -14,7 +14,8 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{LocalOptions, LocalStore, Store};
 use steadfast_sim::{Scenario, World};
 
-use super::puppet::{Entry, Puppet, Stage, Step};
+use super::outbox;
+use super::puppet::{Entry, Padding, Puppet, Stage, Step};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
     promptly,
@@ -27,6 +28,7 @@ actions! {
         Activate = "activate",
         Arrive = "arrive",
         Carry = "carry",
+        QueueCasts = "queue_casts",
     }
 }
 
@@ -39,6 +41,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Activate,
         Action::Arrive,
         Action::Carry,
+        Action::QueueCasts,
     ],
 };
 
@@ -51,6 +54,8 @@ const OPEN: Duration = ms(1_000);
 const INTENSITY: usize = 3;
 /// The time within which a request completes if the actor does not delay it.
 const PROMPT: Duration = ms(300);
+/// The most bytes of messages that an actor takes to another node.
+const MAIL_MAX: usize = 128 << 10;
 const HANG: Step = Step::Sleep(LONG.as_millis() as u64);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -451,7 +456,7 @@ impl Client {
     }
 
     /// Sends to an actor whose starts fail so slowly that it accepts the messages, and must take them
-    /// to another node.
+    /// to another node. Those that do not fit into its record are reported.
     async fn carry(&self, rng: &mut Rng) -> Checked {
         let nodes = self.activate(rng).await?;
         // At most three starts fail: one that takes less than a second is retried twice in place.
@@ -464,12 +469,24 @@ impl Client {
             .restart_child(TYPE, &self.key, TIMEOUT)
             .await?;
         let last = rng.one_of(&[2, 4]);
+        let (mut state, mut room) = (vec![1], MAIL_MAX);
         for number in 2..=last {
-            address.send(vec![Step::Push(number)]).await?;
+            // A shorter start may fail before it accepts a message. The mailbox holds five steps.
+            let is_padded = delay >= 999 && count == 1 && number < 4;
+            let len = is_padded.then(|| rng.one_of(&[0, MAIL_MAX / 2, MAIL_MAX - 200, MAIL_MAX]));
+            let mut script = vec![Step::Push(number)];
+            script.extend(len.map(|len| Step::Pad(Padding(len))));
+            address.send(script).await?;
+            if len.is_none_or(|len| len < room) {
+                room -= len.unwrap_or(0);
+                state.push(number);
+            }
         }
         self.world.sleep(ms(delay) * 3 + PROMPT).await;
         let what = "accepted messages are handled once and in order";
-        expect_eq!(what, address.call(vec![]).await?, Vec::from_iter(1..=last))?;
+        expect_eq!(what, address.call(vec![]).await?, state.clone())?;
+        let has_lost = state.len() < last.into();
+        expect_emitted(&self.world, has_lost.into(), "reported the actor ");
         let node = self.location(sender).await?;
         expect_eq!(
             "an actor runs where it can start",
@@ -480,7 +497,7 @@ impl Client {
         self.cluster(sender)?
             .restart_child(TYPE, &self.key, TIMEOUT)
             .await?;
-        expect_eq!(what, address.call(vec![]).await?, Vec::from_iter(1..=last))
+        expect_eq!(what, address.call(vec![]).await?, state)
     }
 
     /// Removes the current actor, and repairs all nodes.
@@ -507,6 +524,7 @@ async fn run(world: World, context: Context) -> Checked {
         client.start_node(id).await?;
     }
     world.sleep(PROMPT).await;
+    let mut queue_casts = None;
     for (number, (action, mut rng)) in WORKLOAD.steps(&world)?.enumerate() {
         client.key = format!("{number}-{}", rng.between(0, 99));
         match action {
@@ -514,8 +532,14 @@ async fn run(world: World, context: Context) -> Checked {
             Action::Activate => client.activate_anywhere(&mut rng).await?,
             Action::Carry => client.carry(&mut rng).await?,
             Action::Arrive => client.arrive(&mut rng).await?,
+            // It needs a store with voters, so it is deferred to the end of the run.
+            Action::QueueCasts => queue_casts = Some(rng),
         }
         client.reset().await?;
+    }
+    if let Some(mut rng) = queue_casts {
+        Host::stop_all(&world).await?;
+        Box::pin(outbox::check(&world, &mut rng)).await?;
     }
     Ok(())
 }

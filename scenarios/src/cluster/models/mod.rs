@@ -8,6 +8,7 @@ pub(crate) mod children;
 mod database;
 pub(crate) mod handovers;
 pub(crate) mod local_actors;
+mod outbox;
 pub(crate) mod published;
 mod puppet;
 pub(crate) mod reminders;

@@ -43,6 +43,25 @@ pub(super) enum Step {
     Panic,
     /// Starts a child process that fails.
     FailChild,
+    /// Only enlarges the encoded message.
+    Pad(Padding),
+}
+
+/// A length that is encoded as a text of that length.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub(super) struct Padding(pub(super) usize);
+
+impl From<String> for Padding {
+    fn from(text: String) -> Self {
+        Self(text.len())
+    }
+}
+
+impl From<Padding> for String {
+    fn from(padding: Padding) -> Self {
+        " ".repeat(padding.0)
+    }
 }
 
 pub(super) type Script = Vec<Step>;
@@ -101,7 +120,7 @@ impl Puppet {
                     let timer = context.send_after(ms(TIMER_MS), FOLLOW_UP.into())?;
                     context.cancel(timer).ok_or("a timer is not pending")?;
                 }
-                Step::Spin(0) => {}
+                Step::Spin(0) | Step::Pad(_) => {}
                 Step::Spin(millis) => {
                     context.sleep(ms(1)).await;
                     context.send_self(vec![Step::Spin(millis - 1)])?;
