@@ -116,7 +116,7 @@ mod tests {
             scenarios: 1,
             seeds: "0..1".parse().unwrap(),
             shard: shard::Shard::WHOLE,
-            weight: None,
+            division: runs::Division::Equal,
         };
         let mut totals = Totals::of(vec![results::Results::new(runs, ["scenario"])]);
         totals.scenarios[0].runs = 1;

@@ -209,7 +209,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
                     self.expect_reminder(context.key(), name, id, due);
                 }
                 Step::Revise(name, delay, script) => {
-                    self.revise(name, delay, script, context).await?
+                    self.revise(name, delay, script, context).await?;
                 }
                 Step::Draft(id) => {
                     let is_revised = self.journal.lock().revised.contains(&id);
