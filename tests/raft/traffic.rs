@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::FutureExt as _;
+use futures_util::future::{try_join_all, try_join3};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::{NetEvent, Record, TraceEvent};
@@ -75,6 +76,28 @@ fn concurrent_reads_share_their_rounds() {
         };
         let rounds = rounds(&world, reads).await?;
         ensure!((1..=7).contains(&rounds), "{rounds} rounds");
+        Ok(())
+    });
+}
+
+#[test]
+fn requests_that_are_no_longer_polled_do_not_block_others() {
+    counted("raft_unpolled_requests").run(async |world| {
+        let store = leader(&world).await?.raft.store();
+        let lease = store.grant(SLACK * 100).await?.lease;
+        let requests = || {
+            try_join3(
+                async { Ok::<_, TestError>(store.get("key").await?) },
+                async { Ok(store.keep_alive(lease).await?) },
+                async { Ok(store.put("key", "value").await?) },
+            )
+        };
+        let mut unpolled = Vec::from_iter((0..20).map(|_| Box::pin(requests())));
+        for request in &mut unpolled {
+            ensure!(request.now_or_never().is_none(), "no quorum was awaited");
+        }
+        requests().await?;
+        try_join_all(unpolled).await?;
         Ok(())
     });
 }

@@ -24,7 +24,7 @@ use crate::store::raft::options::Timeouts;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{
     Candidates, Changes, Joining, Policy, Proposals, ReadRounds, Replica, compaction, heartbeats,
-    lease_expiry, proposals,
+    lease_expiry, proposals, read_rounds,
 };
 use crate::store::raft::replication::{Ballot, DiskDelay, Followers, Leadership, Peers};
 use crate::store::raft::server::listener;
@@ -215,7 +215,7 @@ async fn assemble(
         changes: Changes::default(),
         shared: engine.shared.clone(),
         proposals: Proposals::new(),
-        read_rounds: ReadRounds::new(),
+        read_rounds: ReadRounds::default(),
         first_write: Mutex::default(),
         health: opened.health,
         files: opened.files,
@@ -246,6 +246,7 @@ fn spawn_children(
     let options = &engine.options;
     let run = || replica.clone();
     replica.host.spawn(Box::pin(heartbeats::run(run())));
+    read_rounds::start(replica);
     // The names are part of the process paths in events.
     spawn("proposals", Box::pin(proposals::run(run())))?;
     spawn("server", Box::pin(listener::run(run(), options.port)))?;

@@ -22,7 +22,7 @@ pub(super) mod heartbeats;
 mod joining;
 pub(super) mod lease_expiry;
 pub(super) mod proposals;
-mod read_rounds;
+pub(super) mod read_rounds;
 mod run;
 pub(super) mod snapshot_receiver;
 mod state_machine;

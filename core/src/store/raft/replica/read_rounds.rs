@@ -1,99 +1,99 @@
 //! Concurrent reads share the round of requests that confirms the leadership, as in section 6.4 of
 //! Ongaro's dissertation.
+//!
+//! A round serves the readers that were queued when it started, because it could miss a write that
+//! precedes a later one. Rounds run in the store's own tasks: a reader's future need not be polled,
+//! so it must hold nothing that other readers wait for.
 
-use crate::store::raft::semaphore::Semaphore;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+use super::run::Replica;
+use crate::process::reply::{ReplySender, reply};
 use crate::store::raft::transport::RpcError;
 use crate::sync::Mutex;
 
 /// The maximum number of concurrent rounds. Up to this many readers never wait for each other.
 const IN_FLIGHT_MAX: usize = 3;
 
-type ReadIndex = Result<u64, RpcError>;
+type Readers = Vec<ReplySender<Result<u64, RpcError>>>;
 
 #[derive(Default)]
-struct State {
-    /// The number of rounds that have started.
-    started: u64,
-    /// The number and the result of the latest round that has completed.
-    completed: Option<(u64, ReadIndex)>,
+struct Queue {
+    /// The limits on concurrent requests bound their number.
+    readers: Readers,
+    /// The tasks that wait for readers.
+    idle: [Option<Waker>; IN_FLIGHT_MAX],
+    is_closed: bool,
 }
 
-/// The rounds of one run.
-pub(crate) struct ReadRounds {
-    in_flight: Semaphore,
-    state: Mutex<State>,
-}
+/// The readers that wait for the next round.
+#[derive(Default)]
+pub(crate) struct ReadRounds(Mutex<Queue>);
 
 impl ReadRounds {
-    pub(crate) fn new() -> Self {
-        let in_flight = Semaphore::default();
-        in_flight.set_capacity(IN_FLIGHT_MAX);
-        let state = Mutex::default();
-        Self { in_flight, state }
+    /// Returns the read index of a round that starts after this call. Cancel safe.
+    pub(super) async fn join(&self) -> Result<u64, RpcError> {
+        let stopped = Err(RpcError::NotLeader(None));
+        let (sender, receiver) = reply();
+        let idle = {
+            let mut queue = self.0.lock();
+            if queue.is_closed {
+                return stopped;
+            }
+            // Cancelled reads must not pile up while a stalled disk blocks the rounds.
+            if queue.readers.len() == queue.readers.capacity() {
+                queue.readers.retain(ReplySender::is_awaited);
+            }
+            queue.readers.push(sender);
+            queue.idle.iter_mut().find_map(Option::take)
+        };
+        if let Some(idle) = idle {
+            idle.wake();
+        }
+        receiver.await.unwrap_or(stopped)
     }
 
-    /// Returns the result of a round that has started after this call, and runs `round` if there is
-    /// none. An earlier round could miss an acknowledged write. Cancel safe.
-    pub(super) async fn join<F: Future<Output = ReadIndex>>(
-        &self,
-        round: impl FnOnce() -> F,
-    ) -> ReadIndex {
-        let earlier = self.state.lock().started;
-        let _permit = self.in_flight.acquire().await;
-        let own = {
-            let mut state = self.state.lock();
-            if let Some((number, result)) = state.completed
-                && number > earlier
-            {
-                return result;
-            }
-            state.started += 1;
-            state.started
-        };
-        let result = round().await;
-        let mut state = self.state.lock();
-        if state.completed.is_none_or(|(number, _)| number < own) {
-            state.completed = Some((own, result));
+    fn poll_readers(&self, worker: usize, waker: &Waker) -> Poll<Readers> {
+        let mut queue = self.0.lock();
+        if queue.readers.is_empty() {
+            queue.idle[worker] = Some(waker.clone());
+            return Poll::Pending;
         }
-        result
+        queue.idle[worker] = None;
+        Poll::Ready(std::mem::take(&mut queue.readers))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-    use std::future::poll_fn;
-    use std::task::{Context, Poll, Waker};
+/// A guard that fails all queued and future reads when the store stops.
+struct CloseOnDrop(Arc<Replica>);
 
-    use super::*;
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        let mut queue = self.0.read_rounds.0.lock();
+        queue.is_closed = true;
+        let readers = std::mem::take(&mut queue.readers);
+        drop((queue, readers));
+    }
+}
 
-    /// Starts the maximum number of rounds, and tries every order of the next five polls.
-    #[test]
-    fn reader_never_receives_an_index_from_before_its_arrival() {
-        const READERS: usize = IN_FLIGHT_MAX + 2;
-        let mut shared = 0;
-        for order in 0..READERS.pow(5) {
-            let (rounds, committed, started) = (ReadRounds::new(), Cell::new(0), Cell::new(0));
-            let round = || {
-                started.set(started.get() + 1);
-                let mut polls = [Poll::Pending, Poll::Ready(Ok(committed.get()))].into_iter();
-                poll_fn(move |_| polls.next().unwrap())
-            };
-            let read = async || {
-                let acknowledged = committed.get();
-                assert!(rounds.join(round).await.unwrap() >= acknowledged, "{order}");
-            };
-            let mut readers = [(); READERS].map(|()| Some(Box::pin(read())));
-            let chosen = (0..5).map(|digit| order / READERS.pow(digit) % READERS);
-            let rest = (0..READERS).cycle().take(READERS * 4);
-            for index in (0..IN_FLIGHT_MAX).chain(chosen).chain(rest) {
-                committed.set(committed.get() + 1);
-                let task = &mut Context::from_waker(Waker::noop());
-                readers[index].take_if(|it| it.as_mut().poll(task).is_ready());
-            }
-            assert!(readers.iter().all(Option::is_none), "{order}");
-            shared += READERS - started.get();
+/// Starts the tasks that run the rounds until the store stops.
+pub(crate) fn start(replica: &Arc<Replica>) {
+    for worker in 0..IN_FLIGHT_MAX {
+        let guard = CloseOnDrop(replica.clone());
+        replica.host.spawn(Box::pin(run(guard, worker)));
+    }
+}
+
+async fn run(guard: CloseOnDrop, worker: usize) {
+    let replica = &guard.0;
+    loop {
+        let readers = poll_fn(|task| replica.read_rounds.poll_readers(worker, task.waker())).await;
+        let index = replica.confirm_leadership().await;
+        for reader in readers {
+            // The read may have been cancelled.
+            reader.send(index).unwrap_or(());
         }
-        assert!(shared > 0);
     }
 }

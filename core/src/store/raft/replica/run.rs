@@ -282,10 +282,11 @@ impl Replica {
 
     /// Returns the index that a linearizable read starting now must wait for.
     pub(crate) async fn read_index(&self) -> Result<u64, RpcError> {
-        self.read_rounds.join(|| self.confirm_leadership()).await
+        self.read_rounds.join().await
     }
 
-    async fn confirm_leadership(&self) -> Result<u64, RpcError> {
+    /// Runs one round of requests, and returns the read index as of its start.
+    pub(super) async fn confirm_leadership(&self) -> Result<u64, RpcError> {
         let confirmed = self.enter(self.raft.get_read_log_id());
         let mut confirmed = pin!(confirmed);
         let runtime = self.runtime();
