@@ -57,7 +57,8 @@ impl FailOver {
 
 /// The configuration of a backend's health monitor.
 ///
-/// A change that exceeds a timeout of less than 100 ms does not count as a failure of the backend.
+/// A change that exceeds a timeout of less than 100 ms makes the backend degraded, but never
+/// unhealthy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

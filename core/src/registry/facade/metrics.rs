@@ -104,10 +104,9 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 struct Counters {
     count: AtomicU64,
     refused: AtomicU64,
-    /// The failures, except for those in `hurried`.
     failed: AtomicU64,
-    /// The calls that have exceeded a timeout below [`TIMEOUT_MIN`].
-    hurried: AtomicU64,
+    /// The failures that a timeout below [`TIMEOUT_MIN`] does not explain.
+    severe: AtomicU64,
     timed: AtomicU64,
     nanoseconds_total: AtomicU64,
     nanoseconds_max: AtomicU64,
@@ -134,8 +133,9 @@ impl Metrics {
         counters.count.fetch_add(1, Ordering::Relaxed);
         let Some(error) = error else { return };
         let counter = match error {
-            RegistryError::DeadlineExceeded { limit } if *limit < TIMEOUT_MIN => &counters.hurried,
+            RegistryError::DeadlineExceeded { limit } if *limit < TIMEOUT_MIN => &counters.failed,
             RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. } => {
+                counters.severe.fetch_add(1, Ordering::Relaxed);
                 &counters.failed
             }
             RegistryError::AlreadyRegistered { .. }
@@ -170,17 +170,16 @@ impl Metrics {
             .fetch_max(nanoseconds, Ordering::Relaxed);
     }
 
+    /// Returns the number of severe failures of all operations since the last call.
+    pub(super) fn take_severe(&self) -> u64 {
+        let counters = self.0.iter();
+        counters
+            .map(|it| it.severe.swap(0, Ordering::Relaxed))
+            .sum()
+    }
+
     /// Returns the current statistics, in the order of [`RegistryOperation::ALL`].
     pub(super) fn read(&self) -> Vec<OperationStats> {
-        self.read_with(|stats, hurried| stats.failed += hurried)
-    }
-
-    /// Returns them without the calls whose timeout was too short to show the backend's health.
-    pub(super) fn read_for_health(&self) -> Vec<OperationStats> {
-        self.read_with(|stats, hurried| stats.count = stats.count.saturating_sub(hurried))
-    }
-
-    fn read_with(&self, adjust: fn(&mut OperationStats, u64)) -> Vec<OperationStats> {
         let operations = RegistryOperation::ALL.into_iter();
         operations
             .map(|operation| {
@@ -189,8 +188,7 @@ impl Metrics {
                 // Read the errors first, so that they never exceed the total count.
                 let refused = read(&counters.refused);
                 let failed = read(&counters.failed);
-                let hurried = read(&counters.hurried);
-                let mut stats = OperationStats {
+                OperationStats {
                     operation,
                     count: read(&counters.count),
                     refused,
@@ -198,9 +196,7 @@ impl Metrics {
                     timed: read(&counters.timed),
                     time_total: Duration::from_nanos(read(&counters.nanoseconds_total)),
                     time_max: Duration::from_nanos(read(&counters.nanoseconds_max)),
-                };
-                adjust(&mut stats, hurried);
-                stats
+                }
             })
             .collect()
     }
@@ -237,18 +233,11 @@ mod tests {
         metrics.record_result(RegistryOperation::Register, Some(&failure));
         let stats = metrics.read()[RegistryOperation::Register as usize];
         assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
-    }
-
-    #[test]
-    fn short_timeout_is_a_failure_that_does_not_affect_the_health() {
-        let metrics = Metrics::default();
-        for limit in [TIMEOUT_MIN / 2, TIMEOUT_MIN] {
-            let failure = RegistryError::DeadlineExceeded { limit };
-            metrics.record_result(RegistryOperation::Register, Some(&failure));
-        }
-        let stats = [metrics.read(), metrics.read_for_health()];
-        let stats = stats.map(|all| all[RegistryOperation::Register as usize]);
-        assert_eq!(stats.map(|it| (it.count, it.failed)), [(2, 2), (1, 1)]);
+        let limit = TIMEOUT_MIN / 2;
+        let short = RegistryError::DeadlineExceeded { limit };
+        metrics.record_result(RegistryOperation::Register, Some(&short));
+        let stats = metrics.read()[RegistryOperation::Register as usize];
+        assert_eq!((stats.failed, metrics.take_severe()), (2, 1));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::runtime::{Clock, panic_text};
 
 /// Checks the backend periodically. Never returns.
 pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorConfig) {
-    let mut previous_stats = registry.shared.metrics.read_for_health();
+    let mut previous_stats = registry.operation_stats();
     let mut kind = registry.backend_kind();
     let mut tracker = StatusTracker::new(monitor.threshold);
     if let Some(reported) = *registry.tree.health.lock() {
@@ -29,12 +29,14 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
         if kind != registry.backend_kind() {
             // The backend was switched, so discard the earlier measurements.
             kind = registry.backend_kind();
-            previous_stats = registry.shared.metrics.read_for_health();
+            previous_stats = registry.operation_stats();
             tracker = StatusTracker::new(monitor.threshold);
         }
-        let now = registry.shared.metrics.read_for_health();
+        let now = registry.operation_stats();
         let mut window = Window::between(&previous_stats, &now);
         previous_stats = now;
+        let severe = registry.shared.metrics.take_severe();
+        window.short_timeouts = window.failed.saturating_sub(severe);
         let latency_max = Duration::from_millis(monitor.latency_max_ms);
         let started_at = context.runtime().now();
         let checked = check_health(&registry);
@@ -123,6 +125,8 @@ struct Window {
     count: u64,
     /// Number of changes that failed in the backend.
     failed: u64,
+    /// Number of those whose timeout was so short that a healthy backend can miss it.
+    short_timeouts: u64,
     /// The operation with the highest mean latency among timed calls, and that latency.
     slowest: Option<(RegistryOperation, Duration)>,
     /// The duration of the check. It contends for the same locks as a query and stands in
@@ -151,14 +155,14 @@ impl Window {
 }
 
 /// Returns the worse of the backend's self-reported health and the status derived from
-/// `window`. The latter is unhealthy if more than half of the changes failed. It is
-/// degraded if any failed, or if the check or an operation's mean latency exceeded
-/// `latency_max`.
+/// `window`. The latter is unhealthy if more than half of the changes failed, not counting
+/// short timeouts. It is degraded if any failed, or if the check or an operation's mean
+/// latency exceeded `latency_max`.
 fn observe(health: &BackendHealth, window: Window, latency_max: Duration) -> Observation {
     let count = window.count;
     let failed = window.failed;
     let slow = window.slowest.filter(|(_, mean)| *mean > latency_max);
-    let (status, detail) = if failed * 2 > count {
+    let (status, detail) = if failed - window.short_timeouts > count.saturating_sub(failed) {
         let detail = format!("{failed} of {count} changes failed");
         (HealthStatus::Unhealthy, detail)
     } else if failed > 0 {
@@ -308,6 +312,7 @@ mod tests {
         Window {
             count,
             failed,
+            short_timeouts: 0,
             slowest: Some((RegistryOperation::Update, Duration::from_millis(mean_ms))),
             check_duration: Duration::ZERO,
         }
@@ -322,6 +327,11 @@ mod tests {
         assert_eq!(status(Healthy, window(10, 0, 1)), Healthy);
         assert_eq!(status(Healthy, window(10, 5, 1)), Degraded);
         assert_eq!(status(Healthy, window(10, 6, 1)), Unhealthy);
+        let short = Window {
+            short_timeouts: 2,
+            ..window(10, 6, 1)
+        };
+        assert_eq!(status(Healthy, short), Degraded);
         assert_eq!(status(Healthy, window(10, 0, 51)), Degraded);
         assert_eq!(status(Unhealthy, window(10, 0, 1)), Unhealthy);
         assert_eq!(status(Healthy, Window::default()), Healthy);
