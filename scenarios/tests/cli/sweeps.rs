@@ -208,6 +208,11 @@ fn time_limited_sweep_with_whole_system_has_rounds_unless_it_has_seeds() {
     assert_eq!(merged["seeds"], "0..2");
     assert_eq!(merged["scenarios"][0], alone["scenarios"][0]);
     steadfast.assert_rejected("merge 1.j", &["shard 2/2 of seeds"]);
+    // The highest seed alone does not show that a batch is missing.
+    let journal = steadfast.read("1.j");
+    let (batches, end) = journal.rsplit_once(r#""runs":2"#).unwrap();
+    steadfast.write("short.j", format!(r#"{batches}"runs":3{end}"#));
+    steadfast.assert_rejected("merge short.j 2.j", &["had 3 runs, but the journal has 2"]);
     let with_seeds = format!("{line} 1.j --shard 1/2 --seeds 0..100000000");
     steadfast.assert_rejected(&with_seeds, &["the weights", "in this sweep: equal"]);
 }

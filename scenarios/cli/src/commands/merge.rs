@@ -119,7 +119,7 @@ fn check_parts(
         }
         if !part.results.is_complete() {
             let done = part.results.done;
-            let count = part.results.runs().count();
+            let count = part.results.expected();
             let failed: u64 = part.results.groups.iter().map(|group| group.count).sum();
             let path = path.display();
             return Err(CommandError::usage(
@@ -150,6 +150,12 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
         });
         parts.collect()
     };
+    let has_rounds = journals
+        .iter()
+        .any(|it| it.1.results.planned().has_rounds());
+    if has_rounds {
+        note("each scenario of each shard ended at another seed, so the range of seeds has gaps");
+    }
     let Err(error) = check(parts(Results::runs)) else {
         return Ok(());
     };
@@ -161,10 +167,8 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
     {
         return Err(error);
     }
-    let has_rounds = planned[0].runs.has_rounds();
     check(planned)?;
     if has_rounds {
-        // Even within a shard, each scenario ends at another seed.
         return Ok(());
     }
     let ends = journals

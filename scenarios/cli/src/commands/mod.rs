@@ -38,7 +38,7 @@ pub(crate) enum Command {
     List(list::ListArguments),
     /// Run scenarios over a range of seeds (a sweep).
     ///
-    /// Each seed runs in all scenarios before the next seed starts, so even a short sweep
+    /// Every scenario runs its first seed before any runs a second, so even a short sweep
     /// covers every scenario. No environment variable affects the result. A passing sweep of
     /// built-in scenarios prints how many runs were checked for orphaned tasks and swallowed
     /// errors. That excludes specimens and `failure_model`, which drops failures on purpose.
@@ -102,7 +102,7 @@ pub(crate) enum Command {
     /// Merge the journals of a sweep that was run in parts.
     ///
     /// The parts can be shards or consecutive ranges of seeds. With --for, each shard ends at a
-    /// different seed. The result then notes the seed from which runs are missing, and its
+    /// different seed. The result then notes that some runs are missing, and its
     /// digest covers the completed runs.
     #[command(after_help = ExitCode::HELP)]
     Merge(merge::MergeArguments),

@@ -67,6 +67,11 @@ enum Line {
     Shrunk(Box<ShrunkRun>),
     /// The sweep stopped before this seed, as requested.
     EndedBefore(u64),
+    /// The same for a sweep with rounds, in which the seed does not determine the number of runs.
+    Ended {
+        before: u64,
+        runs: u64,
+    },
 }
 
 /// The parsed contents of a journal.
@@ -240,9 +245,12 @@ impl Journal {
         self.write(&Line::Shrunk(Box::new(shrunk.clone())))
     }
 
-    /// Records that the sweep stopped before `seed`, as requested.
-    pub(crate) fn end_before(&mut self, seed: u64) -> Result<(), CommandError> {
-        self.write(&Line::EndedBefore(seed))
+    /// Records that the sweep stopped before `seed`, as requested. One with rounds passes its `runs`.
+    pub(crate) fn end_before(&mut self, seed: u64, runs: Option<u64>) -> Result<(), CommandError> {
+        self.write(&match runs {
+            Some(runs) => Line::Ended { before: seed, runs },
+            None => Line::EndedBefore(seed),
+        })
     }
 
     fn write(&mut self, line: &Line) -> Result<(), CommandError> {
@@ -371,6 +379,12 @@ fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), Strin
             Ok(())
         }
         (Some(contents), Line::EndedBefore(seed)) => contents.results.end_before(seed),
+        (Some(contents), Line::Ended { before, runs }) => match contents.results.done {
+            done if done == runs => contents.results.end_before(before),
+            done => Err(format!(
+                "the sweep had {runs} runs, but the journal has {done}"
+            )),
+        },
         (None, _) | (Some(_), Line::Header(_)) => {
             Err("the header must be the first line".to_owned())
         }

@@ -292,11 +292,12 @@ impl Results {
         self.ended_before.is_some() || self.done == self.runs.count()
     }
 
-    /// Returns the number of runs that an incomplete sweep should have had. Only its first round
-    /// is mandatory.
+    /// Returns the number of runs that an incomplete sweep should have had. One with rounds lacks
+    /// the rest of its round, or at least one run of the next.
     pub(crate) fn expected(&self) -> u64 {
         if self.runs.has_rounds() {
-            self.done.max(self.scenarios.len() as u64)
+            let round = self.round.iter().copied().fold(0, u64::saturating_add);
+            round.max(self.done + 1)
         } else {
             self.runs.count()
         }

@@ -15,8 +15,8 @@ use steadfast_sim::sweep::ScenarioFigures;
 /// The cost of starting a run, in trace records.
 const START: f64 = 100.0;
 
-/// The additional cost of a run that has stalled or panicked. It may have lasted until the watchdog
-/// killed it, and then reports no records.
+/// The additional cost of a run that has stalled. It may have lasted until the watchdog killed it,
+/// and then reports no records.
 const LOST: f64 = 1_000_000.0;
 
 /// The factor by which a round increases the total work. Workers are idle at the end of each round,
@@ -40,8 +40,7 @@ pub(crate) struct Candidate<'a> {
 impl Candidate<'_> {
     fn work(&self) -> f64 {
         let figures = self.figures;
-        let lost = figures.stalled + figures.panicked;
-        figures.records as f64 + START * figures.runs as f64 + LOST * lost as f64
+        figures.records as f64 + START * figures.runs as f64 + LOST * figures.stalled as f64
     }
 
     fn cost(&self) -> f64 {

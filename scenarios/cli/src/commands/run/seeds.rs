@@ -446,7 +446,8 @@ impl<'a> SeedSweep<'a> {
         // The sweep may have been interrupted before its last runs completed.
         if self.results.done == cutoff.runs {
             self.results.end_before(seed).map_err(results_error)?;
-            self.write(|journal| journal.end_before(seed))?;
+            let runs = cutoff.planned.has_rounds().then_some(cutoff.runs);
+            self.write(|journal| journal.end_before(seed, runs))?;
         }
         if limit == Limit::Runs {
             return Err(CommandError::usage(
