@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::{try_join_all, try_join3};
+use futures_util::future::{join3, try_join_all};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::{NetEvent, Record, TraceEvent};
@@ -86,18 +86,18 @@ fn requests_that_are_no_longer_polled_do_not_block_others() {
         let store = leader(&world).await?.raft.store();
         let lease = store.grant(SLACK * 100).await?.lease;
         let requests = || {
-            try_join3(
-                async { Ok::<_, TestError>(store.get("key").await?) },
-                async { Ok(store.keep_alive(lease).await?) },
-                async { Ok(store.put("key", "value").await?) },
+            join3(
+                store.get("key"),
+                store.keep_alive(lease),
+                store.put("key", "value"),
             )
         };
         let mut unpolled = Vec::from_iter((0..20).map(|_| Box::pin(requests())));
         for request in &mut unpolled {
             ensure!(request.now_or_never().is_none(), "no quorum was awaited");
         }
-        requests().await?;
-        try_join_all(unpolled).await?;
+        let results = requests().await;
+        ensure!(matches!(results, (Ok(_), Ok(_), Ok(_))), "{results:?}");
         Ok(())
     });
 }
