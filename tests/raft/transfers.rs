@@ -9,6 +9,7 @@ use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
     NODES, SimReplicas, cut, ensure, leader, make_leader, on_note, put, replica_of, simulation,
+    status,
 };
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -135,4 +136,32 @@ fn writes_resume_before_a_failed_transfer_times_out() {
     simulation("raft_lost_transfer", 0..3)
         .faults(move |_| vec![on_note("cut", fault, target.clone(), LIMIT * 2)])
         .run(write_during_lost_transfer);
+}
+
+#[test]
+fn transfer_fails_if_its_target_was_elected_without_it() {
+    let cut = Fault::Cut { in_flight: true };
+    let isolation = on_note("isolate", cut, Target::Node(NODES[0]), LIMIT * 2);
+    let test = simulation("raft_deposed_transfer", 0..2).end_early();
+    test.faults(move |_| vec![isolation.clone()])
+        .run(async |world| {
+            make_leader(&world, NODES[0]).await?;
+            let deposed = replica_of(&world, NODES[0])?.raft;
+            world.note("isolate");
+            // The transfer waits for its target to receive this entry.
+            let write = deposed.store().within(LIMIT).put("key", "").await;
+            ensure!(write.is_err(), "an isolated leader has written");
+            let leader = status(&world, NODES[1])?.leader;
+            ensure!(
+                status(&world, NODES[0])?.leader != leader,
+                "no node was elected"
+            );
+            let result = deposed
+                .transfer_lead(leader.ok_or("no leader")?, LIMIT * 2)
+                .await;
+            let node = NODES[0];
+            let expected = Unavailable::NotLeader { node, leader };
+            ensure!(result == Err(expected.into()), "{result:?}");
+            Ok(())
+        });
 }

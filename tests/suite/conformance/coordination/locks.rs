@@ -7,9 +7,10 @@ use std::time::Duration;
 use steadfast::coordination::{
     FencingToken, LockError, LossCause, Mutex, ReleaseError, SessionEnd,
 };
+use steadfast::event::{CoordinationEvent, LockEvent};
 
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{coordination_cases, coordination_events};
 use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
@@ -214,4 +215,17 @@ async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
     let next = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let stale = fixture.within(TTL, next.revocation_requested()).await;
     assert!(stale.is_err());
+    // A request that is noticed after the hold has ended emits no event.
+    assert_eq!(other.request_revocation().await, Ok(1));
+    a.close().await.unwrap();
+    let late = fixture.within(TTL, next.revocation_requested()).await;
+    assert!(late.is_ok() && !next.is_held());
+    let mut events = coordination_events(&fixture);
+    events.retain(|it| {
+        matches!(
+            it,
+            CoordinationEvent::Lock(LockEvent::RevocationRequested { .. })
+        )
+    });
+    assert_eq!(events.len(), 1);
 }
