@@ -157,7 +157,8 @@ struct KeyResult {
 
 /// Checks one object, trying in order: a fast search, a search for a contradiction near
 /// where it stopped, a scan for stale reads, ordering by causes, a short exhaustive search,
-/// a sweep, and finally an exhaustive search up to the bounds.
+/// a sweep, and finally an exhaustive search up to the bounds. The short search comes second if
+/// the fast one has completed.
 ///
 /// A depth-first search is fastest when a linearization is easy to find, but may never
 /// finish after an early wrong guess about an indeterminate operation. A sweep finishes if
@@ -188,6 +189,14 @@ fn check_key<'a, M: Model>(
     {
         return result;
     }
+    let short_search = || run_search(&mut Search::new(model, &items, short_bounds), &items);
+    // The fast search rejects two indeterminate operations in a row. That is common, and the search
+    // for a contradiction that does not exist can take all its steps.
+    let mut short = (result.found == SearchResult::Illegal).then(short_search);
+    if let Some(mut found) = short.take_if(|it| it.found == SearchResult::Linearizable) {
+        found.steps += result.steps;
+        return found;
+    }
     let contradicts = |farthest| {
         let mut left = REFUTE_STEPS_MAX;
         refute(model, operations, farthest, bounds, &mut left).is_some()
@@ -212,7 +221,7 @@ fn check_key<'a, M: Model>(
     }
     let mut steps = result.steps;
     if !is_exhaustive {
-        result = run_search(&mut Search::new(model, &items, short_bounds), &items);
+        result = short.unwrap_or_else(short_search);
         steps += result.steps;
     }
     if matches!(result.found, SearchResult::Unknown(_)) {

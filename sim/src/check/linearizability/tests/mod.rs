@@ -10,3 +10,4 @@ mod models;
 mod runs;
 mod small;
 mod witness;
+mod work;
