@@ -339,14 +339,11 @@ fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, Comman
             }
             break;
         }
-        let applied = serde_json::from_slice(&line)
-            .map_err(|error| error.to_string())
-            .and_then(|line| apply(&mut contents, line));
-        match applied {
-            Ok(()) => {}
+        match serde_json::from_slice(&line) {
+            Ok(line) => apply(&mut contents, line).map_err(|it| damaged(path, number, &it))?,
             // After a crash, the end of the last line may be on disk without its beginning.
             Err(_) if number > 1 && reader.fill_buf().map_err(failed)?.is_empty() => break,
-            Err(error) => return Err(damaged(path, number, &error)),
+            Err(error) => return Err(damaged(path, number, &error.to_string())),
         }
         if let Some(contents) = &mut contents {
             contents.bytes += bytes;
