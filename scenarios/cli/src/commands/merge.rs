@@ -150,11 +150,13 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
         });
         parts.collect()
     };
-    let has_rounds = journals
+    if journals
         .iter()
-        .any(|it| it.1.results.planned().has_rounds());
-    if has_rounds {
+        .any(|it| it.1.results.planned().has_rounds())
+    {
+        check(parts(Results::planned))?;
         note("each scenario of each shard ended at another seed, so the range of seeds has gaps");
+        return Ok(());
     }
     let Err(error) = check(parts(Results::runs)) else {
         return Ok(());
@@ -168,9 +170,6 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
         return Err(error);
     }
     check(planned)?;
-    if has_rounds {
-        return Ok(());
-    }
     let ends = journals
         .iter()
         .map(|(_, journal)| journal.results.runs().seeds.range().end);
