@@ -9,12 +9,9 @@ use crate::check::framework::{Checker, Findings, invariants};
 use crate::trace::Record;
 
 invariants! {
-    pub(crate) LINEARIZABLE = "linearizable": "linearizable";
+    LINEARIZABLE = "linearizable": "linearizable";
     WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
 }
-
-/// The name of the history that the generated clients of a test record, and of its checker.
-pub(crate) const CLIENTS: &str = "clients";
 
 /// Checks, at the end of a run, the history that the run
 /// [records](crate::history::HistoryRecorder) under one name. The invariants are:

@@ -62,7 +62,6 @@ pub use bounds::{Bound, Bounds};
 pub use check::{EveryKey, check, check_every_key};
 pub use initial_state::WithInitialState;
 pub use linearizable::Linearizable;
-pub(crate) use linearizable::{CLIENTS, LINEARIZABLE};
 pub use model::{Fits, Model};
 pub use models::{
     Counter, CounterAnswer, CounterCall, ExactKv, Kv, KvAnswer, KvCall, KvState, Lock, LockAnswer,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::minimize::{Oracle, minimize};
-use super::variants::{may_depend_on_duration, until_failure, with_fewer_nodes};
+use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::plan::{Operation, Plan};
@@ -117,22 +117,6 @@ fn busy_plan() -> Plan {
         })
         .collect();
     plan
-}
-
-#[test]
-fn only_the_history_of_generated_clients_is_searched_for_a_failing_prefix() {
-    let [generated, other] = ["clients", "final_read"].map(|checker| {
-        let mut run = failed(busy_plan());
-        if let Outcome::Violated(it) = &mut run.run.report.outcome {
-            (it.checker, it.invariant) = (checker.to_owned(), "linearizable".to_owned());
-        }
-        run
-    });
-    let sizes = |it: &Plan| (it.episodes.len(), it.operations.len());
-    let prefixes = Vec::from_iter(until_failure(&generated).iter().map(sizes));
-    assert_eq!(prefixes, [(7, 12), (11, 18)]);
-    assert!(!may_depend_on_duration(&generated));
-    assert!(until_failure(&other).is_empty() && may_depend_on_duration(&other));
 }
 
 #[test]

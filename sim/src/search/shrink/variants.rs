@@ -6,7 +6,6 @@ use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{fewer_nodes, simpler};
-use crate::check::linearizability::{CLIENTS, LINEARIZABLE};
 use crate::fault::{Aim, Choice, Episode, Start};
 use crate::plan::{Operation, Plan};
 use crate::record::{Outcome, RunReport, StallBound};
@@ -34,7 +33,7 @@ pub(super) fn without_idle(failed: &PlannedRun) -> Vec<Plan> {
     vec![
         without(&|index, _| reports.get(index).is_some_and(|report| !report.effective)),
         without(&|index, _| reports.get(index).is_some_and(|report| !report.fired)),
-        without(&|_, episode| starts_after(episode, end)),
+        without(&|_, episode| matches!(episode.start, Start::At(at) if at > end)),
     ]
 }
 
@@ -64,39 +63,14 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
         .collect()
 }
 
-/// Returns plans whose safety phase ends at the failure, if that is earlier.
+/// Returns the plan whose safety phase ends at the failure, if that is earlier.
 pub(super) fn until_failure(PlannedRun { plan, run }: &PlannedRun) -> Vec<Plan> {
-    if !is_illegal_history(&run.report) {
-        return Vec::from_iter(with_safety(plan, end(&run.report)));
-    }
-    // The violation has the time of the check, so the time of its cause must be searched for.
-    let lengths = [plan.limits.safety / 2, plan.limits.safety / 4 * 3];
-    let prefix = |length| {
-        let mut prefix = with_safety(plan, length)?;
-        prefix.operations.retain(|it| it.at <= length);
-        prefix.episodes.retain(|it| !starts_after(it, length));
-        Some(prefix)
-    };
-    lengths.into_iter().filter_map(prefix).collect()
+    Vec::from_iter(with_safety(plan, end(&run.report)))
 }
 
 /// Returns `true` if a run has failed after its safety phase, whose length may then be the cause.
 pub(super) fn may_depend_on_duration(PlannedRun { plan, run }: &PlannedRun) -> bool {
-    end(&run.report) >= plan.limits.safety && !is_illegal_history(&run.report)
-}
-
-/// Returns `true` if the history of a test's generated clients is not linearizable. A shorter run
-/// only cuts that history off, and every prefix of a linearizable history is linearizable. Other
-/// histories may end with operations that expect the system to have converged.
-fn is_illegal_history(report: &RunReport) -> bool {
-    matches!(
-        &report.outcome,
-        Outcome::Violated(it) if it.checker == CLIENTS && it.invariant == LINEARIZABLE
-    )
-}
-
-fn starts_after(episode: &Episode, time: Duration) -> bool {
-    matches!(episode.start, Start::At(at) if at > time)
+    end(&run.report) >= plan.limits.safety
 }
 
 /// Returns the plan with a safety phase of about this length, if that is shorter.

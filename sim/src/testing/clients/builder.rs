@@ -7,12 +7,12 @@ use std::time::Duration;
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
-use super::call;
 use super::call::{Client, ClientCall};
 use super::driver::{Driver, run};
 use super::generate::OperationMix;
 use super::tally::Tally;
-use crate::check::linearizability::{CLIENTS, Linearizable, Model};
+use super::{HISTORY, call};
+use crate::check::linearizability::{Linearizable, Model};
 use crate::history::{Invocation, Value};
 use crate::run::{BoxFuture, ScenarioBuilder, TestError, World};
 
@@ -117,7 +117,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
                 model.call(invocation).map(drop)
             }),
             check: Box::new(move |scenario| {
-                scenario.checker(move || Linearizable::new(CLIENTS, checked.clone()))
+                scenario.checker(move || Linearizable::new(HISTORY, checked.clone()))
             }),
             connect: Box::new(move |client| {
                 let connecting = connect(client);

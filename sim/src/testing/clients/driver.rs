@@ -11,11 +11,11 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::{Incarnation, NodeId};
 
+use super::HISTORY;
 use super::builder::{Connect, RunOperation, ValidateCall, argument};
 use super::call::{Client, ClientCall, NotDone, number_of};
 use super::generate::client_of;
 use super::tally::{CountsByName, OperationCounts, Tally};
-use crate::check::linearizability::CLIENTS;
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
 use crate::run::runtime::nanoseconds;
@@ -48,7 +48,7 @@ pub(super) async fn run<S: Send + Sync + 'static>(
         let state = ClientState {
             driver: driver.clone(),
             world: world.clone(),
-            history: HistoryRecorder::of_world(&world, CLIENTS),
+            history: HistoryRecorder::of_world(&world, HISTORY),
             name: format!("c{}", client + 1).into(),
             number: client + 1,
             connected: None,

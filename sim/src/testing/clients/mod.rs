@@ -13,3 +13,6 @@ pub use builder::Clients;
 pub use call::{Client, ClientCall, NotDone};
 pub(super) use generate::OperationMix;
 pub(super) use tally::{CountsByName, OperationCounts, Tally};
+
+/// The name of the clients' history and of its checker.
+const HISTORY: &str = "clients";
