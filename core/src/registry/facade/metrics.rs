@@ -105,8 +105,8 @@ struct Counters {
     count: AtomicU64,
     refused: AtomicU64,
     failed: AtomicU64,
-    /// The failures that a timeout below [`TIMEOUT_MIN`] does not explain.
-    severe: AtomicU64,
+    /// Those of the failures that are timeouts below [`TIMEOUT_MIN`].
+    short_timeouts: AtomicU64,
     timed: AtomicU64,
     nanoseconds_total: AtomicU64,
     nanoseconds_max: AtomicU64,
@@ -133,9 +133,11 @@ impl Metrics {
         counters.count.fetch_add(1, Ordering::Relaxed);
         let Some(error) = error else { return };
         let counter = match error {
-            RegistryError::DeadlineExceeded { limit } if *limit < TIMEOUT_MIN => &counters.failed,
+            RegistryError::DeadlineExceeded { limit } if *limit < TIMEOUT_MIN => {
+                counters.short_timeouts.fetch_add(1, Ordering::Relaxed);
+                &counters.failed
+            }
             RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. } => {
-                counters.severe.fetch_add(1, Ordering::Relaxed);
                 &counters.failed
             }
             RegistryError::AlreadyRegistered { .. }
@@ -170,11 +172,11 @@ impl Metrics {
             .fetch_max(nanoseconds, Ordering::Relaxed);
     }
 
-    /// Returns the number of severe failures of all operations since the last call.
-    pub(super) fn take_severe(&self) -> u64 {
+    /// Returns the number of calls of all operations that have exceeded a short timeout.
+    pub(super) fn short_timeouts(&self) -> u64 {
         let counters = self.0.iter();
         counters
-            .map(|it| it.severe.swap(0, Ordering::Relaxed))
+            .map(|it| it.short_timeouts.load(Ordering::Relaxed))
             .sum()
     }
 
@@ -237,7 +239,7 @@ mod tests {
         let short = RegistryError::DeadlineExceeded { limit };
         metrics.record_result(RegistryOperation::Register, Some(&short));
         let stats = metrics.read()[RegistryOperation::Register as usize];
-        assert_eq!((stats.failed, metrics.take_severe()), (2, 1));
+        assert_eq!((stats.failed, metrics.short_timeouts()), (2, 1));
     }
 
     #[test]

@@ -17,7 +17,13 @@ use crate::runtime::{Clock, panic_text};
 
 /// Checks the backend periodically. Never returns.
 pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorConfig) {
-    let mut previous_stats = registry.operation_stats();
+    let read = || {
+        (
+            registry.operation_stats(),
+            registry.shared.metrics.short_timeouts(),
+        )
+    };
+    let (mut previous_stats, mut previous_short) = read();
     let mut kind = registry.backend_kind();
     let mut tracker = StatusTracker::new(monitor.threshold);
     if let Some(reported) = *registry.tree.health.lock() {
@@ -29,14 +35,15 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
         if kind != registry.backend_kind() {
             // The backend was switched, so discard the earlier measurements.
             kind = registry.backend_kind();
-            previous_stats = registry.operation_stats();
+            (previous_stats, previous_short) = read();
             tracker = StatusTracker::new(monitor.threshold);
         }
-        let now = registry.operation_stats();
+        let (now, short) = read();
         let mut window = Window::between(&previous_stats, &now);
+        // A concurrent call may be in only one of the counts. It then belongs to the next window.
+        window.short_timeouts = window.failed.min(short - previous_short);
+        previous_short += window.short_timeouts;
         previous_stats = now;
-        let severe = registry.shared.metrics.take_severe();
-        window.short_timeouts = window.failed.saturating_sub(severe);
         let latency_max = Duration::from_millis(monitor.latency_max_ms);
         let started_at = context.runtime().now();
         let checked = check_health(&registry);
