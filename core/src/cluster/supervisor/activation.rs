@@ -63,37 +63,41 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     }
 }
 
-async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), TransactError> {
+/// Places the children that have no record yet. Returns their records, and the write of them.
+fn place<'a>(view: &View, batch: &'a [(Key, Waker)]) -> (Vec<(&'a Key, Record)>, Transaction) {
     let mut transaction = Transaction::default();
     let mut created = Vec::new();
-    let seen = {
-        let view = directory.view.lock();
-        let (_, hosts) = view.newest_hosts();
-        let mut owners = SortedSet::new();
-        for (key, _) in batch
-            .iter()
-            .filter(|(key, _)| view.records.get(key).is_none())
-        {
-            let mut record = Record::new(Vec::new().into());
-            let nodes = hosts.choices(&key.scope, &record);
-            if let Some(node) = placement::by_hash(key, &record, &nodes) {
-                record.owner = hosts.lease_of(node);
-                record.starts = 1;
-                owners.extend(record.owner);
-                let stored = record::child_key(key);
-                transaction.compares.push(Compare::missing(&stored));
-                transaction
-                    .success
-                    .push(Operation::put(stored, record.encode()));
-                created.push((key, record));
-            }
+    let (_, hosts) = view.newest_hosts();
+    let mut owners = SortedSet::new();
+    for (key, _) in batch
+        .iter()
+        .filter(|(key, _)| view.records.get(key).is_none())
+    {
+        let mut record = Record::new(Vec::new().into());
+        let nodes = hosts.choices(&key.scope, &record);
+        if let Some(node) = placement::by_hash(key, &record, &nodes) {
+            record.owner = hosts.lease_of(node);
+            record.starts = 1;
+            owners.extend(record.owner);
+            let stored = record::child_key(key);
+            transaction.compares.push(Compare::missing(&stored));
+            transaction
+                .success
+                .push(Operation::put(stored, record.encode()));
+            created.push((key, record));
         }
-        let is_unchanged =
-            |host| Compare::mod_revision(record::host_key(host), hosts.revision(host));
-        transaction
-            .compares
-            .extend(owners.into_iter().map(is_unchanged));
-        view.watched_at()
+    }
+    let is_unchanged = |host| Compare::mod_revision(record::host_key(host), hosts.revision(host));
+    transaction
+        .compares
+        .extend(owners.into_iter().map(is_unchanged));
+    (created, transaction)
+}
+
+async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), TransactError> {
+    let ((created, transaction), seen) = {
+        let view = directory.view.lock();
+        (place(&view, batch), view.watched_at())
     };
     if created.is_empty() {
         return Ok(());
