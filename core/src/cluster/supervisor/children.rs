@@ -30,7 +30,7 @@ use crate::types::Key;
 /// The number of children after which the host yields.
 const CHILDREN_PER_TURN: usize = 512;
 /// The number of instances that are stopping at which further waves wait.
-const STOPPING_MAX: usize = 4 * WAVE_LEN;
+const STOPPING_MAX: usize = 2 * WAVE_LEN;
 /// The time after which children that were too busy to move are tried again.
 const REBALANCE_RETRY: Duration = Duration::from_secs(15);
 

@@ -9,7 +9,7 @@ use crate::runtime::Timestamp;
 use crate::types::Key;
 
 /// Children are handed over in waves, so that none waits for all the others.
-pub(super) const WAVE_LEN: usize = 126;
+pub(super) const WAVE_LEN: usize = 252;
 pub(super) const WAVE_INTERVAL: Duration = Duration::from_millis(20);
 /// The time without progress after which a wave no longer waits for the earlier ones.
 pub(super) const STALL_MAX: Duration = Duration::from_millis(500);
