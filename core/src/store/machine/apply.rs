@@ -89,17 +89,23 @@ impl Machine {
     /// Applies a proposal, whose command must be within the [`Limits`]. A rejected command
     /// changes only the responses cached for retries.
     pub fn apply(&mut self, proposal: Proposal) -> Applied {
+        let Proposal { stamp, command } = proposal;
+        self.apply_command(stamp, &command)
+    }
+
+    /// Like [`apply`](Self::apply), for a command that stays in the log.
+    pub(crate) fn apply_command(&mut self, stamp: Option<Stamp>, command: &Command) -> Applied {
         let before = self.revision();
         let mut leases = Vec::new();
-        let lookup = match proposal.stamp {
+        let lookup = match stamp {
             Some(stamp) => self.sessions.lookup(stamp),
             None => Lookup::Fresh,
         };
         let answer = match lookup {
             Lookup::Cached(answer) => answer,
             Lookup::Fresh => {
-                let answer = self.execute(proposal.command, &mut leases);
-                if let Some(stamp) = proposal.stamp {
+                let answer = self.execute(command, &mut leases);
+                if let Some(stamp) = stamp {
                     self.sessions.cache(stamp, answer.clone(), &self.limits);
                 }
                 answer
@@ -176,11 +182,13 @@ impl Machine {
 
     fn execute(
         &mut self,
-        command: Command,
+        command: &Command,
         changes: &mut Vec<LeaseChange>,
     ) -> Result<Response, Refusal> {
-        match command {
-            Command::Transact(transaction) => self.transact(transaction).map(Response::Transacted),
+        match *command {
+            Command::Transact(ref transaction) => {
+                self.transact(transaction).map(Response::Transacted)
+            }
             Command::Grant { lease, ttl } => {
                 let granted = self.grant(lease, ttl)?;
                 changes.push(LeaseChange::Granted(granted.lease, granted.ttl));
@@ -191,8 +199,8 @@ impl Machine {
                 changes.push(LeaseChange::Ended(lease));
                 Ok(Response::Revoked(revoked))
             }
-            Command::Expire { leases, grants } => {
-                for lease in leases {
+            Command::Expire { ref leases, grants } => {
+                for &lease in leases {
                     // A lease that was granted again under its ID since the proposal is not due.
                     if self.leases.was_granted_by(lease, grants) {
                         let ended = self.end(lease);
@@ -206,32 +214,29 @@ impl Machine {
         }
     }
 
-    fn transact(&mut self, transaction: Transaction) -> Result<Transacted, Refusal> {
+    fn transact(&mut self, transaction: &Transaction) -> Result<Transacted, Refusal> {
         let now = self.revision();
         let mut compares = transaction.compares.iter();
         let succeeded = compares.all(|compare| evaluate::holds(&self.keys, compare, now));
         let operations = if succeeded {
-            transaction.success
+            &transaction.success
         } else {
-            transaction.failure
+            &transaction.failure
         };
-        self.check_puts(&operations)?;
+        self.check_puts(operations)?;
         let mut writing = self.keys.write();
         let mut done = Vec::with_capacity(operations.len());
         for operation in operations {
             done.push(match operation {
                 Operation::Put { key, value, lease } => {
-                    let previous = writing.put(&key, value, lease);
+                    let previous = writing.put(key, value.clone(), *lease);
                     let from = previous.as_ref().and_then(|entry| entry.lease);
-                    self.leases.attach(&key, from, lease);
+                    self.leases.attach(key, from, *lease);
                     Done::Put { previous }
                 }
                 Operation::Delete(range) => {
-                    let revision = writing.revision();
-                    let found = writing.keys().entries_at(&range, revision);
-                    let found: Vec<_> = found.collect();
+                    let found = writing.delete_range(range);
                     for entry in &found {
-                        writing.delete(&entry.key);
                         self.leases.attach(&entry.key, entry.lease, None);
                     }
                     Done::Deleted { count: found.len() }
@@ -239,7 +244,7 @@ impl Machine {
                 Operation::Read(read) => {
                     let revision = writing.revision();
                     let keys = writing.keys();
-                    Done::Read(evaluate::read_at(keys, &read, revision, &self.limits))
+                    Done::Read(evaluate::read_at(keys, read, revision, &self.limits))
                 }
             });
         }

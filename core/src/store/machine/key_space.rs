@@ -104,8 +104,8 @@ impl Serialize for Row {
     }
 }
 
-/// The position of a key's row, or as an error the gap for it.
-type Place = Result<Position, Position>;
+/// The position of a key's row, if it has one.
+type Place = Option<Position>;
 
 /// All keys with their history.
 ///
@@ -300,7 +300,7 @@ impl KeySpace {
     /// Removes the unreadable versions of a key. A tombstone at the compaction revision
     /// itself is kept for watches.
     fn trim(&mut self, key: &Key) {
-        let Ok(position) = self.versions.find(key) else {
+        let Some(position) = self.versions.find(key) else {
             return;
         };
         let versions = self.versions.at(position);
@@ -327,7 +327,7 @@ impl KeySpace {
     /// Searches for a key. Returns its place, and its newest version if it has one.
     fn newest(&self, key: &Key) -> (Place, Option<&Version>) {
         let place = self.versions.find(key);
-        (place, place.ok().and_then(|it| self.versions.at(it).last()))
+        (place, place.and_then(|it| self.versions.at(it).last()))
     }
 
     /// Adds the newest version of a key.
@@ -339,8 +339,8 @@ impl KeySpace {
         }
         self.hash = self.hash.wrapping_add(version.hash(key));
         let row = match place {
-            Ok(position) => self.versions.at_mut(position),
-            Err(gap) => return self.versions.insert_at(gap, key.clone(), Row::One(version)),
+            Some(position) => self.versions.at_mut(position),
+            None => return self.versions.insert_new(key.clone(), Row::One(version)),
         };
         if let Some(before) = row.last().filter(|before| before.live.is_some()) {
             self.history_bytes += before.bytes(key);
@@ -507,6 +507,18 @@ impl Writing<'_> {
         let previous = newest?.entry(key)?;
         self.push(place, key, None);
         Some(previous)
+    }
+
+    /// Deletes the keys of a range. Returns their entries.
+    pub(super) fn delete_range(&mut self, range: &KeyRange) -> Vec<Entry> {
+        if let Some(key) = range.single() {
+            return Vec::from_iter(self.delete(key));
+        }
+        let entries = Vec::from_iter(self.keys.entries_at(range, self.revision));
+        for entry in &entries {
+            self.delete(&entry.key);
+        }
+        entries
     }
 
     /// Finishes the revision, if it has changes. Returns the revision of the store.

@@ -1,11 +1,12 @@
 //! An ordered map that is cheap to clone, so that a snapshot does not copy the state.
 //!
-//! Snapshots, backups and slow commands work on a copy, which costs one pointer per 128 keys. A
+//! Snapshots, backups and slow commands work on a copy, which costs two pointers per 128 keys. A
 //! snapshot transfer therefore encodes the live state instead of reading files.
 
 use std::fmt;
+use std::hash::{BuildHasher as _, Hash};
 use std::marker::PhantomData;
-use std::ops::Bound;
+use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use serde::de::{MapAccess, Visitor};
@@ -23,12 +24,90 @@ pub(super) struct Position {
     offset: usize,
 }
 
-/// An ordered map of copy-on-write pages. A clone copies one pointer per page, and a page is
+/// Consecutive entries.
+///
+/// Each comparison with a stored key is likely to miss the processor's cache, so a search of the
+/// pages reads only `last`, and a search for one key compares only the entries with its tag.
+#[derive(Clone)]
+struct Page<K, V> {
+    /// The key of the last entry.
+    last: K,
+    body: Arc<Body<K, V>>,
+}
+
+#[derive(Clone)]
+struct Body<K, V> {
+    entries: Vec<(K, V)>,
+    /// The [`tag`] of each entry. The rest of the array is unused.
+    tags: [u8; PAGE_LEN],
+}
+
+/// Returns a short hash of a key. It affects only the speed of a search.
+fn tag(key: &impl Hash) -> u8 {
+    foldhash::quality::FixedState::default().hash_one(key) as u8
+}
+
+impl<K: Ord + Hash + Clone, V: Clone> Page<K, V> {
+    /// Creates a page of at least one entry.
+    fn new(entries: Vec<(K, V)>) -> Self {
+        let tags = std::array::from_fn(|offset| entries.get(offset).map_or(0, |it| tag(&it.0)));
+        let last = entries[entries.len() - 1].0.clone();
+        let body = Arc::new(Body { entries, tags });
+        Self { last, body }
+    }
+
+    fn find(&self, key: &K) -> Option<usize> {
+        let tag = tag(key);
+        let mut entries = self.body.tags.iter().zip(&self.body.entries);
+        entries.position(|(other, entry)| *other == tag && entry.0 == *key)
+    }
+
+    fn insert(&mut self, offset: usize, key: K, value: V) {
+        let Body { entries, tags } = Arc::make_mut(&mut self.body);
+        if offset == entries.len() {
+            self.last = key.clone();
+        }
+        tags.copy_within(offset..entries.len(), offset + 1);
+        tags[offset] = tag(&key);
+        entries.insert(offset, (key, value));
+    }
+
+    fn remove(&mut self, offset: usize) -> V {
+        let Body { entries, tags } = Arc::make_mut(&mut self.body);
+        tags.copy_within(offset + 1..entries.len(), offset);
+        let (_, value) = entries.remove(offset);
+        if let Some((last, _)) = entries.last().filter(|_| offset == entries.len()) {
+            self.last = last.clone();
+        }
+        // Pages are never merged, so sparse ones would otherwise keep their memory.
+        if entries.len() * 4 < entries.capacity() {
+            entries.shrink_to_fit();
+        }
+        value
+    }
+
+    /// Removes and returns the upper half of a full page.
+    fn split(&mut self) -> Self {
+        let entries = &mut Arc::make_mut(&mut self.body).entries;
+        self.last = entries[PAGE_LEN / 2 - 1].0.clone();
+        Self::new(entries.split_off(PAGE_LEN / 2))
+    }
+}
+
+impl<K, V> Deref for Page<K, V> {
+    type Target = [(K, V)];
+
+    fn deref(&self) -> &[(K, V)] {
+        &self.body.entries
+    }
+}
+
+/// An ordered map of copy-on-write pages. A clone shares the pages, and a page is
 /// copied when it is first modified afterwards. It is serialized like a `BTreeMap`.
 #[derive(Clone)]
 pub(super) struct PagedMap<K, V> {
     /// The entries in order. No page is empty.
-    pages: Vec<Arc<Vec<(K, V)>>>,
+    pages: Vec<Page<K, V>>,
     len: usize,
 }
 
@@ -47,27 +126,20 @@ impl<K, V> PagedMap<K, V> {
     }
 }
 
-impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
+impl<K: Ord + Hash + Clone, V: Clone> PagedMap<K, V> {
     /// Returns the position of the first entry whose key is not `before`.
     fn partition(&self, before: impl Fn(&K) -> bool) -> Position {
-        let is_before = |page: &Arc<Vec<(K, V)>>| before(&page[page.len() - 1].0);
-        let page = self.pages.partition_point(is_before);
+        let page = self.pages.partition_point(|page| before(&page.last));
         let entries = self.pages.get(page);
         let offset = entries.map_or(0, |entries| entries.partition_point(|(key, _)| before(key)));
         Position { page, offset }
     }
 
-    /// Returns the position of `key`, or as an error the position at which it would be inserted.
-    pub(super) fn find(&self, key: &K) -> Result<Position, Position> {
-        let position = self.partition(|other| other < key);
-        match self
-            .pages
-            .get(position.page)
-            .map(|entries| &entries[position.offset])
-        {
-            Some((found, _)) if found == key => Ok(position),
-            Some(_) | None => Err(position),
-        }
+    /// Returns the position of `key`, if it is in the map.
+    pub(super) fn find(&self, key: &K) -> Option<Position> {
+        let page = self.pages.partition_point(|page| page.last < *key);
+        let offset = self.pages.get(page)?.find(key)?;
+        Some(Position { page, offset })
     }
 
     fn start(&self, bound: Bound<&K>) -> Position {
@@ -87,7 +159,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn get_key_value(&self, key: &K) -> Option<&(K, V)> {
-        let Position { page, offset } = self.find(key).ok()?;
+        let Position { page, offset } = self.find(key)?;
         Some(&self.pages[page][offset])
     }
 
@@ -96,7 +168,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        Some(self.at_mut(self.find(key).ok()?))
+        Some(self.at_mut(self.find(key)?))
     }
 
     pub(super) fn at(&self, Position { page, offset }: Position) -> &V {
@@ -104,7 +176,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn at_mut(&mut self, Position { page, offset }: Position) -> &mut V {
-        &mut Arc::make_mut(&mut self.pages[page])[offset].1
+        &mut Arc::make_mut(&mut self.pages[page].body).entries[offset].1
     }
 
     /// Returns the entries between two bounds, in order.
@@ -134,14 +206,17 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
 
     pub(super) fn insert(&mut self, key: K, value: V) {
         match self.find(&key) {
-            Ok(position) => *self.at_mut(position) = value,
-            Err(gap) => self.insert_at(gap, key, value),
+            Some(position) => *self.at_mut(position) = value,
+            None => self.insert_new(key, value),
         }
     }
 
-    /// Inserts an entry into the gap that [`find`](Self::find) has returned for its key.
-    pub(super) fn insert_at(&mut self, gap: Position, key: K, value: V) {
-        let (mut page, mut offset) = (gap.page, gap.offset);
+    /// Inserts a key that is not in the map.
+    pub(super) fn insert_new(&mut self, key: K, value: V) {
+        let Position {
+            mut page,
+            mut offset,
+        } = self.partition(|other| *other < key);
         self.len += 1;
         if offset == 0 {
             // At a page boundary. Filling the earlier one keeps ascending insertions dense.
@@ -151,34 +226,30 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
                     offset = self.pages[before].len();
                 }
                 _ if page == self.pages.len() => {
-                    return self.pages.push(Arc::new(vec![(key, value)]));
+                    return self.pages.push(Page::new(vec![(key, value)]));
                 }
                 Some(_) | None => {}
             }
         }
         if self.pages[page].len() == PAGE_LEN {
-            let upper = Arc::make_mut(&mut self.pages[page]).split_off(PAGE_LEN / 2);
-            self.pages.insert(page + 1, Arc::new(upper));
+            let upper = self.pages[page].split();
+            self.pages.insert(page + 1, upper);
             if offset > PAGE_LEN / 2 {
                 page += 1;
                 offset -= PAGE_LEN / 2;
             }
         }
-        Arc::make_mut(&mut self.pages[page]).insert(offset, (key, value));
+        self.pages[page].insert(offset, key, value);
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        Some(self.remove_at(self.find(key).ok()?))
+        Some(self.remove_at(self.find(key)?))
     }
 
     pub(super) fn remove_at(&mut self, Position { page, offset }: Position) -> V {
-        let entries = Arc::make_mut(&mut self.pages[page]);
-        let (_, value) = entries.remove(offset);
-        if entries.is_empty() {
+        let value = self.pages[page].remove(offset);
+        if self.pages[page].is_empty() {
             self.pages.remove(page);
-        } else if entries.len() * 4 < entries.capacity() {
-            // Pages are never merged, so sparse ones would otherwise keep their memory.
-            entries.shrink_to_fit();
         }
         self.len -= 1;
         value
@@ -187,7 +258,9 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     /// Returns the entries in order, and releases each page once it has been visited.
     #[cfg(feature = "raft")]
     pub(super) fn into_entries(self) -> impl Iterator<Item = (K, V)> {
-        self.pages.into_iter().flat_map(Arc::unwrap_or_clone)
+        self.pages
+            .into_iter()
+            .flat_map(|page| Arc::unwrap_or_clone(page.body).entries)
     }
 }
 
@@ -220,7 +293,7 @@ struct Entries<K, V>(PhantomData<(K, V)>);
 
 impl<'de, K, V> Visitor<'de> for Entries<K, V>
 where
-    K: Deserialize<'de> + Ord + Clone,
+    K: Deserialize<'de> + Ord + Hash + Clone,
     V: Deserialize<'de> + Clone,
 {
     type Value = PagedMap<K, V>;
@@ -240,7 +313,7 @@ where
 
 impl<'de, K, V> Deserialize<'de> for PagedMap<K, V>
 where
-    K: Deserialize<'de> + Ord + Clone,
+    K: Deserialize<'de> + Ord + Hash + Clone,
     V: Deserialize<'de> + Clone,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -286,6 +359,7 @@ mod tests {
             } else {
                 assert_eq!(map.remove(&key), model.remove(&key));
             }
+            assert!(map.pages.iter().all(|it| it.last == it[it.len() - 1].0));
             assert_eq!(map.get(&random), model.get(&random));
             if step % 500 == 0 {
                 clones.push((map.clone(), model.clone()));

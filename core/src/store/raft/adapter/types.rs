@@ -1,9 +1,10 @@
 //! The types with which openraft is instantiated.
 
 use std::io::Cursor;
+use std::sync::Arc;
 
 use openraft::{EmptyNode, RaftTypeConfig};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::async_runtime::CurrentRuntime;
 use crate::store::machine::{
@@ -25,9 +26,23 @@ impl RaftTypeConfig for Types {
     type Responder = openraft::impls::OneshotResponder<Self>;
 }
 
-/// The proposals of one log entry, in order.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Batch(pub(crate) Vec<Step>);
+/// The proposals of one log entry, in order. They are shared, because openraft clones an entry for
+/// each follower and to apply it.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(from = "Vec<Step>")]
+pub(crate) struct Batch(pub(crate) Arc<[Step]>);
+
+impl From<Vec<Step>> for Batch {
+    fn from(steps: Vec<Step>) -> Self {
+        Self(steps.into())
+    }
+}
+
+impl Serialize for Batch {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0[..].serialize(serializer)
+    }
+}
 
 /// A proposal or a control command. The first two variants are encoded like a [`Proposal`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -59,17 +74,17 @@ impl Batch {
     /// Applies the steps of the entry `at`. Returns their responses and the lease changes.
     pub(crate) fn apply(self, at: LogId, machine: &mut Machine) -> (Reply, Vec<LeaseChange>) {
         let mut changes = Vec::new();
-        let responses = self.0.into_iter().map(|step| {
+        let responses = self.0.iter().map(|step| {
             let (stamp, command) = match step {
                 Step::Plain(command) => (None, command),
-                Step::Stamped(stamp, command) => (Some(stamp), command),
+                Step::Stamped(stamp, command) => (Some(*stamp), command),
                 Step::Control(control) => {
-                    machine.control(control, at.leader_id.term);
+                    machine.control(control.clone(), at.leader_id.term);
                     // The proposer only needs to know that it was applied.
                     return Ok(Response::Expired(0));
                 }
             };
-            let applied = machine.apply(Proposal { stamp, command });
+            let applied = machine.apply_command(stamp, command);
             changes.extend(applied.leases);
             applied.answer
         });

@@ -49,7 +49,7 @@ async fn repair(replica: &Replica, node: NodeId, run: u64) -> Option<()> {
     if !replica.is_member(node.0) || !replica.is_leader() {
         return None;
     }
-    let entry = replica.commit(Batch(Vec::new())).await?.ok()?.log_id;
+    let entry = replica.commit(Batch::from(Vec::new())).await?.ok()?.log_id;
     let vote = replica.raft.server_metrics().borrow().vote;
     if !vote.committed || vote.leader_id != entry.leader_id {
         return None;

@@ -215,7 +215,7 @@ async fn expire(replica: &Replica, delay: Duration) {
     let expire = Command::Expire { leases, grants };
     // Due leases cannot be renewed.
     if !matches!(
-        replica.commit(Batch(vec![Step::Plain(expire)])).await,
+        replica.commit(Batch::from(vec![Step::Plain(expire)])).await,
         Some(Ok(_))
     ) {
         runtime.sleep(delay).await;

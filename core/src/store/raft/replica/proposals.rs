@@ -318,7 +318,7 @@ async fn write(replica: Arc<Replica>, entry: NextEntry) -> ControlFlow<()> {
 fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
     let requested = |step: &Step| step.command().and_then(Reserve::requested_by);
     if steps.iter().find_map(requested).is_none() || !replica.shared.lock().machine.is_upgraded() {
-        return (Batch(steps), Vec::new());
+        return (Batch::from(steps), Vec::new());
     }
     // If this undoes a change of the quota that is in flight, the leader repeats that change.
     let quota = replica.shared.lock().machine.limits().bytes_max;
@@ -333,7 +333,7 @@ fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
             batch.push(step);
         }
     }
-    (Batch(batch), added)
+    (Batch::from(batch), added)
 }
 
 /// Reports the first write of this run that is rejected because the store is full.

@@ -96,7 +96,7 @@ mod tests {
         let mut log = Vec::new();
         for index in 1..=3 {
             let log_id = LogId::new(CommittedLeaderId::new(1, 1), index);
-            let payload = EntryPayload::Normal(Batch(Vec::new()));
+            let payload = EntryPayload::Normal(Batch::from(Vec::new()));
             Record::Entry(Entry { log_id, payload }).encode(&mut log);
             Record::Written(index).encode(&mut log);
         }

@@ -352,7 +352,7 @@ mod tests {
             prev_log_id: Some(log_id),
             entries: vec![Entry {
                 log_id,
-                payload: EntryPayload::Normal(Batch(vec![Step::Plain(put.clone())])),
+                payload: EntryPayload::Normal(Batch::from(vec![Step::Plain(put.clone())])),
             }],
             leader_commit: Some(log_id),
         };
