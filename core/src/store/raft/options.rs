@@ -1,6 +1,7 @@
 //! The options of a replicated store.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
@@ -217,6 +218,8 @@ impl RaftOptions {
     }
 
     pub(crate) fn config(&self) -> Config {
+        // openraft obtains its defaults by building a command-line parser.
+        static DEFAULT: LazyLock<Config> = LazyLock::new(Config::default);
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let shortest = millis(self.heartbeat) + 1;
         let lease = millis(self.election).saturating_sub(shortest);
@@ -236,7 +239,7 @@ impl RaftOptions {
             max_in_snapshot_log_to_keep: u64::MAX,
             max_payload_entries: 64,
             replication_lag_threshold: self.log_kept.max(self.snapshot_after),
-            ..Config::default()
+            ..DEFAULT.clone()
         }
     }
 }

@@ -15,7 +15,8 @@ use crate::sync::Mutex;
 struct Hold {
     /// The index after which it needs the entries.
     after: u64,
-    progressed_at: Timestamp,
+    /// The time of the last progress of the snapshot's transfer.
+    transferred_at: Timestamp,
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +78,6 @@ impl Followers {
                 follower.advanced_at = sent;
                 if let Some(hold) = &mut follower.hold {
                     hold.after = hold.after.max(index);
-                    hold.progressed_at = sent;
                 }
             }
         });
@@ -111,7 +111,7 @@ impl Followers {
     pub(crate) fn hold(&self, vote: Vote, node: u32, index: u64, now: Timestamp) {
         let hold = Hold {
             after: index,
-            progressed_at: now,
+            transferred_at: now,
         };
         self.with(vote, node, |follower| follower.hold = Some(hold));
     }
@@ -128,8 +128,10 @@ impl Followers {
     /// has made progress since `since`.
     pub(crate) fn purge_limit(&self, since: Timestamp) -> u64 {
         let state = self.0.lock();
-        let holds = state.followers.values().filter_map(|it| it.hold);
-        let active = holds.filter(|hold| hold.progressed_at >= since);
+        let active = state.followers.values().filter_map(|it| {
+            it.hold
+                .filter(|hold| hold.transferred_at.max(it.advanced_at) >= since)
+        });
         active.map(|hold| hold.after).min().unwrap_or(u64::MAX)
     }
 
