@@ -29,3 +29,4 @@ mod system;
 mod traffic;
 mod transfers;
 mod unfinished_changes;
+mod unpolled;

@@ -15,7 +15,7 @@ use crate::store::raft::client::{DynRaftEngine, RaftEngine, leader_calls};
 use crate::store::raft::election::TransferError;
 use crate::store::raft::identity::{Affiliation, ClusterId};
 use crate::store::raft::lifecycle::process;
-use crate::store::raft::membership::ChangeMembersError;
+use crate::store::raft::membership::{ChangeMembersError, Edit};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::health;
@@ -218,7 +218,7 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        leader_calls::add_learner(self.engine(), node, limit).await
+        leader_calls::edit_members(self.engine(), Edit::AddLearner(node.0), limit).await
     }
 
     /// Removes a learner. The node must not be a voter. Must be called on the leader.
@@ -236,7 +236,7 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        leader_calls::remove_learner(self.engine(), node, limit).await
+        leader_calls::edit_members(self.engine(), Edit::RemoveLearner(node.0), limit).await
     }
 
     /// Replaces the set of voters. New voters must already be learners. Must be called on

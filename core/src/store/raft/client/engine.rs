@@ -365,7 +365,7 @@ impl RaftEngine {
     /// disk may stall while another node takes over.
     async fn attempt_locally(
         &self,
-        replica: &Replica,
+        replica: &Arc<Replica>,
         request: Request,
         remaining: Duration,
     ) -> Result<Response, RpcError> {

@@ -3,41 +3,28 @@
 //! The futures are boxed so that they are compiled once, in this crate.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::engine::{RaftEngine, RequestFailure};
 use crate::runtime::{BoxFuture, Clock, NodeId};
 use crate::store::raft::election::{TransferError, transfer};
 use crate::store::raft::membership::{ChangeMembersError, Edit, change, commit};
+use crate::store::raft::replica::Replica;
 use crate::store::raft::transport::{Request, Response};
+use crate::store::{Unavailable, Unknown};
 
-pub(crate) fn add_learner(
+pub(crate) fn edit_members(
     engine: &RaftEngine,
-    node: NodeId,
+    edit: Edit,
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let replica = engine.ready(deadline).await?;
-        let edit = Edit::AddLearner(node.0);
-        replica
-            .enter(commit(&replica, &edit, deadline, limit))
-            .await
-    })
-}
-
-pub(crate) fn remove_learner(
-    engine: &RaftEngine,
-    node: NodeId,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
-    Box::pin(async move {
-        let deadline = engine.runtime.now() + limit;
-        let replica = engine.ready(deadline).await?;
-        let edit = Edit::RemoveLearner(node.0);
-        replica
-            .enter(commit(&replica, &edit, deadline, limit))
-            .await
+        let work =
+            async move |replica: Arc<Replica>| commit(&replica, &edit, deadline, limit).await;
+        replica.delegate(work).await.ok_or(Unknown::Stopped)?
     })
 }
 
@@ -49,9 +36,9 @@ pub(crate) fn change_voters(
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let replica = engine.ready(deadline).await?;
-        replica
-            .enter(change(&replica, voters, deadline, limit))
-            .await
+        let work =
+            async move |replica: Arc<Replica>| change(&replica, voters, deadline, limit).await;
+        replica.delegate(work).await.ok_or(Unknown::Stopped)?
     })
 }
 
@@ -82,6 +69,10 @@ pub(crate) fn transfer_lead(
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let replica = engine.ready(deadline).await?;
-        replica.enter(transfer(&replica, to, deadline, limit)).await
+        let work = async move |replica: Arc<Replica>| transfer(&replica, to, deadline, limit).await;
+        replica
+            .delegate(work)
+            .await
+            .ok_or(Unavailable::NotRunning)?
     })
 }

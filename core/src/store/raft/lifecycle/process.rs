@@ -183,7 +183,13 @@ async fn assemble(
     let timeouts = Timeouts::of(options);
     let peers = Peers {
         node: node.clone(),
-        transport: Transport::new(node.clone(), requester, identity.clone(), options),
+        transport: Transport::new(
+            node.clone(),
+            host.clone(),
+            requester,
+            identity.clone(),
+            options,
+        ),
         timeouts,
         silent: Arc::default(),
         leadership: leadership.clone(),

@@ -21,7 +21,7 @@ use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, Timestamp, timeout};
 use crate::store::raft::adapter::{
-    Batch, Host, LogId, Membership, RaftHandle, RaftInstant, Types, Vote, WithRuntime,
+    Batch, Host, LogId, Membership, RaftHandle, RaftInstant, Types, Vote, WithRuntime, delegate,
 };
 use crate::store::raft::identity::{Affiliation, Identity};
 use crate::store::raft::log_events::LogEvents;
@@ -110,6 +110,17 @@ impl Replica {
     /// Wraps a future that calls openraft, so that it is polled on this node's runtime.
     pub(crate) fn enter<F>(&self, future: F) -> WithRuntime<F> {
         WithRuntime::new(self.host.clone(), future)
+    }
+
+    /// Runs work that others may wait for; see [`delegate`].
+    pub(crate) fn delegate<F>(
+        self: &Arc<Self>,
+        work: impl FnOnce(Arc<Self>) -> F,
+    ) -> impl Future<Output = Option<F::Output>>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        delegate(&self.host, Box::pin(work(self.clone())))
     }
 
     /// Returns `true` if this node has data of a cluster, or is bootstrapping one.
@@ -287,8 +298,7 @@ impl Replica {
 
     /// Runs one round of requests, and returns the read index as of its start.
     pub(super) async fn confirm_leadership(&self) -> Result<u64, RpcError> {
-        let confirmed = self.enter(self.raft.get_read_log_id());
-        let mut confirmed = pin!(confirmed);
+        let mut confirmed = pin!(self.raft.get_read_log_id());
         let runtime = self.runtime();
         let without_quorum = || Some(self.committed_if_indispensable()?.index);
         let index = loop {
@@ -326,7 +336,7 @@ impl Replica {
     /// Returns the last committed entry without calling openraft, which blocks on a stalled
     /// disk. Available only on a leader that every quorum includes: no other leader can
     /// have been elected, because this node has not voted for one since.
-    fn committed_if_indispensable(&self) -> Option<LogId> {
+    pub(super) fn committed_if_indispensable(&self) -> Option<LogId> {
         let (vote, last, members) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();

@@ -2,6 +2,7 @@
 //!
 //! The futures of rare requests are boxed, because each request moves the largest one that is not.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::error::RaftError;
@@ -21,7 +22,7 @@ impl Replica {
     /// Handles a request from another node. Returns `None` if the node belongs to a
     /// different cluster or the request cannot be served.
     pub(crate) async fn handle_peer_request(
-        &self,
+        self: &Arc<Self>,
         theirs: Affiliation,
         request: Request,
         metadata: Option<Metadata>,
@@ -98,7 +99,7 @@ impl Replica {
     }
 
     /// Serves a request from a cluster member. Returns `None` if it cannot be served.
-    pub(crate) async fn serve(&self, request: Request) -> Option<Response> {
+    pub(crate) async fn serve(self: &Arc<Self>, request: Request) -> Option<Response> {
         let raft = &self.raft;
         Some(match request {
             Request::Append(rpc) => {
@@ -138,7 +139,8 @@ impl Replica {
                 Response::PreVote(voter.would_vote(self.timeouts.lease, last))
             }
             Request::Remove(node) => {
-                Response::Removed(Box::pin(self.enter(admission::remove(self, node))).await)
+                let work = async move |replica: Arc<Self>| admission::remove(&replica, node).await;
+                Response::Removed(self.delegate(work).await?)
             }
             // Handled in `handle_peer_request`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,

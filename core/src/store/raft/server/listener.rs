@@ -70,7 +70,7 @@ async fn handle(replica: Arc<Replica>, request: Request<AnyRuntime>, _permit: Pe
 
 /// Returns the encoded response to a request, with its metadata.
 async fn respond(
-    replica: &Replica,
+    replica: &Arc<Replica>,
     from: NodeId,
     theirs: Affiliation,
     mut request: rpc::Request,

@@ -193,11 +193,11 @@ impl Transport {
 
     /// Transfers a large request to `peer`, which serves it on [`Request::Large`].
     pub(crate) async fn upload(
-        &self,
+        self,
         peer: NodeId,
-        bytes: &[u8],
+        bytes: Vec<u8>,
     ) -> Result<MessageId, RequestError> {
-        let id = MessageId::for_message(bytes);
+        let id = MessageId::for_message(&bytes);
         let request = |chunk: Range<usize>| Request::Chunk(id, chunk.start, bytes[chunk].into());
         let arrived = |_, response| {
             let Response::Chunk(arrived) = response else {
@@ -211,7 +211,7 @@ impl Transport {
 
     /// Fetches a large response from `peer`.
     pub(crate) async fn download(
-        &self,
+        self,
         peer: NodeId,
         id: MessageId,
     ) -> Result<Arc<Vec<u8>>, RequestError> {

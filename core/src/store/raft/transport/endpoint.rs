@@ -22,6 +22,7 @@ use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::audit::Concern;
 use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
+use crate::store::raft::adapter::{Host, delegate};
 use crate::store::raft::codec::{decode, encode};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity, Relation};
 use crate::store::raft::options::RaftOptions;
@@ -78,6 +79,7 @@ struct PeerTable {
 #[derive(Clone)]
 pub(crate) struct Transport {
     pub(crate) node: Node,
+    host: Arc<dyn Host>,
     requester: Requester<AnyRuntime>,
     /// The port for requests at every node.
     port: Port,
@@ -94,6 +96,7 @@ pub(crate) struct Transport {
 impl Transport {
     pub(crate) fn new(
         node: Node,
+        host: Arc<dyn Host>,
         requester: Requester<AnyRuntime>,
         identity: Identity,
         options: &RaftOptions,
@@ -104,6 +107,7 @@ impl Transport {
             .tuned("store.small_message", bounds.small(), 256);
         Self {
             node,
+            host,
             requester,
             port: options.port,
             election: options.election,
@@ -296,6 +300,7 @@ impl Transport {
         if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
             return self.send_as_chunk(peer, &message, metadata, limit).await;
         }
+        let declined = RequestError::Declined { peer };
         let is_proposal = is_small && matches!(request, Request::Propose(_));
         let permit = is_proposal.then(|| self.links.admit_proposal(peer, message.len()));
         if !is_small || matches!(permit, Some(None)) {
@@ -304,14 +309,16 @@ impl Transport {
                 self.send(peer, &probe, Metadata::default(), limit).await?;
             }
             if self.uses_protocol_2(peer) == Some(true) {
-                let id = Box::pin(self.upload(peer, &message)).await?;
+                let upload = Box::pin(self.clone().upload(peer, message));
+                let id = delegate(&self.host, upload).await.ok_or(declined)??;
                 message = encode(&Request::Large(id));
             }
         }
         let mut envelope = self.send(peer, &message, metadata, limit).await?;
         if let Response::Large(id) = envelope.response {
-            let bytes = Box::pin(self.download(peer, id)).await?;
-            envelope.response = decode(&bytes).ok_or(RequestError::Declined { peer })?;
+            let download = Box::pin(self.clone().download(peer, id));
+            let bytes = delegate(&self.host, download).await.ok_or(declined)??;
+            envelope.response = decode(&bytes).ok_or(declined)?;
         }
         Ok(envelope)
     }
