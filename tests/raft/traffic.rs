@@ -1,51 +1,35 @@
 //! The number of messages and incidents that the store produces.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::{join3, try_join_all};
-use steadfast_sim::check::{Checker, Findings};
+use futures_util::future::{join_all, try_join_all};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::trace::{NetEvent, Record, TraceEvent};
 use steadfast_sim::{Test, TestError, World};
+use steadfast_tests::Traffic;
 
-use crate::fixture::{NODES, SLACK, ensure, leader, make_leader, put, simulation};
+use crate::fixture::{
+    NODES, SLACK, ensure, leader, make_leader, on_note, options, put, simulation,
+};
 use crate::incidents::Incidents;
 
 /// A request to each follower, and its response.
-const ROUND: u64 = 4;
-
-/// Each run has its own process.
-static SENT: AtomicU64 = AtomicU64::new(0);
-
-struct Counter;
-
-impl Checker for Counter {
-    fn name(&self) -> &'static str {
-        "counter"
-    }
-
-    fn observe(&mut self, record: &Record, _: &mut Findings) {
-        let is_sent = matches!(record.event, TraceEvent::Net(NetEvent::Sent { .. }));
-        SENT.fetch_add(is_sent.into(), Ordering::Relaxed);
-    }
-}
+const ROUND: u32 = 4;
 
 fn counted(name: &'static str) -> Test {
-    simulation(name, 0..2).checker(|| Counter).end_early()
+    simulation(name, 0..2).checker(|| Traffic).end_early()
 }
 
 /// Returns the number of rounds during `work`, in a cluster that has completed its start.
 async fn rounds(
     world: &World,
     work: impl Future<Output = Result<(), TestError>>,
-) -> Result<u64, TestError> {
+) -> Result<u32, TestError> {
     put(world, leader(world).await?.node(), "key").await?;
     world.sleep(SLACK).await;
-    let before = SENT.load(Ordering::Relaxed);
+    Traffic::take();
     work.await?;
-    Ok((SENT.load(Ordering::Relaxed) - before) / ROUND)
+    let [messages, _] = Traffic::take();
+    Ok(messages / ROUND)
 }
 
 #[test]
@@ -81,25 +65,35 @@ fn concurrent_reads_share_their_rounds() {
 }
 
 #[test]
-fn requests_that_are_no_longer_polled_do_not_block_others() {
-    counted("raft_unpolled_requests").run(async |world| {
-        let store = leader(&world).await?.raft.store();
-        let lease = store.grant(SLACK * 100).await?.lease;
-        let requests = || {
-            join3(
-                store.get("key"),
-                store.keep_alive(lease),
-                store.put("key", "value"),
-            )
-        };
-        let mut unpolled = Vec::from_iter((0..20).map(|_| Box::pin(requests())));
-        for request in &mut unpolled {
-            ensure!(request.now_or_never().is_none(), "no quorum was awaited");
-        }
-        let results = requests().await;
-        ensure!(matches!(results, (Ok(_), Ok(_), Ok(_))), "{results:?}");
-        Ok(())
-    });
+fn retried_reads_send_nothing_while_the_leader_has_no_quorum() {
+    // Two of the cycles in which such a leader sends and is silent.
+    let period = options().election * 12;
+    let cut = Fault::Cut { in_flight: true };
+    let isolate = move |node| on_note("isolate", cut, Target::Node(node), period * 4);
+    let test = counted("raft_reads_without_quorum");
+    test.faults(move |_| NODES.map(isolate).into())
+        .run(move |world| async move {
+            make_leader(&world, NODES[0]).await?;
+            let store = leader(&world).await?.raft.store();
+            world.note("isolate");
+            world.sleep(period).await;
+            Traffic::take();
+            world.sleep(period).await;
+            let [idle, _] = Traffic::take();
+            let read = async |number: u32| {
+                world.sleep(SLACK / 100 * number).await;
+                store.within(period).get("key").await
+            };
+            let results = join_all(Vec::from_iter((0..10).map(read))).await;
+            ensure!(results.iter().all(Result::is_err), "{results:?}");
+            let [sent, _] = Traffic::take();
+            ensure!(
+                sent < idle * 5 / 4,
+                "{sent} messages, and {idle} without reads"
+            );
+            store.get("key").await?;
+            Ok(())
+        });
 }
 
 #[test]

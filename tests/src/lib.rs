@@ -1,9 +1,13 @@
-//! Selects the seeds of the integration tests, and compiles the examples in the README and the
-//! manual as doctests.
+//! Selects the seeds of the integration tests, counts their messages, and compiles the examples in
+//! the README and the manual as doctests.
+
+mod traffic;
 
 use std::ops::Range;
 
 use steadfast::__private::few_or_all;
+
+pub use self::traffic::Traffic;
 
 /// Returns the first of `all` seeds, or all of them if `STEADFAST_ALL_SEEDS` is set.
 ///

@@ -1,42 +1,15 @@
 //! Many actors at once: the traffic for each, and the members of a batch that has a conflict.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-
 use futures_util::future::try_join_all;
 use steadfast::System;
 use steadfast::runtime::NodeId;
 use steadfast_sim::TestError;
-use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::trace::{NetEvent, Record, TraceEvent};
+use steadfast_tests::Traffic;
 
 use super::{Counter, Job, counters};
 use crate::conformance::cluster_moves::{LIMIT, systems};
 
 const ACTORS: u32 = 600;
-
-/// Counts the messages between all nodes, and their bytes.
-#[derive(Clone, Default)]
-struct Traffic(Arc<[AtomicU32; 2]>);
-
-impl Traffic {
-    fn take(&self) -> [u32; 2] {
-        self.0.each_ref().map(|it| it.swap(0, Ordering::Relaxed))
-    }
-}
-
-impl Checker for Traffic {
-    fn name(&self) -> &'static str {
-        "traffic"
-    }
-
-    fn observe(&mut self, record: &Record, _: &mut Findings) {
-        if let TraceEvent::Net(NetEvent::Sent { len, .. }) = record.event {
-            self.0[0].fetch_add(1, Ordering::Relaxed);
-            self.0[1].fetch_add(len, Ordering::Relaxed);
-        }
-    }
-}
 
 /// Calls all counters concurrently. Each must then have this count.
 async fn call_all(system: &System, job: fn() -> Job, count: u32) -> Result<(), TestError> {
@@ -50,28 +23,23 @@ async fn call_all(system: &System, job: fn() -> Job, count: u32) -> Result<(), T
 
 #[test]
 fn concurrent_activations_and_moves_share_their_messages() {
-    let traffic = Traffic::default();
-    let checker = traffic.clone();
     let test = counters("actor_traffic", 3).seeds(0..1);
-    test.checker(move || checker.clone()).run(move |world| {
-        let traffic = traffic.clone();
-        async move {
-            let all = systems(&world).await;
-            traffic.take();
-            call_all(&all[0], || Job::Checkpoint, 1).await?;
-            let [messages, bytes] = traffic.take();
-            // A linearizable read for each start would add about five messages per actor.
-            assert!(messages < ACTORS, "{messages} messages");
-            assert!(bytes < ACTORS * 800, "{bytes} bytes");
-            call_all(&all[0], || Job::Add, 2).await?;
-            traffic.take();
-            assert!(all[2].stop().await);
-            call_all(&all[0], || Job::Read, 2).await?;
-            let [messages, bytes] = traffic.take();
-            assert!(messages < ACTORS / 2, "{messages} messages");
-            assert!(bytes < ACTORS * 480, "{bytes} bytes");
-            Ok(())
-        }
+    test.checker(|| Traffic).run(async |world| {
+        let all = systems(&world).await;
+        Traffic::take();
+        call_all(&all[0], || Job::Checkpoint, 1).await?;
+        let [messages, bytes] = Traffic::take();
+        // A linearizable read for each start would add about five messages per actor.
+        assert!(messages < ACTORS, "{messages} messages");
+        assert!(bytes < ACTORS * 800, "{bytes} bytes");
+        call_all(&all[0], || Job::Add, 2).await?;
+        Traffic::take();
+        assert!(all[2].stop().await);
+        call_all(&all[0], || Job::Read, 2).await?;
+        let [messages, bytes] = Traffic::take();
+        assert!(messages < ACTORS / 2, "{messages} messages");
+        assert!(bytes < ACTORS * 480, "{bytes} bytes");
+        Ok(())
     });
 }
 

@@ -88,9 +88,22 @@ pub(crate) fn start(replica: &Arc<Replica>) {
 
 async fn run(guard: CloseOnDrop, worker: usize) {
     let replica = &guard.0;
+    // This node's vote during the last round, if that has failed.
+    let mut failed_with = None;
     loop {
         let readers = poll_fn(|task| replica.read_rounds.poll_readers(worker, task.waker())).await;
-        let index = replica.confirm_leadership().await;
+        let vote = replica.log.vote();
+        // Every reader retries until its timeout, and heartbeats already show when a quorum returns.
+        let is_futile = failed_with == vote
+            && replica.is_leader()
+            && !replica.has_quorum()
+            && replica.committed_if_indispensable().is_none();
+        let index = if is_futile {
+            Err(RpcError::NotLeader(None))
+        } else {
+            replica.confirm_leadership().await
+        };
+        failed_with = vote.filter(|_| index.is_err());
         for reader in readers {
             // The read may have been cancelled.
             reader.send(index).unwrap_or(());
