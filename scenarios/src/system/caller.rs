@@ -15,6 +15,7 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
 use super::settings::Settings;
+use super::variations::Variation;
 use crate::common::{Rng, invariants, is_corruption};
 
 invariants! {
@@ -105,7 +106,10 @@ async fn perform(world: World, context: Context, system: System, call: Call) {
             return Some(operation(&mut caller).await);
         }
         caller.note(Note::Misbehaves(Program::Process(process)));
-        let cancellation = Cancellation::draw(&world, process.node, &mut caller.rng);
+        let mut cancellation = Cancellation::draw(&world, process.node, &mut caller.rng);
+        if Variation::Unpolled.of(world.plan()).is_some() && operations::may_stall(&call.action) {
+            cancellation.neglect();
+        }
         cancellation
             .run(&node, process, operation(&mut caller))
             .await

@@ -4,10 +4,11 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use steadfast::process::{Node, ProcessId};
-use steadfast::runtime::{BoxFuture, NodeId};
+use steadfast::runtime::{BoxFuture, Clock as _, NodeId};
 use steadfast_sim::__private::next_event;
 use steadfast_sim::World;
 
+use super::caller::AMPLE;
 use crate::common::Rng;
 use crate::common::cues::skipped_events;
 
@@ -27,6 +28,8 @@ enum Method {
     Drop,
     Kill,
     Panic,
+    /// Keeps the call without polling it, for longer than the timeout of any other.
+    Neglect,
 }
 
 enum Moment {
@@ -59,6 +62,11 @@ impl Cancellation {
         Self { method, moment }
     }
 
+    /// Leaves the call unpolled before it is dropped, which must not fail any other.
+    pub(super) const fn neglect(&mut self) {
+        self.method = Method::Neglect;
+    }
+
     /// Runs a call of `process`, and returns its result unless it is cancelled first.
     pub(super) async fn run<T>(
         mut self,
@@ -88,6 +96,10 @@ impl Cancellation {
                 std::future::pending().await
             }
             (None, Method::Panic) => panic!("injected panic of the caller"),
+            (None, Method::Neglect) => {
+                node.runtime().sleep(AMPLE * 2).await;
+                None
+            }
             (result, _) => result,
         }
     }

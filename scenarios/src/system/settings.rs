@@ -201,7 +201,7 @@ impl Settings {
             Variation::FailOver => nodes == 1,
             Variation::Placement => nodes > 1,
             Variation::Restarts => true,
-            Variation::GiveUp => self.kind != Kind::Calm,
+            Variation::GiveUp | Variation::Unpolled => self.kind != Kind::Calm,
             // An operator would have to remove the files of a bootstrap that a crash interrupts.
             Variation::Bootstrap => {
                 self.engine == Engine::Raft && nodes > 1 && self.kind != Kind::Chaotic

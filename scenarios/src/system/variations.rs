@@ -35,10 +35,12 @@ pub(super) enum Variation {
     DrainNames,
     /// The operator removes a node with the calls of the Raft store.
     RaftCalls,
+    /// A cancelled call is kept for a long time, without being polled.
+    Unpolled,
 }
 
 impl Variation {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::EtcdPrefix,
         Self::Voters,
         Self::Join,
@@ -50,6 +52,7 @@ impl Variation {
         Self::Bootstrap,
         Self::DrainNames,
         Self::RaftCalls,
+        Self::Unpolled,
     ];
 
     /// Returns its name, and its share of the plans to which it applies.
@@ -66,6 +69,7 @@ impl Variation {
             Self::Bootstrap => ("bootstrap", 0.2),
             Self::DrainNames => ("drain_names", 0.3),
             Self::RaftCalls => ("raft_calls", 0.5),
+            Self::Unpolled => ("unpolled", 0.5),
         }
     }
 
