@@ -215,6 +215,8 @@ fn time_limited_sweep_with_whole_system_has_rounds_unless_it_has_seeds() {
     steadfast.assert_rejected("merge short.j 2.j", &["had 3 runs, but the journal has 2"]);
     let with_seeds = format!("{line} 1.j --shard 1/2 --seeds 0..100000000");
     steadfast.assert_rejected(&with_seeds, &["the weights", "in this sweep: equal"]);
+    steadfast.run(&format!("{line} equal.j --shard 2/2 --seeds 0..100000000"));
+    steadfast.assert_rejected("merge 1.j equal.j", &["the weights"]);
 }
 
 #[test]

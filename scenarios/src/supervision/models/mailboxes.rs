@@ -138,7 +138,7 @@ impl Model {
                 expect_eq!("a sender at a closed mailbox", sending.output(), rejected)?;
             }
         }
-        self.refill()
+        Ok(())
     }
 
     /// Receives a message. If the mailbox is empty, sends `message` while the receive is

@@ -291,12 +291,14 @@ impl Client {
 
     /// Converts the states to the release of each host in turn, while their actors come and go.
     async fn convert(&self, rng: &mut Rng) -> Checked {
+        let faults_left = || self.link.conditions.lock().faults;
         for (_, system) in Handles::<System>::running(&self.world).split_off(1) {
+            let faults_before = faults_left();
             match system.cluster()?.convert_states(NAME, LIMIT).await {
                 Ok(report) => expect_matches!("all states are readable", report.unreadable, 0)?,
                 // Only one host may have the database.
                 Err(ChildError::States(_)) if self.adoption == OUTAGE => {}
-                Err(ChildError::Read(_)) => {}
+                Err(ChildError::Read(_)) if faults_left() < faults_before => {}
                 Err(error) => return Err(error.into()),
             }
             self.check_alarms().await?;
