@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use futures_util::FutureExt as _;
 
@@ -34,8 +34,8 @@ impl Drop for SharedWork {
     }
 }
 
-/// Runs `work` in a task of the store, whether or not this future is polled again. Dropping this
-/// future drops the work. Returns `None` if the store stops first.
+/// Starts `work` and continues it in a task of the store, whether or not this future is polled
+/// again. Dropping this future drops the work. Returns `None` if the store stops first.
 pub(crate) async fn delegate<T: Send + 'static>(
     host: &Arc<dyn Host>,
     work: impl Future<Output = T> + Send + 'static,
@@ -46,8 +46,14 @@ pub(crate) async fn delegate<T: Send + 'static>(
     let work = Arc::new(Mutex::new(Some(WithRuntime::new(host.clone(), work))));
     let (_own, shared) = (SharedWork(work.clone()), SharedWork(work));
     let (_waiting, cancelled) = reply::<Infallible>();
-    host.spawn(Box::pin(async move {
-        either(cancelled, poll_fn(|task| shared.poll(task))).await;
-    }));
+    // The first step takes effect before any later request of the caller.
+    if shared
+        .poll(&mut Context::from_waker(Waker::noop()))
+        .is_pending()
+    {
+        host.spawn(Box::pin(async move {
+            either(cancelled, poll_fn(|task| shared.poll(task))).await;
+        }));
+    }
     output.await
 }
