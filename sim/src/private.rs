@@ -149,6 +149,10 @@ pub const fn is_disruptive(fault: Fault) -> bool {
     fault.is_disruptive()
 }
 
+pub fn close_ports(runtime: &SimRuntime) {
+    crate::run::runtime::close_ports(runtime);
+}
+
 pub fn next_event(
     world: &World,
     events: &[&str],

@@ -6,6 +6,9 @@
 //! Each grant has a [`FencingToken`]. A holder is notified of a loss before the next grant,
 //! unless the session was [revoked in the store](Session#lost-sessions).
 //!
+//! A waiting request keeps its place in the queue until its future completes or is dropped, as with
+//! tokio's `Mutex`. One that is no longer polled therefore blocks later ones, even after its timeout.
+//!
 //! All primitives work on any [`Store`](crate::store::Store), regardless of its engine.
 //!
 //! # Source layout

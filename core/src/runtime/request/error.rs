@@ -54,7 +54,8 @@ pub enum RequestError {
         /// The limit, in bytes.
         len_max: usize,
     },
-    /// The requesting node's runtime is shutting down. Retrying will not help.
+    /// The requesting node's runtime is shutting down. The request may have been sent before
+    /// that. Retrying will not help.
     #[error("the runtime of {node} is shutting down")]
     Closed {
         /// The requesting node.

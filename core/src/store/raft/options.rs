@@ -51,7 +51,8 @@ pub struct RaftOptions {
     pub quota: Option<usize>,
     /// The time that a supervised store has to read its files.
     pub start_limit: Duration,
-    /// The maximum number of concurrent requests from this node.
+    /// The maximum number of concurrent requests from this node. A request counts until its future
+    /// completes or is dropped.
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches on this node.
     pub watches_max: usize,

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use steadfast::runtime::{Clock as _, NodeId, SendError};
 use steadfast::store::{
     ChangeMembersError, Consistency, KeyRange, LeaseError, Operation, RaftOptions, RaftStore, Read,
     ReadError, TransactError, Transaction, TransferError, Unavailable, Unknown, WatchError,
 };
+use steadfast_sim::__private::close_ports;
 use steadfast_sim::{Scenario, World};
 
 use super::raft::{KEY, Member, Model, SOON, STORE, TIMEOUT, checkers};
@@ -37,6 +38,7 @@ actions! {
         Learner = "learner",
         NoLeader = "no_leader",
         ForeignCluster = "foreign",
+        ShutDown = "shut_down",
     }
 }
 
@@ -57,6 +59,7 @@ const WORKLOAD: Workload<Action> = Workload {
         Action::Learner,
         Action::NoLeader,
         Action::ForeignCluster,
+        Action::ShutDown,
     ],
 };
 
@@ -98,6 +101,7 @@ async fn run(world: World) -> Checked {
         Action::Learner => learner(model, members).await?,
         Action::NoLeader => no_leader(&world, members).await?,
         Action::ForeignCluster => foreign_cluster(&world, members).await?,
+        Action::ShutDown => return shut_down(&world, members, &mut rng).await,
         Action::Batch => batch(model, &members[0]).await?,
     }
     members.iter().for_each(|member| member.heal());
@@ -275,6 +279,45 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     let result = promptly(world, "a write at a stop", TIMEOUT, writes[0].wait(world)).await?;
     expect_eq!("a write at a stop", result, Err(Unknown::Stopped.into()))?;
     Ok(third.top.restart_child(STORE).await.map(drop)?)
+}
+
+/// Stops a member and closes its ports, while callers that outlive it keep writing.
+async fn shut_down(world: &World, members: &[Member; 3], rng: &mut Rng) -> Checked {
+    let index = rng.between(0, 2) as usize;
+    let (member, other) = (&members[index], &members[(index + 1) % 3]);
+    let store = &member.handle.store();
+    let value = &vec![0; rng.one_of(&[0, 0, 20_000])];
+    let write = |caller: usize| async move {
+        let mut count = 0;
+        loop {
+            let key = format!("{caller}/{count}");
+            if let Err(error) = store.put(&*key, value.clone()).await {
+                return (key, error);
+            }
+            count += 1;
+        }
+    };
+    let node = world.node(member.id).ok_or("a node is down")?;
+    let stop = async {
+        world.sleep(rng.time(ms(0), ms(20))).await;
+        let is_clean = member.node.stop(TIMEOUT).await;
+        member.faults().send_error = Some(SendError::Closed { node: member.id });
+        close_ports(node.runtime());
+        is_clean
+    };
+    let writes = join_all((0..IN_FLIGHT_MAX).map(write));
+    let (failures, is_clean) = join(writes, stop).await;
+    expect_eq!("a member stops in time", is_clean, true)?;
+    world.sleep(SOON).await;
+    for (key, error) in failures {
+        let is_applied = other.handle.store().get(key).await?.is_some();
+        expect_matches!(
+            "the last write of a caller, and whether it was applied",
+            (error, is_applied),
+            (TransactError::Unknown(_), _) | (TransactError::Unavailable(_), false)
+        )?;
+    }
+    Ok(())
 }
 
 /// Checks that a lease gets its full TTL after a renewal and after one leader change, and

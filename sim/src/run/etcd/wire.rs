@@ -209,11 +209,11 @@ fn classify_error(error: &RequestError) -> WireError {
     match error {
         RequestError::TooManyInFlight { .. }
         | RequestError::QueueFull { .. }
-        | RequestError::TooLong { .. }
-        | RequestError::Closed { .. } => WireError::NotTaken { reason },
+        | RequestError::TooLong { .. } => WireError::NotTaken { reason },
         RequestError::TimedOut { .. }
         | RequestError::NoConnection { .. }
         | RequestError::Declined { .. }
+        | RequestError::Closed { .. }
         | _ => WireError::Lost { reason },
     }
 }

@@ -56,7 +56,7 @@ pub(crate) use faults::{
 };
 pub use faults::{has_moments, is_fault_due, reach_moment};
 pub(crate) use journal::Journal;
-pub(crate) use network::{delay_time, noting_payloads};
+pub(crate) use network::{close_ports, delay_time, noting_payloads};
 pub(crate) use node::{
     FailsRun, ManagedSystem, NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service,
     SystemStop, begin_stop, boot_failed, describe_outage, end_detached, failed, name_main_task,

@@ -1,16 +1,16 @@
 //! The identity under which each of this node's proposals is applied at most once. It is unrelated
 //! to the sessions of `coordination`, which are leases.
 
-use std::collections::BTreeSet;
-
+use crate::collections::SortedMap;
+use crate::runtime::Timestamp;
 use crate::store::machine::{SessionId, Stamp};
 use crate::sync::Mutex;
 
 struct Session {
     id: SessionId,
     last_serial: u64,
-    /// The serial numbers of the proposals that may still be retried.
-    pending: BTreeSet<u64>,
+    /// The serial numbers of the proposals that may still be retried, and their deadlines.
+    pending: SortedMap<u64, Timestamp>,
 }
 
 /// The node's current session, if it has one.
@@ -23,7 +23,7 @@ impl Dedup {
         self.0.lock().get_or_insert_with(|| Session {
             id,
             last_serial: 0,
-            pending: BTreeSet::new(),
+            pending: SortedMap::new(),
         });
     }
 
@@ -33,15 +33,24 @@ impl Dedup {
     }
 
     /// Allocates the stamp of a proposal. Returns `None` without a session.
-    pub(super) fn next_stamp(&self) -> Option<StampGuard<'_>> {
+    pub(super) fn next_stamp(&self, now: Timestamp, deadline: Timestamp) -> Option<StampGuard<'_>> {
         let mut session = self.0.lock();
         let session = session.as_mut()?;
         session.last_serial += 1;
-        session.pending.insert(session.last_serial);
+        // Every replica caches all responses since the oldest pending proposal, so one that is no
+        // longer polled must not stay pending.
+        while session
+            .pending
+            .first_key_value()
+            .is_some_and(|(_, deadline)| *deadline < now)
+        {
+            session.pending.pop_first();
+        }
+        session.pending.insert(session.last_serial, deadline);
         let stamp = Stamp {
             session: session.id,
             serial: session.last_serial,
-            answered: session.pending.first().map_or(0, |oldest| oldest - 1),
+            answered: session.pending.keys().next().map_or(0, |oldest| oldest - 1),
         };
         Some(StampGuard { dedup: self, stamp })
     }
@@ -68,18 +77,34 @@ impl Drop for StampGuard<'_> {
 mod tests {
     use super::*;
 
+    /// Starts a proposal with a timeout of 10 ns.
+    fn next(dedup: &Dedup, now: u64) -> StampGuard<'_> {
+        dedup
+            .next_stamp(Timestamp(now), Timestamp(now + 10))
+            .unwrap()
+    }
+
+    #[test]
+    fn proposal_is_pending_only_until_its_deadline() {
+        let dedup = Dedup::default();
+        dedup.open(SessionId(1));
+        let _unpolled = next(&dedup, 0);
+        assert_eq!(next(&dedup, 10).stamp.answered, 0);
+        assert_eq!(next(&dedup, 11).stamp.answered, 2);
+    }
+
     #[test]
     fn proposal_of_an_evicted_session_withdraws_none_of_the_next() {
         let dedup = Dedup::default();
         dedup.open(SessionId(1));
-        let old = dedup.next_stamp().unwrap();
+        let old = next(&dedup, 0);
         dedup.forget(SessionId(1));
         dedup.open(SessionId(2));
-        let new = dedup.next_stamp().unwrap();
+        let new = next(&dedup, 0);
         assert_eq!(old.stamp.serial, new.stamp.serial);
         drop(old);
-        assert_eq!(dedup.next_stamp().unwrap().stamp.answered, 0);
+        assert_eq!(next(&dedup, 0).stamp.answered, 0);
         drop(new);
-        assert_eq!(dedup.next_stamp().unwrap().stamp.answered, 2);
+        assert_eq!(next(&dedup, 0).stamp.answered, 2);
     }
 }

@@ -7,16 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::dedup::Dedup;
-use crate::runtime::{
-    AnyRuntime, Clock, Identity, NodeId, RequestError, Requester, Timestamp, timeout,
-};
+use crate::runtime::{AnyRuntime, Clock, Identity, NodeId, Requester, Timestamp, timeout};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
 use crate::store::permit::{Permit, Permits};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::state::{ReplicaState, SharedState};
 use crate::store::raft::storage::DurableWrites;
-use crate::store::raft::transport::{Request, Response, RpcError};
+use crate::store::raft::transport::{Request, Response, RpcError, is_unsent};
 use crate::store::readiness::Readiness;
 use crate::store::{Consistency, Engine, Unavailable, Unknown};
 use crate::sync::Mutex;
@@ -130,7 +128,7 @@ impl RaftEngine {
         let _permit = self.permit()?;
         let deadline = self.runtime.now() + limit;
         let guard = loop {
-            match self.dedup.next_stamp() {
+            match self.dedup.next_stamp(self.runtime.now(), deadline) {
                 Some(guard) => break guard,
                 None => self.dedup.open(self.open_session(deadline, limit).await?),
             }
@@ -345,14 +343,7 @@ impl RaftEngine {
             // The caller receives an error for the operation as a whole.
             Err(error) => {
                 let error = replica.node.failure(error).into_error();
-                let unsent = matches!(
-                    error,
-                    RequestError::TooManyInFlight { .. }
-                        | RequestError::QueueFull { .. }
-                        | RequestError::TooLong { .. }
-                        | RequestError::Closed { .. }
-                );
-                Err(if unsent {
+                Err(if is_unsent(error) {
                     RpcError::Busy
                 } else {
                     RpcError::Unknown

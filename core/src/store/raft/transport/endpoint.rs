@@ -56,6 +56,19 @@ pub(crate) enum PeerMismatch {
     Downgraded { node: NodeId },
 }
 
+/// Returns `true` if a request that has failed with this error cannot have reached its peer.
+pub(crate) const fn is_unsent(error: RequestError) -> bool {
+    match error {
+        RequestError::TooManyInFlight { .. }
+        | RequestError::QueueFull { .. }
+        | RequestError::TooLong { .. } => true,
+        RequestError::TimedOut { .. }
+        | RequestError::NoConnection { .. }
+        | RequestError::Declined { .. }
+        | RequestError::Closed { .. } => false,
+    }
+}
+
 /// A response with its envelope.
 pub(crate) struct Envelope {
     pub(crate) theirs: Affiliation,
@@ -317,7 +330,9 @@ impl Transport {
         let mut envelope = self.send(peer, &message, metadata, limit).await?;
         if let Response::Large(id) = envelope.response {
             let download = Box::pin(self.clone().download(peer, id));
-            let bytes = delegate(&self.host, download).await.ok_or(declined)??;
+            let bytes = delegate(&self.host, download).await.ok_or(declined)?;
+            // A fetch that was not sent must not pass for a request that was not sent.
+            let bytes = bytes.map_err(|error| if is_unsent(error) { declined } else { error })?;
             envelope.response = decode(&bytes).ok_or(declined)?;
         }
         Ok(envelope)

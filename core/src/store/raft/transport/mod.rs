@@ -14,7 +14,7 @@ mod reassembly;
 pub(crate) mod rpc;
 mod window;
 
-pub(super) use endpoint::{PeerMismatch, Transport};
+pub(super) use endpoint::{PeerMismatch, Transport, is_unsent};
 pub(super) use rpc::{
     JoinRequest, JoinStatus, Metadata, PIECE_ELECTIONS_MAX, Piece, PieceStatus, Request, Response,
     RpcError, decode_with_metadata,

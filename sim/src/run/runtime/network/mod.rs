@@ -64,6 +64,14 @@ pub(super) fn bind(
     Ok(inbox)
 }
 
+/// Closes the ports of a simulated node while its tasks and timers continue, as the shutdown of the
+/// tokio adapter does for a caller outside the node.
+pub(crate) fn close_ports(runtime: &super::SimRuntime) {
+    let instance = &runtime.0;
+    let ports = std::mem::take(&mut instance.shared.lock().node_mut(instance.node).ports);
+    ports.values().for_each(InboxSender::close);
+}
+
 /// Sends a message from a simulated node.
 pub(super) fn send(
     instance: &NodeInstance,
