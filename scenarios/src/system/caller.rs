@@ -15,7 +15,6 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
 use super::settings::Settings;
-use super::variations::Variation;
 use crate::common::{Rng, invariants, is_corruption};
 
 invariants! {
@@ -43,6 +42,8 @@ pub(super) struct Call {
     pub(super) is_wild: bool,
     /// Whether it may call the service of a particular node, which a planned stop takes down.
     pub(super) uses_services: bool,
+    /// Whether it is left unpolled at one of its `await`s, which excuses no error of another.
+    pub(super) is_neglected: bool,
 }
 
 impl Call {
@@ -54,6 +55,7 @@ impl Call {
             nodes: nodes.to_vec(),
             is_wild: false,
             uses_services: true,
+            is_neglected: false,
         }
     }
 }
@@ -102,14 +104,14 @@ async fn perform(world: World, context: Context, system: System, call: Call) {
     let process = caller.context.id();
     let is_cancelled = call.is_wild && caller.rng.chance(0.25);
     let running = async {
-        if !is_cancelled {
+        let cancellation = if call.is_neglected {
+            Cancellation::neglect(&mut caller.rng)
+        } else if is_cancelled {
+            caller.note(Note::Misbehaves(Program::Process(process)));
+            Cancellation::draw(&world, process.node, &mut caller.rng)
+        } else {
             return Some(operation(&mut caller).await);
-        }
-        caller.note(Note::Misbehaves(Program::Process(process)));
-        let mut cancellation = Cancellation::draw(&world, process.node, &mut caller.rng);
-        if Variation::Unpolled.of(world.plan()).is_some() && operations::may_stall(&call.action) {
-            cancellation.neglect();
-        }
+        };
         cancellation
             .run(&node, process, operation(&mut caller))
             .await

@@ -62,9 +62,12 @@ impl Cancellation {
         Self { method, moment }
     }
 
-    /// Leaves the call unpolled before it is dropped, which must not fail any other.
-    pub(super) const fn neglect(&mut self) {
-        self.method = Method::Neglect;
+    /// Leaves a call unpolled after one of its first requests, which must not fail any other call.
+    pub(super) fn neglect(rng: &mut Rng) -> Self {
+        Self {
+            method: Method::Neglect,
+            moment: Moment::Waiting(rng.one_of(&[1, 1, 2, 3])),
+        }
     }
 
     /// Runs a call of `process`, and returns its result unless it is cancelled first.

@@ -216,6 +216,7 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
             nodes: members(world),
             is_wild: kind == Kind::Hostile || !in_calm_phase,
             uses_services: !in_calm_phase,
+            is_neglected: false,
         };
         // Waiting would separate the call from its cue, so one that would overload the store is omitted.
         let is_local = operations::needs(&call.action) == operations::Needs::Node;
@@ -279,6 +280,24 @@ fn has_room(world: &World, calls_max: u64) -> bool {
         || world.shared_state::<Mutex<Ledger>>().lock().calls.1 < calls_max
 }
 
+/// Starts each operation of the store on each node, and leaves it unpolled. The waiter of a lock, in
+/// contrast, may block others.
+async fn neglect_calls(world: &World, names: &[&str], rng: &mut Rng) {
+    let nodes = members(world);
+    for action in names.iter().filter(|name| name.starts_with("store.")) {
+        for system in nodes.iter().filter_map(|node| system(world, *node)) {
+            let call = Call {
+                is_neglected: true,
+                ..Call::last(action, rng.between(0, u32::MAX.into()), &nodes)
+            };
+            if has_room(world, UNBATCHED_CALLS_MAX / 2) {
+                caller::start(world, &system, call);
+                pace(world).await;
+            }
+        }
+    }
+}
+
 /// Runs every operation to its end, and then calls every object from every node. Compares the
 /// views of the nodes after each.
 async fn last_round(world: &World, rng: &mut Rng) {
@@ -292,6 +311,9 @@ async fn last_round(world: &World, rng: &mut Rng) {
     names.retain(|name| !is_calm || operations::CALM.contains(name));
     let settings = Settings::generate(world.plan());
     names.extend(settings.retries_given_up.map(|_| operations::GIVE_UP));
+    if let Some(mut rng) = Variation::Unpolled.of(world.plan()) {
+        neglect_calls(world, &names, &mut rng).await;
+    }
     let anywhere = names.into_iter();
     let all_operations = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
     let all_objects = nodes.iter().map(|node| (*node, operations::EVERY_OBJECT));

@@ -199,9 +199,9 @@ impl Settings {
             }
             Variation::Election | Variation::DrainNames => self.engine == Engine::Raft,
             Variation::FailOver => nodes == 1,
-            Variation::Placement => nodes > 1,
+            Variation::Placement | Variation::Unpolled => nodes > 1,
             Variation::Restarts => true,
-            Variation::GiveUp | Variation::Unpolled => self.kind != Kind::Calm,
+            Variation::GiveUp => self.kind != Kind::Calm,
             // An operator would have to remove the files of a bootstrap that a crash interrupts.
             Variation::Bootstrap => {
                 self.engine == Engine::Raft && nodes > 1 && self.kind != Kind::Chaotic

@@ -35,7 +35,7 @@ pub(super) enum Variation {
     DrainNames,
     /// The operator removes a node with the calls of the Raft store.
     RaftCalls,
-    /// A cancelled call is kept for a long time, without being polled.
+    /// Calls of the store stay unpolled during the last round.
     Unpolled,
 }
 
@@ -69,7 +69,7 @@ impl Variation {
             Self::Bootstrap => ("bootstrap", 0.2),
             Self::DrainNames => ("drain_names", 0.3),
             Self::RaftCalls => ("raft_calls", 0.5),
-            Self::Unpolled => ("unpolled", 0.5),
+            Self::Unpolled => ("unpolled", 0.3),
         }
     }
 

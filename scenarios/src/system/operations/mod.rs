@@ -159,11 +159,6 @@ pub(super) fn survives_stops(name: &str) -> bool {
     CALM.contains(&name) || BEFORE_A_STOP.contains(&name) || name == INSPECT
 }
 
-/// Returns whether no other operation waits for this one, as it would for the holder of a lock.
-pub(super) fn may_stall(name: &str) -> bool {
-    name.starts_with("store.") || CALM.contains(&name)
-}
-
 pub(super) fn find(name: &str) -> Option<Operation> {
     let found = all().find(|(known, _)| *known == name);
     found.map(|(_, operation)| *operation)
