@@ -135,6 +135,26 @@ fn sweep_resumes_after_a_signal() {
 }
 
 #[test]
+fn resumed_sweep_without_time_left_repeats_the_interrupted_runs() {
+    let steadfast = Steadfast::new();
+    // The failure of the specimen writes a line, and the other scenario is far slower.
+    let line = "run resetting_window rolling_restart --seeds 1..1000 --jobs 2 --shrink 0 \
+        --format json --journal j --for";
+    let sweep = steadfast.spawn(&format!("{line} 1h"));
+    wait_for_lines(&steadfast.path().join("j"), 2);
+    send_signal(&sweep, "-INT");
+    let interrupted = decode(&sweep.wait_with_output().unwrap()).json();
+    let resumed = steadfast.json(&format!("{line} 1ns"));
+    let runs = resumed["total"]["runs"].as_u64().unwrap();
+    assert!(runs > 2 && runs >= interrupted["interrupted_of"].as_u64().unwrap());
+    steadfast.assert_rejected("merge j --junit j", &["overwrite the journal"]);
+    assert_eq!(
+        result(&steadfast.json("merge j --format json")),
+        result(&resumed)
+    );
+}
+
+#[test]
 fn foreign_journal_is_rejected_and_unchanged() {
     let steadfast = Steadfast::new();
     let path = steadfast.path().join("the.journal");

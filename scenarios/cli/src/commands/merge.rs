@@ -155,7 +155,7 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
         .any(|it| it.1.results.planned().has_rounds())
     {
         check(parts(Results::planned))?;
-        note("each scenario of each shard ended at another seed, so the range of seeds has gaps");
+        note("each scenario has run its own number of seeds, so the range of seeds may have gaps");
         return Ok(());
     }
     let Err(error) = check(parts(Results::runs)) else {

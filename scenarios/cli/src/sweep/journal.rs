@@ -312,6 +312,13 @@ impl JournalContents {
     }
 }
 
+/// Returns `true` if a regular file begins like a journal.
+pub(super) fn is_journal(path: &Path) -> bool {
+    let mut start = [0; PREFIX.len()];
+    let read = |mut file: File| file.read_exact(&mut start);
+    path.is_file() && File::open(path).and_then(read).is_ok() && start == PREFIX
+}
+
 /// Reads all complete lines. Returns `None` if the file has no header.
 fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, CommandError> {
     let failed = |error: io::Error| io_error(path, &error, "pass a readable file");

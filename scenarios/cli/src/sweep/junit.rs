@@ -48,6 +48,15 @@ impl JunitFile {
 
     /// Truncates the file at the start of the sweep.
     pub(crate) fn truncate(&mut self) -> Result<(), CommandError> {
+        if super::journal::is_journal(&self.path) {
+            return Err(CommandError::usage(
+                format!(
+                    "--junit would overwrite the journal {}",
+                    self.path.display()
+                ),
+                "choose another file",
+            ));
+        }
         self.is_new = false;
         let truncated = self.file.metadata().and_then(|metadata| {
             // Only regular files need truncating; the path may be a pipe.

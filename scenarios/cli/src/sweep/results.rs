@@ -84,6 +84,9 @@ pub(crate) struct Batch {
     pub(crate) inputs: Inputs,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) findings: Option<Findings>,
+    /// The number of runs that the sweep had started when it was interrupted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) started: Option<u64>,
     /// Wall-clock time of the batch.
     wall: Duration,
 }
@@ -111,6 +114,9 @@ pub(crate) struct Results {
     /// The highest completed run. Without rounds, all lower runs are complete, too.
     last: Option<RunId>,
     pub(crate) done: u64,
+    /// The number of runs that were started before an interruption. The sweep must not end before
+    /// them, because one may have been reported as failed.
+    pub(crate) started: u64,
     /// The seed before which the sweep stopped as requested. All started runs are complete.
     ended_before: Option<u64>,
     scenarios: Vec<ScenarioFigures>,
@@ -193,6 +199,7 @@ impl BatchBuilder {
             moments: mem::take(&mut self.moments),
             inputs: Inputs::default(),
             findings: None,
+            started: None,
             wall,
         }
     }
@@ -207,6 +214,7 @@ impl Results {
             round: Vec::new(),
             last: None,
             done: 0,
+            started: 0,
             ended_before: None,
             digests: vec![Vec::new(); figures.scenarios.len()],
             scenarios: figures.scenarios,
@@ -299,7 +307,7 @@ impl Results {
             let round = self.round.iter().copied().fold(0, u64::saturating_add);
             round.max(self.done + 1)
         } else {
-            self.runs.count()
+            self.runs.count().max(self.started)
         }
     }
 
@@ -337,6 +345,10 @@ impl Results {
             self.digests[run.scenario].push(*digest);
             self.last = self.last.max(Some(run));
             self.done += 1;
+            self.ended_before = None;
+        }
+        if let Some(started) = batch.started {
+            self.started = self.started.max(started);
             self.ended_before = None;
         }
         self.wall += batch.wall;

@@ -57,7 +57,7 @@ pub(crate) struct RunArguments {
     /// For example, the range of 2026-12-20 starts at 2026122000000000.
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
-    /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
+    /// Keep running new seeds for this long, such as 10m or 8h. Running and queued seeds are
     /// completed. With --world real: the duration of each run.
     ///
     /// Without --seeds, a sweep that includes `whole_system` divides its time by cost and yield.

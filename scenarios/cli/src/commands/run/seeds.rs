@@ -251,9 +251,14 @@ impl<'a> SeedSweep<'a> {
         progress.bar().finish_and_clear();
         // The runs before an error keep their results.
         let finished = self.finish(&cutoff);
-        let failure = failure.or(finished.err());
+        let mut failure = failure.or(finished.err());
         // The result of `--fail-fast` must not depend on the number of jobs.
         if failure.is_some() || interruption.is_requested() {
+            if self.arguments.time.is_some() && cutoff.runs > self.results.done {
+                let mut batch = self.builder.take_batch(Duration::ZERO);
+                batch.started = Some(cutoff.runs);
+                failure = failure.or(self.add_batch(batch).err());
+            }
             for (result, is_from_seed) in overtaking.into_undelivered() {
                 let groups = &self.results.groups;
                 if let Some(failed) = self.failures.record(&result.planned, is_from_seed, groups) {
@@ -474,6 +479,8 @@ struct Cutoff {
     started: Option<u64>,
     /// The number of runs that have been started.
     runs: u64,
+    /// See [`Results::started`].
+    runs_min: u64,
     end: Option<End>,
 }
 
@@ -499,6 +506,7 @@ impl Cutoff {
             planned: results.planned(),
             started: results.last().map(|last| last.seed),
             runs: results.done,
+            runs_min: results.started,
             end: None,
         }
     }
@@ -515,7 +523,7 @@ impl Cutoff {
         };
         let limit = if may_end && self.runs >= RUNS_MAX {
             Limit::Runs
-        } else if may_end && is_time_over() {
+        } else if may_end && self.runs >= self.runs_min && is_time_over() {
             Limit::Time
         } else {
             self.started = self.started.max(Some(run.seed));
