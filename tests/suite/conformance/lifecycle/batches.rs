@@ -33,8 +33,11 @@ fn concurrent_activations_and_moves_share_their_messages() {
         assert!(messages < ACTORS, "{messages} messages");
         assert!(bytes < ACTORS * 800, "{bytes} bytes");
         call_all(&all[0], || Job::Add, 2).await?;
+        // A new leader may resend old entries, which are no cost of the moves.
+        let leader = all[0].raft()?.status().and_then(|it| it.leader);
+        let follower = if leader == Some(NodeId(3)) { 1 } else { 2 };
         Traffic::take();
-        assert!(all[2].stop().await);
+        assert!(all[follower].stop().await);
         call_all(&all[0], || Job::Read, 2).await?;
         let [messages, bytes] = Traffic::take();
         assert!(messages < ACTORS / 2, "{messages} messages");
