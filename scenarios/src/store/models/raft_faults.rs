@@ -388,12 +388,14 @@ async fn transfer_leadership(
         raft.transfer_lead(second.id, limit).await,
         Err(TransferError::UnderWay { heir: third.id }),
     )?;
+    // A write that is still waiting when the transfer times out may be proposed.
+    let shorter = limit - ms(5);
     expect_eq!(
         "a write meanwhile",
-        raft.store().within(limit).put(KEY, "").await,
-        Err(Unavailable::TimedOut { limit }.into()),
+        raft.store().within(shorter).put(KEY, "").await,
+        Err(Unavailable::TimedOut { limit: shorter }.into()),
     )?;
-    world.sleep(ms(5)).await;
+    world.sleep(ms(10)).await;
     expect_eq!(
         "a transfer to a silent member",
         first.output(),
