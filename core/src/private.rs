@@ -7,7 +7,7 @@
 //! | `audit` | `steadfast-sim`, `steadfast-scenarios` | the evidence that checkers read beside the trace |
 //! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
 //! | `with_marker` | `steadfast-sim` | detects task handles that are dropped |
-//! | `replay`, `replayed`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
+//! | `message_digest`, `replay`, `replayed`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
 //! | `machine` | `steadfast-scenarios` | tests the store's state machine directly |
 //! | `recover`, `Recovery` | `steadfast-scenarios` | checks that a Raft store would recover from a power failure |
@@ -24,7 +24,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use crate::runtime::TaskHandle;
 
 #[cfg(not(steadfast_minimal))]
-pub use crate::actor::model::{replay, replayed, with_reply};
+pub use crate::actor::model::{message_digest, replay, replayed, with_reply};
 pub use crate::collections;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 pub use crate::control;

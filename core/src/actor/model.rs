@@ -12,6 +12,11 @@ use crate::process::Reply;
 use crate::store::Revision;
 use crate::types::FencingToken;
 
+/// Returns a hash that is the same for equal messages, or `None` if serialization fails.
+pub fn message_digest(message: &impl serde::Serialize) -> Option<u64> {
+    format::Draft::new(message).ok().map(|draft| draft.values())
+}
+
 /// Decodes a state that [`replay`] has returned.
 pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {
     format::decode(state).ok().map(|(actor, _)| actor)

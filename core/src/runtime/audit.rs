@@ -188,6 +188,13 @@ pub enum ActorFact {
     Started,
     /// This instance has begun to handle a message.
     Handles(ProcessId),
+    /// The message of the preceding [`Handles`](Self::Handles), if it can be serialized.
+    Message {
+        /// The instance.
+        instance: ProcessId,
+        /// A hash of the message.
+        digest: u64,
+    },
     /// It has handled a message.
     Handled,
     /// A call has failed, because its handler returned an error or panicked. Contains the reason.

@@ -1,21 +1,19 @@
-//! The faults, clients and model of [`Test::run_actor`](super::Test::run_actor).
+//! The faults and clients of [`Test::run_actor`](super::Test::run_actor).
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Serialize;
-use steadfast::__private::{replay, replayed, with_reply};
+use steadfast::__private::{replay, with_reply};
 use steadfast::actor::{ActorError, ActorRef, ClusterActor, ReplyTo};
 use steadfast::cluster::{ReceiverError, Rejection};
 use steadfast::runtime::NodeId;
 use steadfast::{Label, System, SystemError};
 
+use super::actor_model::ActorModel;
 use super::clients::{Client, Clients, NotDone};
 use super::upgrade::{Probe, set_probe};
-use crate::check::linearizability::Model;
 use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
-use crate::history::{Invocation, Value, Vocabulary};
 use crate::plan::{Plan, Topology};
 use crate::run::BoxFuture;
 use crate::run::runtime::supports_clock_faults;
@@ -29,7 +27,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(15);
 /// The clock drift that leases tolerate.
 const DRIFT_PPM_MAX: i64 = 40_000;
 
-const OPERATION: &str = "call";
+pub(super) const OPERATION: &str = "call";
 
 type Draw = fn(&Swarm, u64, &Topology) -> Vec<Episode>;
 
@@ -64,7 +62,7 @@ pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<
 }
 
 /// An encoded state, and the `Debug` text of a reply.
-type Replayed = (Option<Vec<u8>>, String);
+pub(super) type Replayed = (Option<Vec<u8>>, String);
 
 /// The requests of a test, each of which is built from a number.
 pub(super) trait Requests<A: ClusterActor>: Send + Sync {
@@ -135,7 +133,7 @@ impl<A: ClusterActor, T: fmt::Debug + Send + 'static> Requests<A> for Asks<A::Me
 
 /// Returns clients that call actors of type `A`, each through the system of its own node.
 pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Clients<Client> {
-    let model = ActorModel(requests.clone());
+    let model = ActorModel::new(requests.clone());
     let probe = probe(requests.clone());
     let clients = Clients::new(model, move |client: Client| {
         set_probe(client.world(), probe.clone());
@@ -189,111 +187,5 @@ fn probe<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Probe {
                 Ok(())
             })
         }),
-    }
-}
-
-/// The sequential specification that an actor's own handler defines.
-struct ActorModel<A: ClusterActor>(Arc<dyn Requests<A>>);
-
-impl<A: ClusterActor> Clone for ActorModel<A> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-/// A value with the text that reports show for it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Shown<T> {
-    value: T,
-    text: String,
-}
-
-impl<T> fmt::Display for Shown<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_else(|error| format!("<{error}>"))
-}
-
-impl<A: ClusterActor> Vocabulary for ActorModel<A> {
-    /// The actor's key, and the number from which the message is built.
-    type Call = Shown<(Label, u64)>;
-    type Answer = String;
-
-    fn op(&self, _call: &Self::Call) -> &str {
-        OPERATION
-    }
-
-    fn call(&self, invocation: Invocation<'_>) -> Result<Self::Call, String> {
-        let (Some(key), Value::Int(number)) = (invocation.key, invocation.value) else {
-            let value = invocation.value;
-            return Err(format!("a call takes a key and a number, not {value}"));
-        };
-        let number = number.unsigned_abs();
-        let text = format!("{OPERATION} {}", json(&self.0.message(number)));
-        Ok(Shown {
-            value: (key.clone(), number),
-            text,
-        })
-    }
-
-    fn answer(&self, _call: &Self::Call, value: &Value) -> Result<String, String> {
-        match value {
-            Value::Text(text) => Ok(text.to_string()),
-            // Clients record the text of an integer as an integer.
-            Value::Int(number) => Ok(number.to_string()),
-            Value::Null | Value::Bool(_) | Value::List(_) => {
-                Err(format!("a reply is a text or a number, not {value}"))
-            }
-        }
-    }
-}
-
-impl<A: ClusterActor> Model for ActorModel<A> {
-    /// The encoded state, or `None` if the actor is new or deleted.
-    type State = Shown<Option<Vec<u8>>>;
-
-    fn initial(&self) -> Self::State {
-        Shown {
-            value: None,
-            text: json(&A::default()),
-        }
-    }
-
-    fn step(
-        &self,
-        state: &Self::State,
-        call: &Self::Call,
-        answer: Option<&String>,
-    ) -> Option<Self::State> {
-        let (key, number) = &call.value;
-        let (next, reply) = self
-            .0
-            .replay(key.clone(), state.value.as_deref(), *number)?;
-        if answer.is_some_and(|answer| *answer != reply) {
-            return None;
-        }
-        Some(match next.as_deref().map(replayed::<A>) {
-            Some(actor) => Shown {
-                value: next,
-                text: json(&actor),
-            },
-            None => self.initial(),
-        })
-    }
-
-    fn observes_only(&self, _call: &Self::Call, _answer: Option<&String>) -> bool {
-        false
-    }
-
-    fn overwrites(&self, _call: &Self::Call, _answer: Option<&String>) -> bool {
-        false
-    }
-
-    fn heap_bytes(&self, state: &Self::State) -> usize {
-        state.value.as_ref().map_or(0, Vec::len) + state.text.len()
     }
 }

@@ -1,5 +1,6 @@
 //! Actors on one simulated node and across a cluster.
 
+use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::panic::catch_unwind;
@@ -433,6 +434,67 @@ fn actor_without_checkpoints_fails_the_linearizability_check() {
         let test = steadfast_sim::test("without_checkpoints").seeds(2..3);
         test.shrink(Duration::ZERO)
             .run_actor::<Account>(Request::Add);
+    };
+    let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
+    assert!(report.contains("clients: linearizable"), "{report}");
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Queue(VecDeque<u64>);
+
+#[derive(Serialize, Deserialize)]
+enum QueueRequest {
+    Push(u64),
+    Pop { saves: bool },
+}
+
+impl Actor for Queue {
+    type Message = QueueRequest;
+    type Reply = Option<u64>;
+
+    async fn handle(
+        &mut self,
+        request: QueueRequest,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<Option<u64>> {
+        if !matches!(request, QueueRequest::Pop { saves: false }) {
+            context.checkpoint();
+        }
+        if let QueueRequest::Push(item) = request {
+            self.0.push_back(item);
+            return Ok(None);
+        }
+        Ok(self.0.pop_front())
+    }
+}
+
+impl ClusterActor for Queue {
+    const NAME: &str = "queue";
+}
+
+/// The queue grows, so a pop reveals the order of concurrent pushes only after many more of them.
+fn run_queue(test: Test, saves: bool) {
+    test.run_actor::<Queue>(move |number| match number % 5 {
+        0 | 1 => QueueRequest::Pop { saves },
+        _ => QueueRequest::Push(number),
+    });
+}
+
+#[test]
+fn long_queue_is_linearizable_under_faults() {
+    run_queue(steadfast_sim::this_test().seeds(3..4), true);
+}
+
+#[test]
+fn repeated_item_of_a_long_queue_fails_the_linearizability_check() {
+    let run = || {
+        run_queue(
+            steadfast_sim::this_test()
+                .seeds(3..10)
+                .jobs(1)
+                .shrink(Duration::ZERO),
+            false,
+        )
     };
     let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
     assert!(report.contains("clients: linearizable"), "{report}");

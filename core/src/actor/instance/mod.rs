@@ -23,6 +23,7 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
+use super::model::message_digest;
 use super::reminders::{Place, Reminders};
 use super::reminding::FailedAttempts;
 use super::request::Request;
@@ -437,10 +438,9 @@ impl<A: ClusterActor> Instance<A> {
         self.storage().has_caller = request.reply.has_caller();
         self.storage().awaited = 0;
         self.activity.report(Report::Handles(request.origin));
-        let process = self.runner.context.id();
-        attest(&self.runner.context, ActorFact::Handles(process));
-        let step = self.step().value(StepPart::Handles, &request.message);
-        step.attest(&self.runner.context);
+        if self.runner.context.runtime().is_audited() {
+            self.attest_message(&request.message);
+        }
         let mut result = {
             let context = &mut self.runner.context;
             let mut handler = pin!(self.actor.handle(request.message, context));
@@ -465,6 +465,18 @@ impl<A: ClusterActor> Instance<A> {
             self.attest_replies(request.reply.takes_result().then_some(reply));
         }
         request.reply.respond(&mut self.runner.context, result)
+    }
+
+    fn attest_message(&self, message: &A::Message) {
+        let context = &self.runner.context;
+        let instance = context.id();
+        attest(context, ActorFact::Handles(instance));
+        if let Some(digest) = message_digest(message) {
+            attest(context, ActorFact::Message { instance, digest });
+        }
+        self.step()
+            .value(StepPart::Handles, message)
+            .attest(context);
     }
 
     /// Attests the typed replies of a handler, and its result if that is a reply too.

@@ -27,6 +27,9 @@ const FAST_MEMORY_SHARE: usize = 4;
 /// Step limit of a sweep.
 const SWEEP_STEPS: u64 = 3_000_000;
 
+/// Step limit of each search for an object that has a guide. Its steps run the user's code.
+const GUIDED_STEPS: u64 = 200_000;
+
 /// The operations of each object.
 type Objects<'a, M> =
     SortedMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
@@ -75,6 +78,20 @@ pub(super) fn check_keys<M: Model>(
     bounds: Bounds,
     every: bool,
 ) -> EveryKey {
+    check_guided(model, history, bounds, every, |_| None)
+}
+
+/// Like [`check_keys`]. For the operations of an object, `guide` may return a restriction of `model`
+/// to the order in which they were executed. That order is checked like any other, so a wrong guide
+/// cannot make a history pass. If it is invalid and the search for another is inconclusive, the witness
+/// is that of the executed order.
+pub(crate) fn check_guided<M: Model>(
+    model: &M,
+    history: &HistoryOf<M>,
+    bounds: Bounds,
+    every: bool,
+    guide: impl Fn(&Operations<'_, M>) -> Option<M>,
+) -> EveryKey {
     let mut objects: Objects<'_, M> = SortedMap::new();
     for operation in history.operations() {
         let object = model.partition(operation);
@@ -101,7 +118,18 @@ pub(super) fn check_keys<M: Model>(
     let mut unknown: Option<UnknownReason> = None;
     let mut orders = BTreeMap::new();
     for (key, operations) in objects {
-        let result = check_key(model, &operations, bounds);
+        let guide = guide(&operations);
+        let short = Bounds {
+            steps: bounds.steps.min(GUIDED_STEPS),
+            ..bounds
+        };
+        let guided = guide
+            .as_ref()
+            .and_then(|guide| follow_guide(model, guide, &operations, short));
+        let ((model, result), bounds) = match guided {
+            Some(decided) => (decided, short),
+            None => ((model, check_key(model, &operations, bounds)), bounds),
+        };
         judgement.steps += result.steps;
         judgement.memory_bytes = judgement.memory_bytes.max(result.memory_bytes);
         match result.found {
@@ -153,6 +181,26 @@ struct KeyResult {
     memory_bytes: usize,
     /// The invocation positions in linearization order, if a search found one.
     order: Vec<u64>,
+}
+
+/// Returns a conclusive result for one object, with the model that has decided it.
+fn follow_guide<'a, M: Model>(
+    model: &'a M,
+    guide: &'a M,
+    operations: &Operations<'_, M>,
+    bounds: Bounds,
+) -> Option<(&'a M, KeyResult)> {
+    let items = all_items(model, operations);
+    let search = |model: &'a M| {
+        let result = run_search(&mut Search::new(model, &items, bounds), &items);
+        (!matches!(result.found, SearchResult::Unknown(_))).then_some((model, result))
+    };
+    let (_, result) = search(guide)?;
+    match result.found {
+        // A lost change is no violation if another order explains all results.
+        SearchResult::Illegal => search(model).or(Some((guide, result))),
+        SearchResult::Linearizable | SearchResult::Unknown(_) => Some((guide, result)),
+    }
 }
 
 /// Checks one object, trying in order: a fast search, a search for a contradiction near

@@ -1,5 +1,7 @@
 //! A linearizability checker for runs that record a history.
 
+use steadfast::__private::audit::ExtendedEvidence;
+
 use super::bounds::Bounds;
 use super::check::check;
 use super::model::Model;
@@ -65,6 +67,10 @@ where
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&self.model, record, findings);
+    }
+
+    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
+        self.model.observe_evidence(evidence);
     }
 
     fn finish(&mut self, findings: &mut Findings) {

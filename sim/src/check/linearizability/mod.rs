@@ -59,6 +59,8 @@ mod verdict;
 mod witness;
 
 pub use bounds::{Bound, Bounds};
+#[cfg(not(steadfast_minimal))]
+pub(crate) use check::check_guided;
 pub use check::{EveryKey, check, check_every_key};
 pub use initial_state::WithInitialState;
 pub use linearizable::Linearizable;
