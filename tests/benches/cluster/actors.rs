@@ -210,8 +210,8 @@ impl Gateway {
             let load = Load::OnceThenStop(Operation::AddAndCheckpoint);
             self.apply("create and stop", keys, load, async {}).await;
             let stopped = Instant::now();
-            while !cluster.children().is_empty() {
-                assert!(stopped.elapsed() < MINUTE, "actors were not passivated");
+            while let Some(actor) = cluster.children().first() {
+                assert!(stopped.elapsed() < MINUTE, "{actor:?} was not passivated");
                 sleep(Duration::from_millis(10)).await;
             }
             let rate = len / start.elapsed().as_secs_f64();

@@ -190,29 +190,33 @@ impl Directory {
             .as_ref()
             .map_or(creator.is_some(), |it| *it == ChildLocation::Pending);
         let has_changed = view.ask(key) | (is_pending && view.want(key));
+        // The view must stay locked. Otherwise the request could follow the creation of the record, and
+        // start the actor again after it has stopped.
+        let creator = creator.filter(|_| location.is_none());
+        if let Some(creator) = creator {
+            self.request_activation(&mut view, key, creator);
+        }
         drop(view);
         if has_changed {
             self.change(|_| ());
         }
-        match (location, creator) {
-            (Some(ChildLocation::Node(node)), _) => return Ok(node),
-            (Some(ChildLocation::GivenUp(reason)), _) => return Err(Rejection::GivenUp(reason)),
-            (None, Some(creator)) => self.activate(key, creator),
-            (None | Some(ChildLocation::Pending), _) => {}
+        if creator.is_some() {
+            self.requested.notify_all();
         }
-        Err(Rejection::NotFound(key.clone()))
+        match location {
+            Some(ChildLocation::Node(node)) => Ok(node),
+            Some(ChildLocation::GivenUp(reason)) => Err(Rejection::GivenUp(reason)),
+            None | Some(ChildLocation::Pending) => Err(Rejection::NotFound(key.clone())),
+        }
     }
 
     /// Requests the creation of an actor's record; see `activation.rs`.
-    fn activate(&self, key: &Key, task: &Waker) {
+    fn request_activation(&self, view: &mut View, key: &Key, task: &Waker) {
         let runtime = self.runtime();
         let requests_max = runtime.tuned("cluster.directory.requests", REQUESTS_MAX, 2);
-        let mut view = self.view.lock();
         if view.activations.len() < requests_max {
             view.activations.insert(key.clone(), task.clone());
         }
-        drop(view);
-        self.requested.notify_all();
     }
 
     /// Returns `true` if the senders to an actor wait for `activation.rs`, which wakes them. On a
