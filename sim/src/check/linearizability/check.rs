@@ -97,22 +97,7 @@ pub(crate) fn check_guided<M: Model>(
         let object = model.partition(operation);
         objects.entry(object).or_default().push(operation);
     }
-    let count = |outcome: fn(&Outcome<M::Answer>) -> bool| {
-        history
-            .operations()
-            .iter()
-            .filter(|operation| outcome(&operation.outcome))
-            .count()
-    };
-    let mut judgement = CheckResult {
-        verdict: Verdict::Linearizable,
-        keys: objects.len(),
-        operations: history.operations().len(),
-        failed: count(|outcome| matches!(outcome, Outcome::Failed)),
-        unknown: count(|outcome| matches!(outcome, Outcome::Unknown)),
-        steps: 0,
-        memory_bytes: 0,
-    };
+    let mut judgement = count_operations::<M>(history, objects.len());
     let mut witnesses = Vec::new();
     let mut unexplained = Vec::new();
     let mut unknown: Option<UnknownReason> = None;
@@ -166,6 +151,26 @@ pub(crate) fn check_guided<M: Model>(
         others: witnesses.collect(),
         unexplained,
         orders,
+    }
+}
+
+/// Returns the statistics of a history before any key is checked.
+fn count_operations<M: Model>(history: &HistoryOf<M>, keys: usize) -> CheckResult {
+    let count = |outcome: fn(&Outcome<M::Answer>) -> bool| {
+        history
+            .operations()
+            .iter()
+            .filter(|operation| outcome(&operation.outcome))
+            .count()
+    };
+    CheckResult {
+        verdict: Verdict::Linearizable,
+        keys,
+        operations: history.operations().len(),
+        failed: count(|outcome| matches!(outcome, Outcome::Failed)),
+        unknown: count(|outcome| matches!(outcome, Outcome::Unknown)),
+        steps: 0,
+        memory_bytes: 0,
     }
 }
 

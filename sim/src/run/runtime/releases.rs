@@ -199,6 +199,7 @@ impl ReleaseLog {
             ActorFact::NoHost
             | ActorFact::CannotStart(_)
             | ActorFact::UnreadableReminder(_)
+            | ActorFact::Message { .. }
             | ActorFact::RequestFailed => {}
             _ => {}
         }
