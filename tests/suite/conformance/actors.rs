@@ -488,13 +488,8 @@ fn long_queue_is_linearizable_under_faults() {
 #[test]
 fn repeated_item_of_a_long_queue_fails_the_linearizability_check() {
     let run = || {
-        run_queue(
-            steadfast_sim::this_test()
-                .seeds(3..10)
-                .jobs(1)
-                .shrink(Duration::ZERO),
-            false,
-        )
+        let test = steadfast_sim::this_test().seeds(3..10).jobs(1);
+        run_queue(test.shrink(Duration::ZERO), false);
     };
     let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
     assert!(report.contains("clients: linearizable"), "{report}");
