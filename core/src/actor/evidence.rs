@@ -46,6 +46,11 @@ pub(super) fn attest_fact<A>(
     });
 }
 
+/// Returns a hash that is the same for equal messages, or `None` if serialization fails.
+pub fn message_digest(message: &impl Serialize) -> Option<u64> {
+    Draft::new(message).ok().map(|draft| draft.values())
+}
+
 /// Returns the fact that the error of a request to a cluster actor shows.
 pub(super) fn fact_of(error: &ActorError) -> ActorFact {
     if let ActorError::NotDelivered(Rejection::CannotStart(_, cause)) = error {

@@ -5,17 +5,13 @@ use std::task::{self, Poll, Waker};
 
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::ClusterActor;
+pub use super::evidence::message_digest;
 use super::format;
 use super::reply::{ReplyTo, downcast};
 use crate::label::Label;
 use crate::process::Reply;
 use crate::store::Revision;
 use crate::types::FencingToken;
-
-/// Returns a hash that is the same for equal messages, or `None` if serialization fails.
-pub fn message_digest(message: &impl serde::Serialize) -> Option<u64> {
-    format::Draft::new(message).ok().map(|draft| draft.values())
-}
 
 /// Decodes a state that [`replay`] has returned.
 pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {

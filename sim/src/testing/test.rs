@@ -345,11 +345,9 @@ impl Test {
     /// test fails if an acknowledged change is lost or applied twice.
     ///
     /// `message` builds each message from a number that is unique in the run. It must be pure.
-    /// Replies are compared by their `Debug` text.
-    ///
-    /// The check first tries the order in which the actor has handled the calls. If that contradicts a
-    /// reply, the test fails unless a search of 200,000 steps finds another order. After an inconclusive
-    /// search, the report considers only the handled order.
+    /// Replies are compared by their `Debug` text. The check first tries the order in which the actor
+    /// has handled the calls. If that contradicts a reply, the test fails unless a search of 200,000
+    /// steps finds another. After an inconclusive search, the report considers only the handled order.
     ///
     /// ```no_run
     /// # use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
