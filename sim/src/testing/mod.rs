@@ -1,16 +1,12 @@
 //! Simulated runs inside `cargo test` and `cargo nextest`.
 
 #[cfg(not(steadfast_minimal))]
-mod actor_model;
-#[cfg(not(steadfast_minimal))]
 mod actors;
 mod clients;
 mod determinism;
 mod failovers;
 mod failure;
 mod failure_directory;
-#[cfg(not(steadfast_minimal))]
-mod handling_order;
 mod programs;
 mod replay;
 mod runs;

@@ -11,8 +11,8 @@ use steadfast::__private::{message_digest, replayed};
 use steadfast::Label;
 use steadfast::actor::ClusterActor;
 
-use super::actors::{OPERATION, Replayed, Requests};
 use super::handling_order::{Handled, HandlingOrder, Position};
+use super::requests::{OPERATION, Replayed, Requests};
 use crate::check::linearizability::{Bounds, EveryKey, Model, check_guided};
 use crate::history::{HistoryOf, Invocation, Operation, Value, Vocabulary};
 

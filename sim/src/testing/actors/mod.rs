@@ -1,21 +1,24 @@
 //! The faults and clients of [`Test::run_actor`](super::Test::run_actor).
 
-use std::fmt;
+mod handling_order;
+mod model;
+mod requests;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::{replay, with_reply};
-use steadfast::actor::{ActorError, ActorRef, ClusterActor, ReplyTo};
-use steadfast::cluster::{ReceiverError, Rejection};
+use steadfast::actor::{ActorError, ClusterActor};
+use steadfast::cluster::Rejection;
 use steadfast::runtime::NodeId;
-use steadfast::{Label, System, SystemError};
+use steadfast::{System, SystemError};
 
-use super::actor_model::ActorModel;
+use self::model::ActorModel;
+use self::requests::OPERATION;
+pub(super) use self::requests::{Asks, Calls, Requests};
 use super::clients::{Client, Clients, NotDone};
 use super::upgrade::{Probe, set_probe};
 use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::plan::{Plan, Topology};
-use crate::run::BoxFuture;
 use crate::run::runtime::supports_clock_faults;
 
 /// The default duration, which fits several failovers at the default session TTL of 10 seconds.
@@ -26,8 +29,6 @@ const CALL_LIMIT: Duration = Duration::from_secs(15);
 
 /// The clock drift that leases tolerate.
 const DRIFT_PPM_MAX: i64 = 40_000;
-
-pub(super) const OPERATION: &str = "call";
 
 type Draw = fn(&Swarm, u64, &Topology) -> Vec<Episode>;
 
@@ -59,76 +60,6 @@ pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<
         }
     }
     episodes
-}
-
-/// An encoded state, and the `Debug` text of a reply.
-pub(super) type Replayed = (Option<Vec<u8>>, String);
-
-/// The requests of a test, each of which is built from a number.
-pub(super) trait Requests<A: ClusterActor>: Send + Sync {
-    fn message(&self, number: u64) -> A::Message;
-
-    /// Returns the `Debug` text of the reply.
-    fn send(
-        self: Arc<Self>,
-        to: ActorRef<A>,
-        number: u64,
-    ) -> BoxFuture<'static, Result<String, ActorError>>;
-
-    /// Runs the handler as a model.
-    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed>;
-}
-
-pub(super) struct Calls<M>(pub(super) Box<dyn Fn(u64) -> M + Send + Sync>);
-
-impl<A: ClusterActor<Reply: fmt::Debug>> Requests<A> for Calls<A::Message> {
-    fn message(&self, number: u64) -> A::Message {
-        self.0(number)
-    }
-
-    fn send(
-        self: Arc<Self>,
-        to: ActorRef<A>,
-        number: u64,
-    ) -> BoxFuture<'static, Result<String, ActorError>> {
-        Box::pin(async move { to.call(self.0(number)).await.map(|it| format!("{it:?}")) })
-    }
-
-    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed> {
-        let (next, reply) = replay::<A>(key, state, self.0(number))?;
-        Some((next, format!("{reply:?}")))
-    }
-}
-
-pub(super) struct Asks<M, T>(pub(super) Box<dyn Fn(u64, ReplyTo<T>) -> M + Send + Sync>);
-
-impl<A: ClusterActor, T: fmt::Debug + Send + 'static> Requests<A> for Asks<A::Message, T> {
-    fn message(&self, number: u64) -> A::Message {
-        with_reply(|reply| self.0(number, reply)).0
-    }
-
-    fn send(
-        self: Arc<Self>,
-        to: ActorRef<A>,
-        number: u64,
-    ) -> BoxFuture<'static, Result<String, ActorError>> {
-        Box::pin(async move {
-            match to.ask(|reply| self.0(number, reply)).await {
-                // The checker could omit such a call as indeterminate.
-                Err(error @ ActorError::Failed(ReceiverError::Ignored)) => panic!("{error}"),
-                reply => Ok(format!("{:?}", reply?)),
-            }
-        })
-    }
-
-    fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed> {
-        let (handled, reply) = with_reply(|reply| replay::<A>(key, state, self.0(number, reply)));
-        let (next, _) = handled?;
-        let Some(reply) = reply else {
-            panic!("an actor that defers or drops a reply cannot be its own model: use `Clients`");
-        };
-        Some((next, format!("{reply:?}")))
-    }
 }
 
 /// Returns clients that call actors of type `A`, each through the system of its own node.
