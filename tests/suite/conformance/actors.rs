@@ -16,7 +16,7 @@ use steadfast::cluster::{ChildLocation, Interruption, ReceiverError, Rejection};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::Target;
+use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems, this_node};
@@ -295,6 +295,33 @@ fn idle_actor_is_passivated_with_its_state_unless_it_has_a_timer() {
         assert_eq!(hooks(&world), ["New 0", "stop 11", "Handover 11"]);
         Ok(())
     });
+}
+
+#[test]
+fn delayed_activation_does_not_start_an_actor_that_has_run_and_stopped() {
+    const MILLISECOND: Duration = Duration::from_millis(1);
+    // Each episode draws its own error rates, so that many together fail every request.
+    let errors = ExtendedFault::StoreErrors.into();
+    let errors = on_note(1, errors, Target::Node(NodeId(1)), MILLISECOND * 2);
+    cluster("stale_activation", 10, ActorType::new)
+        .faults(move |_| vec![errors.clone(); 32])
+        .run(async |world| {
+            let all = systems(&world).await;
+            world.note("fault");
+            world.sleep(MILLISECOND).await;
+            // The first activation fails, which delays the second.
+            for key in ["first", "second"] {
+                let account = all[0].actor::<Account>(key)?.within(MILLISECOND);
+                account.call(READ).await.unwrap_err();
+                assert!(is_reported(&world, "cannot activate actors"));
+            }
+            all[1].actor::<Account>("second")?.call(READ).await?;
+            let cluster = all[1].cluster()?;
+            cluster.stop_child(Account::NAME, "second", LIMIT).await?;
+            world.sleep(SECOND).await;
+            assert!(cluster.children().iter().all(|it| it.name != "second"));
+            Ok(())
+        });
 }
 
 #[test]

@@ -3,9 +3,11 @@
 //! The sender's node creates the record and assigns it to a host in one write, batched with others.
 //! The write requires that the host's key is unchanged, because a host that has begun to leave may
 //! never see the record. If it fails, the senders request it again when they retry.
+//!
+//! A request stays in the view until its write has ended, or until the view shows a record from any
+//! node. Only a write that is already on its way can therefore start an actor that has since stopped.
 
 use std::convert::Infallible;
-use std::task::Waker;
 
 use futures_util::future::join_all;
 
@@ -33,11 +35,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     loop {
         let is_requested = || !directory.view.lock().activations.is_empty();
         directory.requested.until(is_requested).await;
-        let mut requests = Vec::from_iter(std::mem::take(&mut directory.view.lock().activations));
-        let exists = |(key, _): &mut (Key, Waker)| directory.view.lock().records.get(key).is_some();
-        for (_, sender) in requests.extract_if(.., exists) {
-            sender.wake();
-        }
+        let requests = Vec::from_iter(directory.view.lock().activations.keys().cloned());
         // Each host of a batch takes a comparison too.
         let len_max = batch_len_max(directory.store());
         let hosts = directory.view.lock().newest_hosts().1.nodes().count();
@@ -49,6 +47,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                 is_failing = false;
                 continue;
             };
+            withdraw(&mut directory.view.lock(), &requests);
             if !is_failing {
                 is_failing = true;
                 let failure = directory
@@ -63,16 +62,20 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     }
 }
 
-/// Places the children that have no record yet. Returns their records, and the write of them.
-fn place<'a>(view: &View, batch: &'a [(Key, Waker)]) -> (Vec<(&'a Key, Record)>, Transaction) {
+/// Ends requests without waking their senders, which repeat them after their backoff.
+fn withdraw(view: &mut View, requests: &[Key]) {
+    for key in requests {
+        view.activations.remove(key);
+    }
+}
+
+/// Places the children that are still requested. Returns their records, and the write of them.
+fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transaction) {
     let mut transaction = Transaction::default();
     let mut created = Vec::new();
     let (_, hosts) = view.newest_hosts();
     let mut owners = SortedSet::new();
-    for (key, _) in batch
-        .iter()
-        .filter(|(key, _)| view.records.get(key).is_none())
-    {
+    for key in batch.iter().filter(|it| view.activations.contains_key(it)) {
         let mut record = Record::new(Vec::new().into());
         let nodes = hosts.choices(&key.scope, &record);
         if let Some(node) = placement::by_hash(key, &record, &nodes) {
@@ -94,14 +97,16 @@ fn place<'a>(view: &View, batch: &'a [(Key, Waker)]) -> (Vec<(&'a Key, Record)>,
     (created, transaction)
 }
 
-async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), TransactError> {
-    let ((created, transaction), seen) = {
-        let view = directory.view.lock();
-        (place(&view, batch), view.watched_at())
+async fn create(directory: &Directory, batch: &[Key]) -> Result<(), TransactError> {
+    let (created, transaction, seen) = {
+        let mut view = directory.view.lock();
+        let (created, transaction) = place(&view, batch);
+        if created.is_empty() {
+            withdraw(&mut view, batch);
+            return Ok(());
+        }
+        (created, transaction, view.watched_at())
     };
-    if created.is_empty() {
-        return Ok(());
-    }
     let done = directory
         .store()
         .transact_with_reserve(Reserve::Records, transaction)
@@ -122,7 +127,6 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
     timeout(runtime, limit, directory.until(is_shown))
         .await
         .unwrap_or(());
-    let mut later = Vec::new();
     directory.change(|view| {
         for (key, record) in created.into_iter().filter(|_| done.succeeded) {
             let stored = StoredRecord {
@@ -131,11 +135,8 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
                 modified: done.revision,
             };
             view.learn(key, done.revision, Some(stored));
-            // Its senders have retried meanwhile, which must not create it again after it has stopped.
-            later.extend(view.activations.remove(key));
         }
+        batch.iter().for_each(|key| view.settle_activation(key));
     });
-    let senders = batch.iter().map(|(_, sender)| sender);
-    senders.chain(&later).for_each(Waker::wake_by_ref);
     Ok(())
 }

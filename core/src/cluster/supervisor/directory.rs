@@ -150,8 +150,9 @@ impl Directory {
         let mut view = self.view.lock();
         let output = change(&mut view);
         let host = view.changed.as_mut().and_then(|it| it.waker.take());
+        let senders = std::mem::take(&mut view.settled);
         drop(view);
-        host.into_iter().for_each(Waker::wake);
+        host.into_iter().chain(senders).for_each(Waker::wake);
         self.changed.notify_all();
         output
     }
@@ -190,8 +191,7 @@ impl Directory {
             .as_ref()
             .map_or(creator.is_some(), |it| *it == ChildLocation::Pending);
         let has_changed = view.ask(key) | (is_pending && view.want(key));
-        // The view must stay locked. Otherwise the request could follow the creation of the record, and
-        // start the actor again after it has stopped.
+        // The view must stay locked, so that the request does not follow the creation of the record.
         let creator = creator.filter(|_| location.is_none());
         if let Some(creator) = creator {
             self.request_activation(&mut view, key, creator);
@@ -214,13 +214,13 @@ impl Directory {
     fn request_activation(&self, view: &mut View, key: &Key, task: &Waker) {
         let runtime = self.runtime();
         let requests_max = runtime.tuned("cluster.directory.requests", REQUESTS_MAX, 2);
-        if view.activations.len() < requests_max {
+        if view.activations.len() < requests_max || view.activations.contains_key(key) {
             view.activations.insert(key.clone(), task.clone());
         }
     }
 
-    /// Returns `true` if the senders to an actor wait for `activation.rs`, which wakes them. On a
-    /// stopping node, its host may create the actor instead.
+    /// Returns `true` if the senders to an actor wait for `activation.rs`. They are woken when the
+    /// record appears. On a stopping node, its host may create the actor instead.
     pub(crate) fn awaits_activation(&self, actor: &Key) -> bool {
         let view = self.view.lock();
         view.records.get(actor).is_none() && !view.closing.takes_requests()

@@ -85,8 +85,11 @@ pub(super) struct View {
     pub(super) behind_since: Option<Timestamp>,
     /// The children that senders have looked up since then.
     pub(super) asked: SortedSet<Key>,
-    /// The actors that senders wait for, and that have no record.
+    /// The actors that senders wait for, and that have had no record since. A request that outlived
+    /// a record would start its actor again after it has stopped.
     pub(super) activations: SortedMap<Key, Waker>,
+    /// The senders whose requests have ended, to be woken once the view is unlocked.
+    pub(super) settled: Vec<Waker>,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
     /// The latest lease of this node's host.
@@ -138,8 +141,20 @@ impl View {
         let is_news = self.records.learn(key, at, stored);
         if is_news {
             self.review(key);
+            self.settle_if_created(key);
         }
         is_news
+    }
+
+    /// Ends the request for an actor's activation, and wakes its senders.
+    pub(super) fn settle_activation(&mut self, key: &Key) {
+        self.settled.extend(self.activations.remove(key));
+    }
+
+    fn settle_if_created(&mut self, key: &Key) {
+        if self.activations.contains_key(key) && self.records.get(key).is_some() {
+            self.settle_activation(key);
+        }
     }
 
     /// Adds the keys other than children, as a transaction has shown them.
@@ -252,6 +267,7 @@ impl View {
             let stored = entry.map(StoredRecord::read);
             self.review(&key);
             self.records.apply(&key, stored.clone());
+            self.settle_if_created(&key);
             if stored.is_none() {
                 self.alarms.on_passivation(&key);
             }

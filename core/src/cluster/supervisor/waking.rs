@@ -43,7 +43,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                     && view.hosts.responsible_for_alarm(actor) == Some(own)
             };
             for actor in view.alarms.turn(now, unix_time, waking_max, must_activate) {
-                if !view.activations.contains_key(&actor) {
+                if view.records.get(&actor).is_none() && !view.activations.contains_key(&actor) {
                     view.activations.insert(actor, Waker::noop().clone());
                 }
             }
