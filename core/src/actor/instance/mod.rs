@@ -30,7 +30,7 @@ use super::runner::{Keeper, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
-use crate::cluster::encoding::Shape;
+use crate::cluster::encoding::{Shape, values_of};
 use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, truncated};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -70,7 +70,7 @@ impl<A: ClusterActor> Shared<A> {
         let sample = || {
             let mut actor = A::default();
             self.prepare(&mut actor);
-            Draft::new(&actor).ok().map(|draft| draft.values())
+            values_of(&actor)
         };
         *self.first_default.get_or_init(sample) == Some(state) && sample() == Some(state)
     }

@@ -102,6 +102,11 @@ impl Contents {
     }
 }
 
+/// Returns a hash of a value's data in any order, or `None` if its serialization fails.
+pub(crate) fn values_of(value: &impl Serialize) -> Option<u64> {
+    Contents::of(value).ok().map(|contents| contents.values())
+}
+
 /// The state of a walk over a whole value.
 #[derive(Default)]
 struct Walk<'a> {
