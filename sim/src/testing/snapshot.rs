@@ -368,12 +368,12 @@ macro_rules! assert_behavior {
 /// tests that have several or should not use their own name.
 ///
 /// ```no_run
-/// # use steadfast::process::Node;
-/// # use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot, test};
-/// # async fn tree(node: Node<SimRuntime>) -> Result<(), TestError> { drop(node); Ok(()) }
+/// # use steadfast::SystemBuilder;
+/// # use steadfast_sim::{assert_trace_snapshot, test};
+/// # fn service(system: SystemBuilder) -> SystemBuilder { system }
 /// # fn in_a_test() {
-/// assert_trace_snapshot!(test("start").nodes(1).boot(tree), seed = 1);
-/// assert_trace_snapshot!("second start", test("start").nodes(1).boot(tree), seed = 2);
+/// assert_trace_snapshot!(test("start").nodes(1).system(service), seed = 1);
+/// assert_trace_snapshot!("second start", test("start").nodes(1).system(service), seed = 2);
 /// # }
 /// ```
 ///

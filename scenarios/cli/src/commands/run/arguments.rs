@@ -60,9 +60,9 @@ pub(crate) struct RunArguments {
     /// Keep running new seeds for this long, such as 10m or 8h. Running and queued seeds are
     /// completed. With --world real: the duration of each run.
     ///
-    /// Without --seeds, a sweep that includes `whole_system` divides its time by cost and yield.
-    /// Every scenario runs at least one seed, and cheaper scenarios run more. Among all built-in
-    /// scenarios, `whole_system` gets by far the most time, because it finds the most bugs.
+    /// Without --seeds, a sweep that includes `whole_system` runs at least one seed of every
+    /// scenario, and more of the cheaper ones. Among all built-in scenarios, `whole_system` gets by
+    /// far the most time, because it finds the most bugs.
     #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
     /// Run only shard I of N equal shards. Use `merge` to combine their journals.
