@@ -27,9 +27,6 @@ const FAST_MEMORY_SHARE: usize = 4;
 /// Step limit of a sweep.
 const SWEEP_STEPS: u64 = 3_000_000;
 
-/// Step limit of each search for an object that has a guide. Its steps run the user's code.
-const GUIDED_STEPS: u64 = 200_000;
-
 /// The operations of each object.
 type Objects<'a, M> =
     SortedMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
@@ -78,43 +75,14 @@ pub(super) fn check_keys<M: Model>(
     bounds: Bounds,
     every: bool,
 ) -> EveryKey {
-    check_guided(model, history, bounds, every, |_| None)
-}
-
-/// Like [`check_keys`]. For the operations of an object, `guide` may return a restriction of `model`
-/// to the order in which they were executed. That order is checked like any other, so a wrong guide
-/// cannot make a history pass. If it is invalid and the search for another is inconclusive, the witness
-/// is that of the executed order.
-pub(crate) fn check_guided<M: Model>(
-    model: &M,
-    history: &HistoryOf<M>,
-    bounds: Bounds,
-    every: bool,
-    guide: impl Fn(&Operations<'_, M>) -> Option<M>,
-) -> EveryKey {
-    let mut objects: Objects<'_, M> = SortedMap::new();
-    for operation in history.operations() {
-        let object = model.partition(operation);
-        objects.entry(object).or_default().push(operation);
-    }
+    let objects = objects(model, history);
     let mut judgement = count_operations::<M>(history, objects.len());
     let mut witnesses = Vec::new();
     let mut unexplained = Vec::new();
     let mut unknown: Option<UnknownReason> = None;
     let mut orders = BTreeMap::new();
     for (key, operations) in objects {
-        let guide = guide(&operations);
-        let short = Bounds {
-            steps: bounds.steps.min(GUIDED_STEPS),
-            ..bounds
-        };
-        let guided = guide
-            .as_ref()
-            .and_then(|guide| follow_guide(model, guide, &operations, short));
-        let ((model, result), bounds) = match guided {
-            Some(decided) => (decided, short),
-            None => ((model, check_key(model, &operations, bounds)), bounds),
-        };
+        let result = check_key(model, &operations, bounds);
         judgement.steps += result.steps;
         judgement.memory_bytes = judgement.memory_bytes.max(result.memory_bytes);
         match result.found {
@@ -124,8 +92,7 @@ pub(crate) fn check_guided<M: Model>(
             SearchResult::Linearizable => {}
             SearchResult::Illegal if witnesses.len() == EXPLAINED_MAX => unexplained.push(key),
             SearchResult::Illegal => {
-                let between = result.farthest..=result.illegal_at;
-                witnesses.push(explain(model, key, &operations, &between, bounds));
+                witnesses.push(result.witness(model, key, &operations, bounds));
                 if !every {
                     break;
                 }
@@ -154,6 +121,16 @@ pub(crate) fn check_guided<M: Model>(
     }
 }
 
+/// Groups the operations of a history by their objects.
+pub(crate) fn objects<'a, M: Model>(model: &M, history: &'a HistoryOf<M>) -> Objects<'a, M> {
+    let mut objects: Objects<'_, M> = SortedMap::new();
+    for operation in history.operations() {
+        let object = model.partition(operation);
+        objects.entry(object).or_default().push(operation);
+    }
+    objects
+}
+
 /// Returns the statistics of a history before any key is checked.
 fn count_operations<M: Model>(history: &HistoryOf<M>, keys: usize) -> CheckResult {
     let count = |outcome: fn(&Outcome<M::Answer>) -> bool| {
@@ -175,8 +152,8 @@ fn count_operations<M: Model>(history: &HistoryOf<M>, keys: usize) -> CheckResul
 }
 
 /// The result for one object.
-struct KeyResult {
-    found: SearchResult,
+pub(crate) struct KeyResult {
+    pub(crate) found: SearchResult,
     /// The last completion that a search reached. The history before it is linearizable.
     farthest: u64,
     /// The position of a completion at which the history is certainly not linearizable, or
@@ -188,24 +165,38 @@ struct KeyResult {
     order: Vec<u64>,
 }
 
-/// Returns a conclusive result for one object, with the model that has decided it.
-fn follow_guide<'a, M: Model>(
-    model: &'a M,
-    guide: &'a M,
-    operations: &Operations<'_, M>,
-    bounds: Bounds,
-) -> Option<(&'a M, KeyResult)> {
-    let items = all_items(model, operations);
-    let search = |model: &'a M| {
-        let result = run_search(&mut Search::new(model, &items, bounds), &items);
-        (!matches!(result.found, SearchResult::Unknown(_))).then_some((model, result))
-    };
-    let (_, result) = search(guide)?;
-    match result.found {
-        // A lost change is no violation if another order explains all results.
-        SearchResult::Illegal => search(model).or(Some((guide, result))),
-        SearchResult::Linearizable | SearchResult::Unknown(_) => Some((guide, result)),
+impl KeyResult {
+    /// Explains why the operations are not linearizable, if that is the result.
+    pub(crate) fn witness<'a, M: Model>(
+        &self,
+        model: &'a M,
+        key: Label,
+        operations: &Operations<'a, M>,
+        bounds: Bounds,
+    ) -> Witness {
+        let between = self.farthest..=self.illegal_at;
+        explain(model, key, operations, &between, bounds)
     }
+}
+
+/// Checks one object with only the two depth-first searches that [`check_key`] begins with. Its
+/// other searches take millions of steps, whatever the bounds are.
+#[cfg(not(steadfast_minimal))]
+pub(crate) fn check_key_briefly<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    bounds: Bounds,
+) -> KeyResult {
+    let items = all_items(model, operations);
+    let steps = bounds.steps.min(FAST_STEPS_MIN);
+    let mut fast = Search::new(model, &items, Bounds { steps, ..bounds });
+    fast.set_greedy();
+    let result = run_search(&mut fast, &items);
+    drop(fast);
+    if result.found == SearchResult::Linearizable {
+        return result;
+    }
+    run_search(&mut Search::new(model, &items, bounds), &items)
 }
 
 /// Checks one object, trying in order: a fast search, a search for a contradiction near
@@ -216,7 +207,7 @@ fn follow_guide<'a, M: Model>(
 /// A depth-first search is fastest when a linearization is easy to find, but may never
 /// finish after an early wrong guess about an indeterminate operation. A sweep finishes if
 /// few configurations are possible at any time.
-fn check_key<'a, M: Model>(
+pub(crate) fn check_key<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
     bounds: Bounds,

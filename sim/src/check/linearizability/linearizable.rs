@@ -1,7 +1,5 @@
 //! A linearizability checker for runs that record a history.
 
-use steadfast::__private::audit::ExtendedEvidence;
-
 use super::bounds::Bounds;
 use super::check::check;
 use super::model::Model;
@@ -11,8 +9,8 @@ use crate::check::framework::{Checker, Findings, invariants};
 use crate::trace::Record;
 
 invariants! {
-    LINEARIZABLE = "linearizable": "linearizable";
-    WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
+    pub(crate) LINEARIZABLE = "linearizable": "linearizable";
+    pub(crate) WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
 }
 
 /// Checks, at the end of a run, the history that the run
@@ -67,10 +65,6 @@ where
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&self.model, record, findings);
-    }
-
-    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
-        self.model.observe_evidence(evidence);
     }
 
     fn finish(&mut self, findings: &mut Findings) {

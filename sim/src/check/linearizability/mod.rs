@@ -59,8 +59,6 @@ mod verdict;
 mod witness;
 
 pub use bounds::{Bound, Bounds};
-#[cfg(not(steadfast_minimal))]
-pub(crate) use check::check_guided;
 pub use check::{EveryKey, check, check_every_key};
 pub use initial_state::WithInitialState;
 pub use linearizable::Linearizable;
@@ -69,11 +67,17 @@ pub use models::{
     Counter, CounterAnswer, CounterCall, ExactKv, Kv, KvAnswer, KvCall, KvState, Lock, LockAnswer,
     LockCall, LockState, Register, RegisterAnswer, RegisterCall,
 };
-pub(super) use recorded::Recorded;
+pub(crate) use recorded::Recorded;
 pub use set::FinalRead;
 pub use verdict::{CheckResult, UnknownReason, Verdict};
 pub(crate) use witness::WitnessPositions;
 pub use witness::{Fact, Placement, Witness};
+#[cfg(not(steadfast_minimal))]
+pub(crate) use {
+    check::{KeyResult, check_key, check_key_briefly, objects},
+    linearizable::{LINEARIZABLE, WITHIN_LIMITS},
+    search::SearchResult,
+};
 
 use crate::check::framework::{ANY_CHECKER, Names};
 

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use steadfast::__private::audit::ExtendedEvidence;
 use steadfast::Label;
 
 use super::bounds::Bounds;
@@ -85,10 +84,6 @@ pub trait Model: Vocabulary {
     fn leads(&self, from: &Self::State, to: &Self::State) -> bool {
         from == to
     }
-
-    /// Receives evidence from the run, before its history is checked.
-    #[doc(hidden)]
-    fn observe_evidence(&mut self, _evidence: &ExtendedEvidence) {}
 
     /// Checks a history. Built-in models override this with a non-generic function, so that
     /// the large search code is compiled once instead of in every dependent crate.

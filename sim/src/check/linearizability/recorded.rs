@@ -13,15 +13,15 @@ invariants! {
 const OPERATIONS_MAX: usize = 100_000;
 
 /// The history of a run so far.
-pub(in crate::check) struct Recorded<V: Vocabulary> {
-    pub(in crate::check) name: &'static str,
+pub(crate) struct Recorded<V: Vocabulary> {
+    pub(crate) name: &'static str,
     history: HistoryOf<V>,
     /// Whether an event was invalid, after which no more are added.
     is_unreadable: bool,
 }
 
 impl<V: Vocabulary> Recorded<V> {
-    pub(in crate::check) const fn new(name: &'static str) -> Self {
+    pub(crate) const fn new(name: &'static str) -> Self {
         Self {
             name,
             history: History::new(OPERATIONS_MAX),
@@ -30,12 +30,7 @@ impl<V: Vocabulary> Recorded<V> {
     }
 
     /// Adds the event in a record, if it has one, or reports that it is invalid.
-    pub(in crate::check) fn observe(
-        &mut self,
-        vocabulary: &V,
-        record: &Record,
-        findings: &mut Findings,
-    ) {
+    pub(crate) fn observe(&mut self, vocabulary: &V, record: &Record, findings: &mut Findings) {
         let Some(text) = record.note().filter(|_| !self.is_unreadable) else {
             return;
         };
@@ -51,7 +46,7 @@ impl<V: Vocabulary> Recorded<V> {
     }
 
     /// Returns the history, unless it is invalid or empty, which is a violation.
-    pub(in crate::check) fn finish(&self, findings: &mut Findings) -> Option<&HistoryOf<V>> {
+    pub(crate) fn finish(&self, findings: &mut Findings) -> Option<&HistoryOf<V>> {
         if self.is_unreadable {
             return None;
         }

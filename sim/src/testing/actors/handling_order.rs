@@ -27,10 +27,13 @@ pub(super) struct HandlingOrder(Vec<Vec<u64>>);
 impl HandlingOrder {
     /// Returns `None` if the handled messages do not correspond to the calls, for example because
     /// another release has converted them.
-    pub(super) fn new<A>(handled: &Handled, calls: &[(u64, &Outcome<A>)]) -> Option<Self> {
+    pub(super) fn new<'a>(
+        handled: &Handled,
+        calls: impl Iterator<Item = (u64, &'a Outcome<String>)>,
+    ) -> Option<Self> {
         let mut expected = BTreeMap::<u64, (usize, usize)>::new();
         for (message, outcome) in calls {
-            let (least, most) = expected.entry(*message).or_default();
+            let (least, most) = expected.entry(message).or_default();
             *least += usize::from(matches!(outcome, Outcome::Ok(_)));
             *most += 1;
         }

@@ -1,8 +1,11 @@
 //! The faults and clients of [`Test::run_actor`](super::Test::run_actor).
 
+mod checker;
 mod handling_order;
 mod model;
 mod requests;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +15,7 @@ use steadfast::cluster::Rejection;
 use steadfast::runtime::NodeId;
 use steadfast::{System, SystemError};
 
+use self::checker::ActorChecker;
 use self::model::ActorModel;
 use self::requests::OPERATION;
 pub(super) use self::requests::{Asks, Calls, Requests};
@@ -66,13 +70,14 @@ pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<
 pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Clients<Client> {
     let model = ActorModel::new(requests.clone());
     let probe = probe(requests.clone());
-    let clients = Clients::new(model, move |client: Client| {
+    let clients = Clients::new(model.clone(), move |client: Client| {
         set_probe(client.world(), probe.clone());
         async move {
             client.system().await;
             Ok(client)
         }
     });
+    let clients = clients.checked_by(move || ActorChecker::new(A::NAME, model.clone()));
     // The call times out first, because its error may prove that it had no effect.
     let clients = clients.timeout(CALL_LIMIT + Duration::from_secs(1));
     clients.operation(OPERATION, move |client, call| {

@@ -1,35 +1,27 @@
 //! The sequential specification that an actor's own handler defines.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
-use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
 use steadfast::__private::{message_digest, replayed};
 use steadfast::Label;
 use steadfast::actor::ClusterActor;
 
-use super::handling_order::{Handled, HandlingOrder, Position};
+use super::handling_order::{HandlingOrder, Position};
 use super::requests::{OPERATION, Replayed, Requests};
-use crate::check::linearizability::{Bounds, EveryKey, Model, check_guided};
-use crate::history::{HistoryOf, Invocation, Operation, Value, Vocabulary};
-
-/// Maximum number of handled messages that are recorded. Calls after them are checked without a guide.
-const HANDLED_MAX: usize = 100_000;
+use crate::check::linearizability::Model;
+use crate::history::{Invocation, Value, Vocabulary};
 
 type Handler = dyn Fn(&Call, Option<&[u8]>) -> Option<Replayed> + Send + Sync;
 
 /// The model is not generic, so that the search is compiled once, with this crate's optimizations.
 #[derive(Clone)]
 pub(super) struct ActorModel {
-    actor_type: &'static str,
     call: Arc<dyn Fn(Label, u64) -> Call + Send + Sync>,
     handler: Arc<Handler>,
     initial: State,
-    handled: BTreeMap<Label, Handled>,
-    handled_count: usize,
     /// If set, calls are valid only in this order.
     order: Option<HandlingOrder>,
 }
@@ -38,7 +30,6 @@ impl ActorModel {
     pub(super) fn new<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Self {
         let messages = requests.clone();
         Self {
-            actor_type: A::NAME,
             call: Arc::new(move |key, number| {
                 let message = messages.message(number);
                 Call {
@@ -46,6 +37,7 @@ impl ActorModel {
                     // A message that cannot be serialized equals no other.
                     digest: message_digest(&message).unwrap_or(number),
                     text: json(&message),
+                    identity: Some(number),
                     number: Uncompared(number),
                 }
             }),
@@ -57,31 +49,39 @@ impl ActorModel {
                 positions: Vec::new(),
                 show: Uncompared(|state| json(&state.map_or_else(|| Some(A::default()), replayed))),
             },
-            handled: BTreeMap::new(),
-            handled_count: 0,
             order: None,
         }
     }
 
-    /// Returns the model that accepts one actor's calls only in the order in which it has handled them.
-    fn guide(&self, operations: &[&Operation<Call, String>]) -> Option<Self> {
-        let handled = self.handled.get(&operations.first()?.key)?;
-        let calls = Vec::from_iter(operations.iter().map(|it| (it.call.digest, &it.outcome)));
-        Some(Self {
-            order: Some(HandlingOrder::new(handled, &calls)?),
+    /// Returns the model that accepts one actor's calls only in this order.
+    pub(super) fn restricted_to(&self, order: HandlingOrder) -> Self {
+        Self {
+            order: Some(order),
             ..self.clone()
-        })
+        }
     }
 }
 
-/// A call. Those with equal messages are equal, so the search does not try each of their orders.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Call {
     key: Label,
     text: String,
-    digest: u64,
+    pub(super) digest: u64,
+    /// Distinguishes calls whose messages serialize equally, but may differ in a skipped field.
+    identity: Option<u64>,
     /// The number from which the message is built.
     number: Uncompared<u64>,
+}
+
+impl Call {
+    /// Returns a copy that equals those of all calls with the same serialized message. A search then
+    /// does not try each of their orders, and may miss the only valid one.
+    pub(super) fn interchangeable(&self) -> Self {
+        Self {
+            identity: None,
+            ..self.clone()
+        }
+    }
 }
 
 impl fmt::Display for Call {
@@ -194,28 +194,5 @@ impl Model for ActorModel {
 
     fn heap_bytes(&self, state: &State) -> usize {
         state.encoded.as_ref().map_or(0, Vec::len) + size_of_val(&*state.positions)
-    }
-
-    fn observe_evidence(&mut self, evidence: &ExtendedEvidence) {
-        if let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
-            actor_type,
-            key,
-            fact,
-            ..
-        }) = evidence
-            && let ActorFact::Message { instance, digest } = fact
-            && *actor_type == self.actor_type
-            && self.handled_count < HANDLED_MAX
-        {
-            self.handled_count += 1;
-            let instances = self.handled.entry(key.clone()).or_default();
-            instances.entry(*instance).or_default().push(*digest);
-        }
-    }
-
-    fn judge(&self, history: &HistoryOf<Self>, bounds: Bounds, every: bool) -> EveryKey {
-        check_guided(self, history, bounds, every, |operations| {
-            self.guide(operations)
-        })
     }
 }

@@ -200,6 +200,16 @@ impl<S: Send + Sync + 'static> Clients<S> {
         self.timeout(limit)
     }
 
+    /// Replaces the checker of the history.
+    #[cfg(not(steadfast_minimal))]
+    pub(in crate::testing) fn checked_by<C: crate::check::Checker + 'static>(
+        mut self,
+        new: impl Fn() -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.check = Box::new(|scenario| scenario.checker(new));
+        self
+    }
+
     /// Erases the connection type.
     #[track_caller]
     pub(in crate::testing) fn build(self, nodes: u32) -> ClientWorkload {

@@ -15,4 +15,4 @@ pub(super) use generate::OperationMix;
 pub(super) use tally::{CountsByName, OperationCounts, Tally};
 
 /// The name of the clients' history and of its checker.
-const HISTORY: &str = "clients";
+pub(super) const HISTORY: &str = "clients";

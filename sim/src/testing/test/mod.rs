@@ -337,9 +337,11 @@ impl Test {
     /// test fails if an acknowledged change is lost or applied twice.
     ///
     /// `message` builds each message from a number that is unique in the run. It must be pure.
-    /// Replies are compared by their `Debug` text. The check first tries the order in which the actor
-    /// has handled the calls. If that contradicts a reply, the test fails unless a search of 200,000
-    /// steps finds another. After an inconclusive search, the report considers only the handled order.
+    /// Replies are compared by their `Debug` text.
+    ///
+    /// The check first tries the order in which the actor has handled the calls. If that contradicts a
+    /// reply, the test fails unless a search of 200,000 steps finds another order. If the search
+    /// reaches that bound, the report names it, and explains only the handled order.
     ///
     /// ```no_run
     /// # use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
@@ -633,9 +635,10 @@ impl Test {
     /// traces omit: those of clients, and those within a host.
     ///
     /// ```
-    /// # use steadfast_sim::SimRuntime;
-    /// # async fn boot(node: steadfast::process::Node<SimRuntime>) -> Result<(), steadfast_sim::TestError> { drop(node); Ok(()) }
-    /// steadfast_sim::test("same").seeds(0..3).boot(boot).check_determinism().run(|_world| async { Ok(()) });
+    /// # use steadfast::SystemBuilder;
+    /// # fn service(system: SystemBuilder) -> SystemBuilder { system }
+    /// let test = steadfast_sim::test("same").seeds(0..3).system(service);
+    /// test.check_determinism().run(|_world| async { Ok(()) });
     /// ```
     pub fn check_determinism(mut self) -> Self {
         self.check_determinism = true;

@@ -1,9 +1,7 @@
 //! Tests of each model's semantics.
 
-use super::fixture::{checked, history, verdict};
-use crate::check::linearizability::{
-    Bounds, Counter, Kv, Lock, Register, WithInitialState, check_guided,
-};
+use super::fixture::{checked, verdict};
+use crate::check::linearizability::{Counter, Kv, Lock, Register};
 
 const YES: &str = "linearizable";
 const NO: &str = "not linearizable";
@@ -157,16 +155,4 @@ fn counter_starts_at_zero_and_add_returns_sum() {
         verdict(&Counter, &format!("{full} :info :add :timed-out")),
         YES
     );
-}
-
-#[test]
-fn history_that_contradicts_its_guide_passes_if_another_order_is_valid() {
-    let [model, guide] = [0_i64, 1].map(|it| WithInitialState::new(Register, it.into()));
-    for (read, expected) in [(0, "linearizable"), (2, "not linearizable")] {
-        let history = history(&model, &format!("0 :invoke :read nil|0 :ok :read {read}"));
-        let result = check_guided(&model, &history, Bounds::default(), false, |_| {
-            Some(guide.clone())
-        });
-        assert_eq!(result.judgement.verdict.word(), expected);
-    }
 }
