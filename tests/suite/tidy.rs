@@ -161,6 +161,7 @@ const SIM_LAYERS: &[&str] = &[
     "plan/fault",
     "plan/event",
     "plan/definition",
+    "plan/behaviors",
     "plan/premises",
     "record/decode",
     "record/outcome",

@@ -7,8 +7,10 @@
 //! | `fault` | faults, their targets and triggers, and random fault generation |
 //! | `event` | the events that a run can record and that a trigger can wait for |
 //! | `definition` | [`Plan`] and its validation |
+//! | `behaviors` | the differences between the versions of the model |
 //! | `premises` | the parts of a plan that a test specifies |
 
+mod behaviors;
 mod definition;
 pub(crate) mod event;
 pub mod fault;
@@ -16,6 +18,7 @@ mod key;
 mod premises;
 mod topology;
 
+pub(crate) use behaviors::Behaviors;
 pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel};
 pub use key::Key;
 pub use premises::Premises;

@@ -18,7 +18,6 @@ use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
 use super::runtime::ownership::{Observation, Problem, Site, observe, report, track_program};
 use super::runtime::{SimRuntime, annotate_node, sockets, start_detached};
-use crate::plan::SimulationModel;
 use crate::record::{Outcome, target_directory};
 use crate::trace::annotation::ProgramEvent;
 
@@ -134,7 +133,7 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
     };
     let is_stopping = state.is_stopping || state.node(node).program.is_stopping;
     // Stored capsules keep their results.
-    if applies && runtime.0.is_alive() && !is_stopping && state.model >= SimulationModel::V4 {
+    if applies && runtime.0.is_alive() && !is_stopping && state.behaviors.examines_processes {
         report(&mut state, problem, &Site::within(name, part), node, detail);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::io;
 
-use steadfast_sim::{SimRuntime, SimulationModel};
+use steadfast_sim::__private::tokio::behaviors;
+use steadfast_sim::SimRuntime;
 
 /// Returns `true` on a simulated node, unless the run replays a capsule of
-/// [`SimulationModel::V1`].
+/// `SimulationModel::V1`.
 pub(crate) fn is_v2() -> bool {
-    let model = SimRuntime::current().map(|node| steadfast_sim::__private::tokio::model(&node));
-    model.is_some_and(|model| model >= SimulationModel::V2)
+    SimRuntime::current().is_some_and(|node| behaviors(&node).follows_tokio)
 }
 
 /// Returns the error of an operation that the simulator does not implement.

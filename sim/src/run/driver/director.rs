@@ -15,7 +15,7 @@ use steadfast::runtime::NodeId;
 use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::check::CONVERGENCE_CHECK;
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
@@ -202,7 +202,7 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let ids = {
             let mut state = self.shared.lock();
-            if state.model >= SimulationModel::V4 {
+            if state.behaviors.omits_locations {
                 state.journal.omit_locations(now);
             }
             if !self.scenario.controls_faults() {
@@ -282,7 +282,7 @@ impl<'a> Director<'a> {
     /// Checks that no program of a test is down with an error. If a program has yet to
     /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
     async fn recovery(&self) -> Result<(), Aborted> {
-        if self.shared.lock().model < SimulationModel::V2 {
+        if !self.shared.behaviors.manages_programs {
             return Ok(());
         }
         let mut deadline = None;
@@ -632,7 +632,7 @@ async fn stop_node(
 
 /// Describes the first program that is down with an error and will not start again.
 fn outage(state: &State) -> Option<String> {
-    if state.model < SimulationModel::V2 {
+    if !state.behaviors.manages_programs {
         return None;
     }
     let node = failed(state)?;

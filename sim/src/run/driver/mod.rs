@@ -128,8 +128,7 @@ fn simulate(
     nodes.push(runtime.create_node().name("workload").build().id());
     runtime.block_on(async {
         let time = TimeHandle::current();
-        let mut state = State::new(plan, journal, &time, &nodes);
-        state.model = model;
+        let mut state = State::new(plan, model.into(), journal, &time, &nodes);
         state.reseed = reseed;
         state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();

@@ -7,7 +7,6 @@ use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
 use crate::fault::ExtendedFault;
-use crate::plan::SimulationModel;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
@@ -26,7 +25,7 @@ pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
         .as_ref()
         .is_some_and(|service| service.recovered == Recovered::Immediately);
     match &program.system {
-        Some(system) if !is_snapshot && state.model >= SimulationModel::V2 => {
+        Some(system) if !is_snapshot && state.behaviors.manages_programs => {
             limit.min(system.stop_limit())
         }
         Some(_) | None => limit,
@@ -126,7 +125,7 @@ fn watched_system(
     if is_tolerated
         || program.has_given_up
         || program.is_stopping
-        || state.model < SimulationModel::V2
+        || !state.behaviors.manages_programs
     {
         return None;
     }

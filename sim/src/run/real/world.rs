@@ -82,7 +82,13 @@ fn idle_simulation(
         let ids: Vec<_> = hosts.map(|_| runtime.create_node().build().id()).collect();
         let made = runtime.block_on(async {
             let time = TimeHandle::current();
-            let state = State::new(&plan, journal, &time, &ids);
+            let state = State::new(
+                &plan,
+                crate::SimulationModel::default().into(),
+                journal,
+                &time,
+                &ids,
+            );
             let shared = Arc::new(Shared::new(Arc::new(plan), Backend::Real(real), state));
             let id = *ids.get((node.0 as usize).checked_sub(1)?)?;
             Some((shared, Handle::current().get_node(id)?))

@@ -15,7 +15,7 @@ use super::ownership::{Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
 use crate::check::EncodedFact;
-use crate::plan::Plan;
+use crate::plan::{Behaviors, Plan};
 use crate::sync::Mutex;
 
 /// A simulated world. Its mutable state is behind one lock, which is never held while code
@@ -23,6 +23,7 @@ use crate::sync::Mutex;
 /// because madsim calls back.
 pub(crate) struct Shared {
     pub(crate) plan: Arc<Plan>,
+    pub(crate) behaviors: Behaviors,
     pub(crate) shared_state: TypeMap,
     /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
@@ -42,6 +43,7 @@ impl Shared {
     pub(crate) fn new(plan: Arc<Plan>, backend: Backend, state: State) -> Self {
         Self {
             plan,
+            behaviors: state.behaviors,
             shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
             policy: None,

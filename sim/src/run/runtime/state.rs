@@ -26,7 +26,7 @@ use super::node::{NodeInstance, Program, SimRuntime};
 use super::ownership::{annotate_counts, on_event};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
-use crate::plan::{Key, Plan, SimulationModel};
+use crate::plan::{Behaviors, Key, Plan};
 use crate::record::{Outcome, StallBound};
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::panic::unseen_panic;
@@ -115,7 +115,7 @@ pub(crate) struct State {
     pub(crate) seed: u64,
     /// The time of the wall clocks at the start, unless it is the default.
     pub(crate) start_date: Option<Duration>,
-    pub(crate) model: SimulationModel,
+    pub(crate) behaviors: Behaviors,
     /// The pending switch to another seed.
     pub(crate) reseed: Option<Reseed>,
 }
@@ -124,7 +124,13 @@ impl State {
     /// The maximum number of unobserved task panics.
     const PANICS_MAX: usize = 1_000;
 
-    pub(crate) fn new(plan: &Plan, journal: Journal, time: &TimeHandle, ids: &[MadsimId]) -> Self {
+    pub(crate) fn new(
+        plan: &Plan,
+        behaviors: Behaviors,
+        journal: Journal,
+        time: &TimeHandle,
+        ids: &[MadsimId],
+    ) -> Self {
         let node = |madsim: &MadsimId| NodeState {
             instance: None,
             processes: None,
@@ -134,7 +140,7 @@ impl State {
             tasks: SortedMap::new(),
             tasks_started: 0,
             booting: false,
-            disk: Disk::new(),
+            disk: Disk::new(behaviors),
             disk_waiting: Vec::new(),
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
@@ -171,7 +177,7 @@ impl State {
             last_tasks: Vec::new(),
             start_date: None,
             seed: plan.seed,
-            model: SimulationModel::default(),
+            behaviors,
             reseed: None,
         }
     }

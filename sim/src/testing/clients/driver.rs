@@ -17,7 +17,7 @@ use super::call::{Client, ClientCall, NotDone, number_of};
 use super::generate::client_of;
 use super::tally::{CountsByName, OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
-use crate::plan::{Operation, SimulationModel};
+use crate::plan::Operation;
 use crate::run::runtime::nanoseconds;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::{TestError, World};
@@ -221,8 +221,8 @@ impl<S: Send + Sync + 'static> ClientState<S> {
     /// Records an indeterminate result, and returns its error.
     fn unknown(&mut self, call: RecordedCall, error: String) -> String {
         call.unknown_with(&error);
-        let model = self.world.shared().lock().model;
-        if !self.driver.reuses_connections && model >= SimulationModel::V2 {
+        let behaviors = self.world.shared().behaviors;
+        if !self.driver.reuses_connections && behaviors.reconnects_clients {
             self.connected = None;
         }
         error

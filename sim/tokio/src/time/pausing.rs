@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use steadfast::runtime::Clock as _;
-use steadfast_sim::__private::tokio::model;
-use steadfast_sim::{SimRuntime, SimulationModel};
+use steadfast_sim::__private::tokio::behaviors;
+use steadfast_sim::SimRuntime;
 
 /// Pauses the clock, so that it advances only when the runtime is idle. Has no effect on a
 /// simulated node, whose clock always behaves this way.
@@ -33,7 +33,7 @@ pub async fn advance(duration: Duration) {
     let Some(node) = SimRuntime::current() else {
         return tokio::time::advance(duration).await;
     };
-    if model(&node) == SimulationModel::V1 {
+    if !behaviors(&node).follows_tokio {
         return super::sleep(duration).await;
     }
     let start = node.now();

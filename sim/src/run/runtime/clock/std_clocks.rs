@@ -19,7 +19,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use madsim::time::TimeHandle;
 
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::run::runtime::task::current;
 
 /// Set when a read of the machine's clock passes through [`libc_clocks`](super::libc_clocks).
@@ -65,7 +65,7 @@ fn read_on_node(clock: StdClock) -> Option<Duration> {
     }
     // Code under test never runs under the lock, so a locked world is reading the time itself.
     let state = &mut *instance.shared.try_lock()?;
-    if state.model == SimulationModel::V1 {
+    if !state.behaviors.has_node_clocks {
         return None;
     }
     let node = &state.nodes[instance.node.0 as usize - 1];
@@ -113,6 +113,7 @@ mod tests {
 
     use super::*;
     use crate::fault::{Episode, Fault, Target};
+    use crate::plan::SimulationModel;
     use crate::record::{Outcome, Run};
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;

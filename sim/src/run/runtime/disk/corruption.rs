@@ -28,10 +28,9 @@ pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, h
     let key = Key::new(state.seed, "corruption")
         .with(state.injector.key(episode))
         .with(u64::from(node.0));
-    let model = state.model;
     let disk = &mut state.node_mut(node).disk;
     // Writeback that is due decides which data counts as synced.
-    disk.tree.at(now, model);
+    disk.tree.at(now);
     if let Some(text) = corrupt_file(disk, key, how) {
         disk.damages += 1;
         state.mark_effective(now, episode);

@@ -13,7 +13,7 @@ use steadfast::runtime::StorageOperation;
 
 use super::file_tree::{Entry, FileTree, Write, absolute};
 use super::storage::{FileCall, OPERATION_TIME, SYNC_TIME};
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::runtime::SimRuntime;
 
 /// The longest time for which a write that is not awaited stays invisible, in nanoseconds.
@@ -43,7 +43,7 @@ pub enum FileSystem {
     /// seconds or at a sync. Unsynced data follows after 35 to 40 seconds, or 5 if it replaces a
     /// file by a rename or after a truncation. Until then, a crash can leave zeros in its place.
     Ext4,
-    /// The same as [`Ext4`](Self::Ext4). They differ only before [`SimulationModel::V3`], where
+    /// The same as [`Ext4`](Self::Ext4). They differ only before `SimulationModel::V3`, where
     /// this one alone makes changes durable without a sync.
     Ext4Flushing,
 }
@@ -129,7 +129,7 @@ impl SimFiles {
     /// Returns the same errors as `open(2)` on Linux.
     pub async fn open(&self, path: &Path, flags: OpenFlags) -> io::Result<SimFile> {
         // `absolute` would turn it into the root. It is the `parent` of a bare file name.
-        if path.as_os_str().is_empty() && self.0.0.shared.lock().model >= SimulationModel::V2 {
+        if path.as_os_str().is_empty() && self.0.0.shared.behaviors.has_exact_file_errors {
             return Err(Errno::ENOENT.into());
         }
         let path = absolute(path);
@@ -390,13 +390,13 @@ impl SimFiles {
         self.0.with_tree(|tree| tree.serves_processes = true);
     }
 
-    /// Returns this node's key for a decision, or `None` under [`SimulationModel::V1`],
+    /// Returns this node's key for a decision, or `None` under `SimulationModel::V1`,
     /// which does not make it.
     fn key(&self, decision: &str) -> Option<Key> {
         let instance = &self.0.0;
         let state = instance.shared.lock();
         let key = Key::new(state.seed, decision).with(u64::from(instance.node.0));
-        (state.model >= SimulationModel::V2).then_some(key)
+        state.behaviors.varies_files.then_some(key)
     }
 
     /// Performs an operation, which takes effect immediately, and then waits for the disk's
@@ -425,7 +425,7 @@ impl SimFile {
     #[must_use]
     pub fn status(&self) -> FileStatus {
         let runtime = &self.files.0;
-        let completes_writes = runtime.0.shared.lock().model >= SimulationModel::V4;
+        let completes_writes = runtime.0.shared.behaviors.status_completes_writes;
         runtime.with_tree(|tree| {
             if completes_writes {
                 tree.complete_writes(self.handle);
@@ -649,12 +649,12 @@ impl SimFile {
         runtime.wait_for_transfer(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.wait_for_latency(SYNC_TIME, &text, None).await;
-        let is_v1 = runtime.0.shared.lock().model == SimulationModel::V1;
+        let shares_failures = runtime.0.shared.behaviors.has_exact_file_errors;
         let mut has_reached_disk = false;
         let finish = |tree: &mut FileTree| {
             has_reached_disk = true;
             let len = tree.finish_partial_sync(&self.entry, point, range);
-            if self.take_failures() && !is_v1 {
+            if self.take_failures() && shares_failures {
                 return Err(Errno::EIO);
             }
             Ok((len, ()))

@@ -17,7 +17,7 @@ use steadfast::runtime::FileName;
 use self::file_content::{Crashed, FileContent, Survivors};
 use self::file_tree::FileTree;
 use crate::check::framework::FileVersions;
-use crate::plan::{Key, SimulationModel};
+use crate::plan::{Behaviors, Key};
 use crate::trace::annotation::{OnExt4, Remainder};
 
 pub(crate) use corruption::corrupt;
@@ -86,12 +86,12 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    pub(crate) const fn new() -> Self {
+    pub(crate) const fn new(behaviors: Behaviors) -> Self {
         Self {
             has_failed: false,
             files: SortedMap::new(),
             lists: SortedMap::new(),
-            tree: FileTree::new(),
+            tree: FileTree::new(behaviors),
             busy_until: 0,
             damages: 0,
         }
@@ -147,18 +147,13 @@ impl Disk {
 
     /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
     /// of the changes survives, and its last append may be partial. From
-    /// [`SimulationModel::V2`] on, any subset of appended pages may survive instead. The
+    /// `SimulationModel::V2` on, any subset of appended pages may survive instead. The
     /// path-based file system has more outcomes; see [`FileTree::crash`].
-    pub(crate) fn crash(
-        &mut self,
-        torn: Option<Key>,
-        model: SimulationModel,
-        report: LossReport,
-    ) -> Vec<Loss> {
+    pub(crate) fn crash(&mut self, torn: Option<Key>, report: LossReport) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
             // A replacement or removal is atomic, and ordered with the appends around it.
-            let reorders = model >= SimulationModel::V2 && file.content.has_only_appends();
+            let reorders = self.tree.behaviors.reorders_writes && file.content.has_only_appends();
             let survivors = match torn.map(|key| key.with_text(name.as_str())) {
                 None => Survivors::Nothing,
                 Some(key) if reorders && key.with_text("order").chance(0.6) => {
@@ -224,13 +219,13 @@ mod tests {
 
     #[test]
     fn crash_keeps_only_synced_data() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("log");
         disk.content(&file).append(b"kept ");
         sync(&mut disk, &file);
         disk.content(&file).append(b"lost");
         assert_eq!(disk.read(&file), Some(&b"kept lost"[..]));
-        let losses = disk.crash(None, SimulationModel::V2, Detailed);
+        let losses = disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"kept "[..]));
         let details = LossDetails {
             path: file.to_string(),
@@ -245,53 +240,53 @@ mod tests {
             details: Some(details),
         };
         assert_eq!(losses, [expected]);
-        assert!(disk.crash(None, SimulationModel::V2, Detailed).is_empty());
+        assert!(disk.crash(None, Detailed).is_empty());
     }
 
     #[test]
     fn crash_removes_a_file_that_was_never_synced() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         disk.content(&file).replace(b"x");
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), None);
         assert!(disk.list("").is_empty());
     }
 
     #[test]
     fn crash_undoes_an_unsynced_replace_or_removal() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
         disk.content(&file).replace(b"new");
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.content(&file).remove();
         assert_eq!(disk.read(&file), None);
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.content(&file).remove();
         sync(&mut disk, &file);
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), None);
     }
 
     #[test]
     fn sync_covers_only_earlier_writes() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         disk.content(&file).append(b"1");
         let point = disk.content(&file).begin_sync();
         disk.content(&file).append(b"2");
         assert_eq!(disk.content(&file).finish_sync(point), 1);
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"1"[..]));
     }
 
     #[test]
     fn sync_after_a_failed_sync_covers_only_later_writes() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         disk.content(&file).append(b"12");
         let point = disk.content(&file).begin_sync();
@@ -299,11 +294,11 @@ mod tests {
         disk.content(&file).append(b"3");
         sync(&mut disk, &file);
         assert_eq!(disk.read(&file), Some(&b"123"[..]));
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
         disk.content(&file).replace(b"again");
         sync(&mut disk, &file);
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), Some(&b"again"[..]));
     }
 
@@ -311,14 +306,14 @@ mod tests {
     fn torn_tail_is_a_prefix_of_the_changes() {
         let mut seen = SortedSet::new();
         for seed in 0..400 {
-            let mut disk = Disk::new();
+            let mut disk = Disk::new(crate::SimulationModel::V2.into());
             let file = name("a");
             disk.content(&file).replace(b"old");
             sync(&mut disk, &file);
             disk.content(&file).append(b"abc");
             disk.content(&file).replace(b"new");
             disk.content(&file).append(b"xyz");
-            disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2, Detailed);
+            disk.crash(Some(Key::new(seed, "crash")), Detailed);
             let content = disk.read(&file).unwrap().to_vec();
             seen.insert(String::from_utf8(content).unwrap());
         }
@@ -330,7 +325,7 @@ mod tests {
 
     #[test]
     fn damage_lasts_until_a_replacement_is_synced() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         let damaged = |disk: &Disk| {
             let versions = disk.versions()[0];
@@ -348,14 +343,14 @@ mod tests {
 
     #[test]
     fn wipe_deletes_files_but_keeps_operation_counts() {
-        let mut disk = Disk::new();
+        let mut disk = Disk::new(crate::SimulationModel::V2.into());
         let file = name("a");
         assert!(!disk.wipe());
         assert_eq!(disk.next_operation(&file), 1);
         disk.content(&file).append(b"1");
         sync(&mut disk, &file);
         assert!(disk.wipe());
-        disk.crash(None, SimulationModel::V2, Detailed);
+        disk.crash(None, Detailed);
         assert_eq!(disk.read(&file), None);
         assert_eq!(disk.next_operation(&file), 2);
     }

@@ -14,7 +14,7 @@ use super::Disk;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use crate::check::framework::DiskChange;
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
@@ -163,8 +163,7 @@ fn inspect_disk(state: &mut State, now: u64, node: NodeId, file: &FileName) {
 
 /// Returns a node's path-based file system at time `now`.
 fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
-    let model = state.model;
-    state.node_mut(node).disk.tree.at(now, model)
+    state.node_mut(node).disk.tree.at(now)
 }
 
 /// An operation on the path-based file system.
@@ -410,7 +409,7 @@ impl SimRuntime {
                 return Err(error);
             }
             let needs_space =
-                changes && (call.allocates || disk.state.model == SimulationModel::V1);
+                changes && (call.allocates || !disk.state.behaviors.has_exact_file_errors);
             let is_full = needs_space && disk.is_full();
             if is_full {
                 disk.annotate_fault(call, Errno::ENOSPC.desc());

@@ -23,7 +23,7 @@ use super::node::{Program, begin_stop, terminate_program};
 use super::sockets::{Exit, Kernel};
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::injector::Healed;
 use crate::run::runtime::annotate::annotate;
 use crate::trace::annotation::ProgramEvent;
@@ -142,7 +142,7 @@ fn end_program(
 /// Crashes a machine on which no program runs. Returns whether it has lost data.
 fn crash_idle_machine(state: &mut State, now: u64, node: NodeId, wipe_disk: bool) -> bool {
     let mut has_lost = false;
-    if state.model != SimulationModel::V1 {
+    if state.behaviors.crashes_idle_machines {
         // A program that was killed or has stopped may have left data in the page cache.
         let no_incarnation = 0;
         has_lost = lose_page_cache(state, now, node, no_incarnation);
@@ -199,7 +199,6 @@ fn crash_machine(
 /// Discards the unsynced data of a node, and returns whether it had any.
 fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) -> bool {
     let seed = state.seed;
-    let model = state.model;
     let report = if state.annotator.is_some() {
         LossReport::Detailed
     } else {
@@ -211,7 +210,7 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
         .with(u64::from(node.0))
         .with(u64::from(incarnation));
     node_state.disk.tree.write_back(now);
-    let losses = node_state.disk.crash(torn.then_some(key), model, report);
+    let losses = node_state.disk.crash(torn.then_some(key), report);
     let undone_changes = node_state.disk.take_undone_changes();
     let survivors = std::mem::take(&mut node_state.disk.tree.survivors);
     if !survivors.is_empty() {

@@ -2,7 +2,7 @@
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::injector::FaultPoints;
 use crate::run::runtime::State;
 use crate::trace::{RunEvent, TraceEvent};
@@ -20,7 +20,7 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
     }
     let seed = state.seed;
     // Under the earlier models, all points share one counter.
-    let counter = if state.model >= SimulationModel::V4 {
+    let counter = if state.behaviors.counts_each_point {
         name
     } else {
         ""

@@ -153,7 +153,7 @@ pub(crate) fn observe_pass(shared: &Shared, plan: &Plan) {
     let state = shared.lock();
     let is_reusable = state.journal.outcome().is_none()
         && !state.journal.is_full()
-        && state.model == SimulationModel::default()
+        && state.behaviors.model == SimulationModel::default()
         && state.journal.ownership.is_repeating();
     drop(state);
     if is_reusable && (shared.policy.as_ref()).is_some_and(|it| it.denies_findings()) {

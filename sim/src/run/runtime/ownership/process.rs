@@ -14,7 +14,6 @@ use steadfast::__private::collections::SortedMap;
 use super::tracked::{CURRENT, with_state};
 use super::{Site, current_task, new_task, on_spawn, on_task};
 use crate::check::ownership::{LogLine, Member, Sink, TaskEvent};
-use crate::plan::SimulationModel;
 use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::TaskChange;
 
@@ -232,7 +231,7 @@ impl ProcessTasks {
         let message = postcard::from_bytes(bytes).ok()?;
         let instance = self.runtime.0.clone();
         // Stored capsules keep their results. The failure makes the process send nothing more.
-        if instance.shared.lock().model < SimulationModel::V4 {
+        if !instance.shared.behaviors.examines_processes {
             return None;
         }
         with_state(&instance, |state, now| {

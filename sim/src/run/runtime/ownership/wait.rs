@@ -16,7 +16,6 @@ use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use crate::check::ownership::{Operation, Wait};
-use crate::plan::SimulationModel;
 use crate::run::call_site::library_call;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::task::{WakerId, io_waits};
@@ -258,7 +257,7 @@ pub(super) fn poll_and_inspect(
     let mut description = descriptions.join(" or ");
     description.extend(place.map(|place| format!(" {place}")));
     // Stored capsules keep the verdicts that backtraces have decided.
-    if state.model < SimulationModel::V4 {
+    if !state.behaviors.observes_waits {
         observed.clone_from(&operations);
     }
     Wait {

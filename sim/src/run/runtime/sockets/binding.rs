@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use steadfast::__private::collections::SortedMap;
 
-use crate::plan::SimulationModel;
+use crate::plan::Behaviors;
 
 const ANY_V4: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 const ANY_V6: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
@@ -26,39 +26,40 @@ impl Binding {
 
 /// Returns whether a socket bound to `bound` receives packets for `address`. As on Linux by
 /// default, `[::]` covers both address families and `0.0.0.0` covers only IPv4.
-fn covers(model: SimulationModel, bound: IpAddr, address: IpAddr) -> bool {
+fn covers(behaviors: Behaviors, bound: IpAddr, address: IpAddr) -> bool {
     bound == address
         || bound == ANY_V6
-        || bound == ANY_V4 && (address.is_ipv4() || model == SimulationModel::V1)
+        || bound == ANY_V4 && (address.is_ipv4() || !behaviors.separates_families)
 }
 
 /// Returns whether two bindings conflict.
-pub(super) fn overlap(model: SimulationModel, one: Binding, other: Binding) -> bool {
-    one.port == other.port && (covers(model, one.ip, other.ip) || covers(model, other.ip, one.ip))
+pub(super) fn overlap(behaviors: Behaviors, one: Binding, other: Binding) -> bool {
+    one.port == other.port
+        && (covers(behaviors, one.ip, other.ip) || covers(behaviors, other.ip, one.ip))
 }
 
 /// Returns the binding that receives packets for `to`, either exactly or by wildcard.
 pub(super) fn bound_at<T>(
-    model: SimulationModel,
+    behaviors: Behaviors,
     bindings: &SortedMap<Binding, T>,
     to: SocketAddr,
 ) -> Option<Binding> {
     let address = match to.ip().to_canonical() {
         // As a destination, a wildcard means the loopback address.
-        ANY_V4 if model != SimulationModel::V1 => Ipv4Addr::LOCALHOST.into(),
-        ANY_V6 if model != SimulationModel::V1 => Ipv6Addr::LOCALHOST.into(),
+        ANY_V4 if behaviors.separates_families => Ipv4Addr::LOCALHOST.into(),
+        ANY_V6 if behaviors.separates_families => Ipv6Addr::LOCALHOST.into(),
         address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
     };
     let candidates = [address, ANY_V4, ANY_V6].map(|ip| Binding::new(ip, to.port()));
     let receives =
-        |bound: &Binding| covers(model, bound.ip, address) && bindings.contains_key(bound);
+        |bound: &Binding| covers(behaviors, bound.ip, address) && bindings.contains_key(bound);
     candidates.into_iter().find(receives)
 }
 
 /// Returns `address` as a socket bound to `bound` reports it: an IPv6 socket reports IPv4
 /// addresses in their mapped form, such as `::ffff:10.0.0.1`.
-pub(super) fn reported(model: SimulationModel, bound: Binding, address: SocketAddr) -> SocketAddr {
-    if model == SimulationModel::V1 {
+pub(super) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr) -> SocketAddr {
+    if !behaviors.separates_families {
         return address;
     }
     let ip = match address.ip().to_canonical() {
@@ -75,11 +76,11 @@ pub(super) fn has_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> bool {
 
 /// Returns whether the binding `new` conflicts with an existing one.
 pub(super) fn is_in_use<T>(
-    model: SimulationModel,
+    behaviors: Behaviors,
     bindings: &SortedMap<Binding, T>,
     new: Binding,
 ) -> bool {
-    on_port(bindings, new.port).any(|bound| overlap(model, bound, new))
+    on_port(bindings, new.port).any(|bound| overlap(behaviors, bound, new))
 }
 
 fn on_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> impl Iterator<Item = Binding> {

@@ -22,7 +22,7 @@ use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
 use super::readiness::{Readiness, Waiters};
 use super::udp::BoundUdp;
 use super::variation::TcpVariation;
-use crate::plan::{Key, SimulationModel};
+use crate::plan::{Behaviors, Key};
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::event_queue::slot_of;
 use crate::run::runtime::ownership::current_task;
@@ -211,8 +211,8 @@ impl Sockets {
     }
 
     /// Returns the binding of the listener that accepts connections to `to`.
-    fn listener_at(&self, model: SimulationModel, host: NodeId, to: SocketAddr) -> Option<Binding> {
-        bound_at(model, &self.hosts[host.0 as usize - 1].listeners, to)
+    fn listener_at(&self, behaviors: Behaviors, host: NodeId, to: SocketAddr) -> Option<Binding> {
+        bound_at(behaviors, &self.hosts[host.0 as usize - 1].listeners, to)
     }
 }
 
@@ -243,13 +243,14 @@ impl HostSockets {
     }
 
     /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
-    fn tcp_port(&mut self, model: SimulationModel, new: Binding, reuses: bool) -> io::Result<u16> {
+    fn tcp_port(&mut self, behaviors: Behaviors, new: Binding, reuses: bool) -> io::Result<u16> {
         if new.port == 0 {
             return self.free_port(Self::is_tcp_port_taken);
         }
-        let conflicts =
-            |other: &Reservation| overlap(model, other.binding, new) && !(reuses && other.reuses);
-        if is_in_use(model, &self.listeners, new) || self.reserved.values().any(conflicts) {
+        let conflicts = |other: &Reservation| {
+            overlap(behaviors, other.binding, new) && !(reuses && other.reuses)
+        };
+        if is_in_use(behaviors, &self.listeners, new) || self.reserved.values().any(conflicts) {
             return Err(Errno::EADDRINUSE.into());
         }
         Ok(new.port)
@@ -307,15 +308,15 @@ impl<'a> Kernel<'a> {
         reuses: bool,
     ) -> io::Result<(SocketAddr, u64)> {
         let ip = self.check_bindable(host, address)?;
-        let model = self.state.model;
+        let behaviors = self.state.behaviors;
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
-        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), reuses)?;
-        if model >= SimulationModel::V2 {
+        let port = sockets.tcp_port(behaviors, Binding::new(ip, address.port()), reuses)?;
+        if behaviors.reserves_ports {
             // This includes closed connections in `TIME_WAIT`.
             let holds_port = |end: &Endpoint| {
                 let local = Binding::new(end.local.ip().to_canonical(), end.local.port());
-                end.host == host && overlap(model, local, Binding::new(ip, address.port()))
+                end.host == host && overlap(behaviors, local, Binding::new(ip, address.port()))
             };
             if !reuses && !self.select(holds_port).is_empty() {
                 return Err(Errno::EADDRINUSE.into());
@@ -334,12 +335,12 @@ impl<'a> Kernel<'a> {
         backlog: u32,
     ) -> io::Result<(SocketAddr, u64)> {
         let ip = self.check_bindable(host, address)?;
-        let model = self.state.model;
+        let behaviors = self.state.behaviors;
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
         // The standard library and tokio set `SO_REUSEADDR` on their listeners.
         let reuses = true;
-        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), reuses)?;
+        let port = sockets.tcp_port(behaviors, Binding::new(ip, address.port()), reuses)?;
         let listener = Listener {
             number,
             backlog: backlog.max(1) as usize,
@@ -423,7 +424,11 @@ impl<'a> Kernel<'a> {
         to: SocketAddr,
     ) -> io::Result<EndpointId> {
         let sockets = &self.state.sockets;
-        let listens = |node| sockets.listener_at(self.state.model, node, to).is_some();
+        let listens = |node| {
+            sockets
+                .listener_at(self.state.behaviors, node, to)
+                .is_some()
+        };
         let peer_host = host_at(self.state, host, to, listens)?;
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
@@ -484,7 +489,7 @@ impl<'a> Kernel<'a> {
     fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> TcpVariation {
         let (local_host, local_port) = local;
         let (remote_host, remote_port) = remote;
-        if self.state.model == SimulationModel::V1 || local_host == remote_host {
+        if !self.state.behaviors.varies_streams || local_host == remote_host {
             return TcpVariation::NONE;
         }
         let coordinates = [
@@ -677,8 +682,8 @@ impl<'a> Kernel<'a> {
         local: SocketAddr,
         segment: &Segment,
     ) {
-        let model = self.state.model;
-        let Some(bound) = self.state.sockets.listener_at(model, host, local) else {
+        let behaviors = self.state.behaviors;
+        let Some(bound) = self.state.sockets.listener_at(behaviors, host, local) else {
             let no_endpoint = EndpointId {
                 slot: u32::MAX,
                 number: 0,
@@ -714,8 +719,8 @@ impl<'a> Kernel<'a> {
             host,
             peer_host: from,
             peer: Some(peer),
-            local: reported(model, bound, local),
-            remote: reported(model, bound, remote),
+            local: reported(behaviors, bound, local),
+            remote: reported(behaviors, bound, remote),
             connection: Connection::accepting(self.now, segment, variation),
             listener,
             readers: Waiters::default(),
@@ -745,7 +750,7 @@ impl<'a> Kernel<'a> {
         let key = Key::new(self.state.seed, "killed")
             .with(u64::from(host.0))
             .with(u64::from(self.state.node(host).incarnation));
-        if self.state.model == SimulationModel::V1 {
+        if !self.state.behaviors.varies_crashes {
             self.exit(host, Exit::Killed);
         } else if self.state.concluded.is_none() && key.chance(0.5) {
             self.exit(host, Exit::Killed);
@@ -777,7 +782,7 @@ impl<'a> Kernel<'a> {
         self.release_matching(Close::Reset, |end| {
             end.host == host && end.listener.is_some()
         });
-        if self.state.model == SimulationModel::V1 {
+        if !self.state.behaviors.varies_crashes {
             let close = match exit {
                 Exit::Orderly => Close::Graceful,
                 Exit::Killed => Close::Reset,

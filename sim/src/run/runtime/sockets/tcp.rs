@@ -13,7 +13,6 @@ use super::inspect::{on_read, on_use, on_write};
 use super::kernel::{ConnectionEvent, Endpoint, crashed, with_kernel};
 use super::packet::EndpointId;
 use super::readiness::Readiness;
-use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::task::on_unwind;
 
@@ -369,9 +368,9 @@ impl TcpStream {
     /// Returns an error if the connection is not established yet or the node has crashed.
     pub fn shutdown(&self) -> io::Result<()> {
         with_kernel(&self.runtime, |kernel| {
-            let model = kernel.state.model;
+            let behaviors = kernel.state.behaviors;
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
-            if end.connection.is_broken() && model >= SimulationModel::V2 {
+            if end.connection.is_broken() && behaviors.ignores_late_shutdown {
                 return Ok(());
             }
             end.connection.end_writing()?;
@@ -405,7 +404,7 @@ impl TcpStream {
     /// retransmissions.
     pub(crate) fn set_peer_timeouts(&self, timeouts: PeerTimeouts) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.state.model >= SimulationModel::V3
+            if kernel.state.behaviors.has_peer_timeouts
                 && let Some(end) = kernel.state.sockets.end(self.end)
             {
                 end.connection.timeouts = timeouts;
@@ -417,7 +416,7 @@ impl TcpStream {
     /// peer then times out after 2 hours and 11 minutes.
     pub fn set_keepalive(&self, is_on: bool) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.state.model >= SimulationModel::V2
+            if kernel.state.behaviors.has_keepalive
                 && let Some(end) = kernel.state.sockets.end(self.end)
             {
                 end.connection.set_keepalive(kernel.now, is_on);

@@ -13,7 +13,6 @@ use super::binding::{Binding, bound_at, has_port, is_in_use, reported};
 use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
 use super::packet::{Datagram, SocketPacket};
 use super::readiness::{Readiness, Waiters};
-use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::annotate::annotate;
 use crate::trace::DropCause;
@@ -76,12 +75,12 @@ impl UdpSocket {
         let host = runtime.node();
         with_kernel(runtime, |kernel| {
             let ip = kernel.check_bindable(host, address)?;
-            let model = kernel.state.model;
+            let behaviors = kernel.state.behaviors;
             let number = kernel.state.sockets.next_number();
             let sockets = kernel.state.sockets.host(host);
             let port = match address.port() {
                 0 => sockets.free_port(|sockets, port| has_port(&sockets.udp, port))?,
-                port if is_in_use(model, &sockets.udp, Binding::new(ip, port)) => {
+                port if is_in_use(behaviors, &sockets.udp, Binding::new(ip, port)) => {
                     return Err(Errno::EADDRINUSE.into());
                 }
                 port => port,
@@ -320,8 +319,8 @@ impl Kernel<'_> {
 
     /// Returns the host that a datagram from `socket` to `to` is sent to.
     fn udp_host(&self, socket: &UdpSocket, to: SocketAddr) -> io::Result<NodeId> {
-        let model = self.state.model;
-        if model >= SimulationModel::V2
+        let behaviors = self.state.behaviors;
+        if behaviors.separates_families
             && socket.bound.ip.is_ipv4()
             && to.ip().to_canonical().is_ipv6()
         {
@@ -329,19 +328,15 @@ impl Kernel<'_> {
         }
         host_at(self.state, socket.runtime.node(), to, |node| {
             let udp = &self.state.sockets.hosts[node.0 as usize - 1].udp;
-            bound_at(model, udp, to).is_some()
+            bound_at(behaviors, udp, to).is_some()
         })
     }
 
     /// Returns the source address of a datagram.
     fn source(&self, host: NodeId, peer_host: NodeId, to: SocketAddr) -> std::net::IpAddr {
         // A node could not reply to the workload at a loopback address.
-        let is_loopback = match self.state.model {
-            SimulationModel::V1 => to.ip().is_loopback(),
-            SimulationModel::V2 | SimulationModel::V3 | SimulationModel::V4 => {
-                to.ip().to_canonical().is_loopback()
-            }
-        };
+        let is_loopback = to.ip().is_loopback()
+            || self.state.behaviors.separates_families && to.ip().to_canonical().is_loopback();
         if host == peer_host && is_loopback {
             to.ip()
         } else {
@@ -356,9 +351,9 @@ impl Kernel<'_> {
         host: NodeId,
         datagram: Datagram,
     ) -> Result<(), DropCause> {
-        let model = self.state.model;
+        let behaviors = self.state.behaviors;
         let sockets = self.state.sockets.host(host);
-        let bound = bound_at(model, &sockets.udp, datagram.to);
+        let bound = bound_at(behaviors, &sockets.udp, datagram.to);
         let Some((bound, socket)) =
             bound.and_then(|bound| Some((bound, sockets.udp.get_mut(&bound)?)))
         else {
@@ -370,7 +365,7 @@ impl Kernel<'_> {
             return Err(DropCause::PortClosed);
         };
         let reported_from = match socket.peer {
-            None => reported(model, bound, datagram.from),
+            None => reported(behaviors, bound, datagram.from),
             Some(peer) if peer.host == from && peer.address.port() == datagram.from.port() => {
                 peer.address
             }
@@ -392,9 +387,9 @@ impl Kernel<'_> {
 
     /// Processes a port-unreachable notification. Only a connected socket reports it.
     pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
-        let model = self.state.model;
+        let behaviors = self.state.behaviors;
         let sockets = self.state.sockets.host(host);
-        let bound = bound_at(model, &sockets.udp, from);
+        let bound = bound_at(behaviors, &sockets.udp, from);
         let socket = bound.and_then(|bound| sockets.udp.get_mut(&bound));
         if let Some(socket) = socket
             && socket.peer.is_some_and(|peer| peer.address == to)

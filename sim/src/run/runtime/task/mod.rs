@@ -35,7 +35,7 @@ pub(crate) use current::{current, run_on};
 pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
-pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
+pub use tokio_task::{Interest, SimulatedFuture, behaviors, model, panic_is_seen, spawn};
 
 /// The panic of a task whose result may still be observed.
 pub(crate) struct TaskPanic {

@@ -26,7 +26,6 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 use super::current::{current, run_on, swap_current};
 use super::library_panics::{self, check_panics};
 use super::park::Parks;
-use crate::plan::SimulationModel;
 use crate::run::runtime::ownership::count_library_tasks;
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
 use crate::sync::Mutex;
@@ -188,7 +187,7 @@ pub(crate) fn start_tokio(instance: &Arc<NodeInstance>) -> bool {
 pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
     if cfg!(feature = "libraries")
         && instance.shared.backend.is_simulated()
-        && instance.shared.lock().model >= SimulationModel::V2
+        && instance.shared.behaviors.starts_tokio
     {
         create(instance);
     }
@@ -330,8 +329,8 @@ impl Future for Driver {
             tokio_runtime.active.store(now, Ordering::Relaxed);
         }
         // The number of polls affects the schedule, which earlier models must keep.
-        let may_be_dormant = tokio_runtime.idle_time(now) >= DORMANT_AFTER
-            && shared.lock().model >= SimulationModel::V3;
+        let may_be_dormant =
+            tokio_runtime.idle_time(now) >= DORMANT_AFTER && shared.behaviors.has_dormant_tokio;
         // `run_on` would mark the node as active, so it would never become idle.
         swap_current(&mut this.current);
         // A start time of 0 would mean that no poll is in progress.
@@ -394,6 +393,7 @@ impl Drop for Driver {
 mod tests {
     use super::*;
     use crate::plan::Plan;
+    use crate::plan::SimulationModel;
     use crate::run::runtime::clock::std_clock_reads;
     use crate::run::script::script;
 

@@ -22,7 +22,7 @@ use tokio::task::{Id, LocalSet};
 
 use super::start_detached;
 use super::tokio_runtime::start_for_program;
-use crate::plan::SimulationModel;
+use crate::plan::{Behaviors, SimulationModel};
 use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
 use crate::trace::conventions::tokio_task_name;
@@ -78,7 +78,13 @@ pub fn panic_is_seen(id: Id) {
 /// Returns the model that the node runs under.
 #[must_use]
 pub fn model(runtime: &SimRuntime) -> SimulationModel {
-    runtime.0.shared.lock().model
+    behaviors(runtime).model
+}
+
+/// Returns the behaviors of that model.
+#[must_use]
+pub fn behaviors(runtime: &SimRuntime) -> Behaviors {
+    runtime.0.shared.behaviors
 }
 
 /// State shared between a task and its future.

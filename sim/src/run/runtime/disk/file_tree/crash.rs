@@ -8,7 +8,7 @@ use steadfast::runtime::FileName;
 use super::journal::Step;
 use super::undone::{self, Uncommitted};
 use super::{Entry, FileTree, Names};
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::runtime::disk::file_content::{PAGE, Survivors, copy, lost_bytes};
 use crate::run::runtime::disk::{Loss, LossDetails, LossReport};
 use crate::trace::annotation::{OnExt4, Remainder};
@@ -82,7 +82,7 @@ impl FileTree {
 
     /// Chooses the survivors among the changes to a file, or to all directories for `/`.
     fn unordered_survivors(&self, torn: Option<Key>, name: &str) -> Survivors {
-        let reorders = self.model >= SimulationModel::V2;
+        let reorders = self.behaviors.reorders_writes;
         match torn.map(|key| key.with_text(name)) {
             None => Survivors::Nothing,
             // Prefixes are rare among all subsets, but are the most common outcome on Linux.
@@ -128,7 +128,7 @@ impl FileTree {
             before,
             unsynced_files,
             // A new name that survives without its data also counts as torn.
-            torn_paths: if self.model >= SimulationModel::V2 {
+            torn_paths: if self.behaviors.reorders_writes {
                 recovered.created
             } else {
                 SortedSet::new()

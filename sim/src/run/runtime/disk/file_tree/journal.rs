@@ -8,7 +8,7 @@
 //!
 //! A replacement, by rename or by truncation, starts writeback at once. That records the new blocks
 //! as *unwritten extents*, which read as zeros, and records the data when the device has written it.
-//! A commit does not wait for the second record, except under [`SimulationModel::V3`].
+//! A commit does not wait for the second record, except under `SimulationModel::V3`.
 //!
 //! A POSIX disk keeps a journal too. Its commits make nothing durable, and only determine whether
 //! ext4 could have lost a change.
@@ -20,7 +20,7 @@ use std::sync::{Arc, Weak};
 use steadfast::__private::collections::SortedMap;
 
 use super::{Entry, FileTree, SyncPoint};
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 
 /// The default of the mount option `commit`, in nanoseconds.
 pub(super) const COMMIT_INTERVAL: u64 = 5_000_000_000;
@@ -163,11 +163,11 @@ impl Journal {
 
 impl FileTree {
     pub(super) fn has_journal(&self) -> bool {
-        self.model >= SimulationModel::V3
+        self.behaviors.has_journal
     }
 
     pub(super) fn has_unwritten_extents(&self) -> bool {
-        self.model >= SimulationModel::V4
+        self.behaviors.has_unwritten_extents
     }
 
     /// Returns whether commits make changes durable.

@@ -25,7 +25,7 @@ use self::paths::{compare, is_root};
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
 use super::files::{FileSystem, OpenFlags};
-use crate::plan::SimulationModel;
+use crate::plan::Behaviors;
 use crate::sync::Mutex;
 
 pub(super) use self::background::Write;
@@ -106,7 +106,7 @@ pub(super) struct TreePoint {
 /// The file system of one node, as seen by programs. The root directory `/` always exists.
 ///
 /// Syncing a file makes its contents durable, and syncing a directory makes its entries
-/// durable. Under [`SimulationModel::V1`], either sync also covers the file's name and all
+/// durable. Under `SimulationModel::V1`, either sync also covers the file's name and all
 /// earlier changes to any directory. On ext4, the [`journal`] makes further changes durable.
 #[derive(Debug)]
 pub(crate) struct FileTree {
@@ -127,7 +127,7 @@ pub(crate) struct FileTree {
     last_id: u64,
     /// The number of files created.
     files: u64,
-    model: SimulationModel,
+    pub(super) behaviors: Behaviors,
     pub(super) file_system: FileSystem,
     /// Whether operating-system processes use the disk. The trace then names their failed calls,
     /// and the changes that a crash undoes.
@@ -139,7 +139,7 @@ pub(crate) struct FileTree {
 }
 
 impl FileTree {
-    pub(super) const fn new() -> Self {
+    pub(super) const fn new(behaviors: Behaviors) -> Self {
         Self {
             names: SortedMap::new(),
             log: EntryLog::new(),
@@ -151,7 +151,7 @@ impl FileTree {
             undone: SortedSet::new(),
             last_id: ROOT,
             files: 0,
-            model: SimulationModel::V1,
+            behaviors,
             file_system: FileSystem::Posix,
             serves_processes: false,
             undone_changes: Vec::new(),
@@ -159,9 +159,8 @@ impl FileTree {
         }
     }
 
-    /// Prepares the tree for an operation at time `now` of a run under `model`.
-    pub(super) fn at(&mut self, now: u64, model: SimulationModel) -> &mut Self {
-        self.model = model;
+    /// Prepares the tree for an operation at time `now`.
+    pub(super) fn at(&mut self, now: u64) -> &mut Self {
         self.apply_due_writes(now);
         self.write_back(now);
         self
@@ -175,7 +174,7 @@ impl FileTree {
 
     /// Returns whether `path` disappeared in a crash because a directory was not synced.
     pub(super) fn is_undone(&self, path: &Path) -> bool {
-        self.model >= SimulationModel::V2 && self.undone.contains(path)
+        self.behaviors.reorders_writes && self.undone.contains(path)
     }
 
     /// Returns the entry at an [absolute] path.
@@ -395,10 +394,10 @@ impl FileTree {
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
         let is_journaled_file = self.file_system.is_journaled() && !entry.is_folder();
         TreePoint {
-            log_position: match self.model {
-                SimulationModel::V1 => self.log.end_of(path, entry),
-                _ if is_journaled_file => self.log.end_of(path, entry),
-                SimulationModel::V2 | SimulationModel::V3 | SimulationModel::V4 => self.log.end(),
+            log_position: if is_journaled_file || !self.behaviors.reorders_writes {
+                self.log.end_of(path, entry)
+            } else {
+                self.log.end()
             },
             journal_position: self.journal.end_for_sync(entry),
             content: entry.content().ok().map(|content| content.begin_sync()),
@@ -418,11 +417,10 @@ impl FileTree {
         range: Option<Range<usize>>,
     ) -> u64 {
         self.commit(point.journal_position);
-        match (self.model, entry.folder()) {
-            (SimulationModel::V1, _) => self.log.sync_all(point.log_position),
-            _ if self.file_system.is_journaled() => self.log.sync_all(point.log_position),
-            (_, Some(folder)) => self.log.sync_folder(folder, point.log_position),
-            (_, None) => {}
+        if self.file_system.is_journaled() || !self.behaviors.reorders_writes {
+            self.log.sync_all(point.log_position);
+        } else if let Some(folder) = entry.folder() {
+            self.log.sync_folder(folder, point.log_position);
         }
         match (entry.content(), point.content, range) {
             (Ok(mut content), Some(point), None) => content.finish_sync(point),

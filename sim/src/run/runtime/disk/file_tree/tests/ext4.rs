@@ -83,7 +83,7 @@ fn run_under(
     files: &[(char, usize)],
     program: &[Op],
 ) -> FileTree {
-    let mut tree = FileTree::new();
+    let mut tree = FileTree::new(model.into());
     tree.file_system = file_system;
     for (name, len) in files {
         tree.install(&path(*name), Some(&vec![b'o'; *len])).unwrap();
@@ -92,7 +92,7 @@ fn run_under(
     let mut open = Arc::new(());
     for op in program {
         let file = |tree: &FileTree, name| tree.find(&path(name)).unwrap();
-        let tree = tree.at(now, model);
+        let tree = tree.at(now);
         match *op {
             Create(name) => drop(tree.open(&path(name), WRITE).unwrap()),
             Append(name, data, len) => tree.write(&file(tree, name), None, &vec![data as u8; len]),
@@ -118,7 +118,7 @@ fn run_under(
             Wait(second) => now = second * SECOND,
         }
     }
-    tree.at(now, model);
+    tree.at(now);
     tree
 }
 
@@ -268,8 +268,7 @@ fn second_model_has_no_journal() {
     rename(&mut tree, "/t", "/f");
     sync(&mut tree, "/");
     write(&mut tree, "/g", b"a");
-    tree.at(34 * SECOND, SimulationModel::V2)
-        .crash(None, Detailed);
+    tree.at(34 * SECOND).crash(None, Detailed);
     assert_eq!(state(&tree), "f=");
 }
 

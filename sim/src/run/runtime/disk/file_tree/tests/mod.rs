@@ -7,7 +7,7 @@ use steadfast::runtime::FileName;
 
 use super::crash::trace_name;
 use super::*;
-use crate::plan::Key;
+use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::disk::LossReport::Detailed;
 
 const WRITE: OpenFlags = OpenFlags {
@@ -41,7 +41,7 @@ fn read(tree: &FileTree, path: &str) -> Option<String> {
 #[test]
 fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
     for synced in [None, Some("/state"), Some("/")] {
-        let mut tree = FileTree::new();
+        let mut tree = FileTree::new(SimulationModel::V1.into());
         write(&mut tree, "/state", b"old");
         sync(&mut tree, "/state");
         write(&mut tree, "/new", b"new");
@@ -71,7 +71,7 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
 fn v1_torn_crash_may_keep_a_rename_without_the_data() {
     let mut seen = SortedSet::new();
     for seed in 0..200 {
-        let mut tree = FileTree::new();
+        let mut tree = FileTree::new(SimulationModel::V1.into());
         write(&mut tree, "/state", b"old");
         sync(&mut tree, "/state");
         write(&mut tree, "/new", b"new");
@@ -85,7 +85,7 @@ fn v1_torn_crash_may_keep_a_rename_without_the_data() {
 
 #[test]
 fn v1_entries_become_durable_in_order() {
-    let mut tree = FileTree::new();
+    let mut tree = FileTree::new(SimulationModel::V1.into());
     write(&mut tree, "/log", b"1");
     sync(&mut tree, "/log");
     tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
@@ -97,9 +97,7 @@ fn v1_entries_become_durable_in_order() {
 }
 
 fn v2() -> FileTree {
-    let mut tree = FileTree::new();
-    tree.at(0, SimulationModel::V2);
-    tree
+    FileTree::new(SimulationModel::V2.into())
 }
 
 fn rename(tree: &mut FileTree, from: &str, to: &str) {
@@ -233,7 +231,7 @@ fn torn_crash_never_mixes_data_from_before_and_after_a_truncation() {
 
 #[test]
 fn renamed_directory_keeps_its_contents() {
-    let mut tree = FileTree::new();
+    let mut tree = FileTree::new(SimulationModel::V1.into());
     tree.create_folders(Path::new("/a/b")).unwrap();
     write(&mut tree, "/a/b/file", b"x");
     tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
@@ -251,7 +249,7 @@ fn renamed_directory_keeps_its_contents() {
 
 #[test]
 fn errors_match_linux() {
-    let mut tree = FileTree::new();
+    let mut tree = FileTree::new(SimulationModel::V1.into());
     let read_only = OpenFlags {
         read: true,
         ..OpenFlags::default()
