@@ -39,8 +39,8 @@ pub use crate::run::runtime::tokio_support as tokio;
 // `steadfast` command uses the allocator.
 
 pub use crate::run::isolation::allocator::CachingAllocator;
-pub use crate::run::runtime::sockets::connection::PeerTimeouts;
-pub use crate::run::runtime::sockets::readiness::Readiness;
+pub use crate::run::net::connection::PeerTimeouts;
+pub use crate::run::net::readiness::Readiness;
 pub use crate::run::{host_support as host, isolation};
 
 pub const fn with_processes(test: Test) -> Test {

@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-TABLE = pathlib.Path(__file__).resolve().parents[2] / "sim/src/run/runtime/disk/file_tree/tests/litmus.txt"
+TABLE = pathlib.Path(__file__).resolve().parents[2] / "sim/src/run/disk/file_tree/tests/litmus.txt"
 BLOCK = 4096
 # The age in seconds at which data is written back: the default, which the table assumes, and ours.
 DEFAULT_EXPIRY = 30

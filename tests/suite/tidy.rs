@@ -182,7 +182,7 @@ const SIM_LAYERS: &[&str] = &[
     "run/call_site",
     "run/incident",
     "run/injector",
-    "run/runtime",
+    "run/disk run/net run/runtime",
     "run/world",
     "run/scenario",
     "run/history_recorder",

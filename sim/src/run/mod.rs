@@ -8,7 +8,8 @@
 //! | `panic` | conversion of panics into outcomes |
 //! | `call_site` | the frames of a backtrace that locate a call |
 //! | `injector` | the state of each fault episode, without side effects |
-//! | `runtime` | simulated nodes with their tasks, clocks, network, sockets and disks |
+//! | `disk`, `net` | the state of disks and of sockets, without side effects |
+//! | `runtime` | simulated nodes with their tasks, clocks and links, and the interfaces to disks and sockets |
 //! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
 //! | `isolation` | running a closure in its own process; detection of real I/O |
 //! | `phases`, `host_support` | the entry points of `steadfast-host` |
@@ -18,6 +19,7 @@
 //! | `real` | runs on operating-system processes instead of the simulator |
 
 mod call_site;
+mod disk;
 mod driver;
 #[cfg(not(steadfast_minimal))]
 pub mod etcd;
@@ -27,6 +29,7 @@ mod incident;
 mod injector;
 mod invariants;
 pub mod isolation;
+pub(crate) mod net;
 pub(crate) mod os;
 mod panic;
 mod phases;

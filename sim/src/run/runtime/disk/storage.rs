@@ -10,11 +10,11 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Disk;
-use super::file_content::SyncPoint;
-use super::file_tree::FileTree;
 use crate::check::framework::DiskChange;
 use crate::plan::Key;
+use crate::run::disk::Disk;
+use crate::run::disk::file_content::SyncPoint;
+use crate::run::disk::file_tree::FileTree;
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};

@@ -4,9 +4,9 @@ use std::task::Waker;
 
 use steadfast::runtime::NodeId;
 
-use super::kernel::{Endpoint, Sockets};
-use super::packet::EndpointId;
 use crate::check::ownership::{ConnectionStatus, Link};
+use crate::run::net::kernel::{Endpoint, Sockets};
+use crate::run::net::packet::EndpointId;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::ownership::{current_task, is_repeated_use, source};
@@ -119,7 +119,7 @@ pub(crate) fn socket_waits(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> V
 
 /// Records that the running task has used a connection.
 #[inline]
-pub(super) fn on_use(state: &mut State, now: u64, id: EndpointId) {
+pub(crate) fn on_use(state: &mut State, now: u64, id: EndpointId) {
     if !is_repeated_use(id) {
         record_use(state, now, id);
     }
@@ -139,7 +139,7 @@ fn record_use(state: &mut State, now: u64, id: EndpointId) {
 }
 
 /// Records that the program has written the first `len` bytes of `parts`.
-pub(super) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u8]], len: usize) {
+pub(crate) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u8]], len: usize) {
     annotate_endpoint(state, now, id, |end, peer| {
         let bytes = parts.iter().copied().flatten();
         ProgramEvent::Wrote {
@@ -154,7 +154,7 @@ pub(super) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u
 
 /// Records that the program has read `len` bytes.
 #[inline]
-pub(super) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
+pub(crate) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
     annotate_endpoint(state, now, id, |end, peer| ProgramEvent::Read {
         endpoint: id.number,
         sender: end.peer.map_or(0, |sender| sender.number),
@@ -165,7 +165,7 @@ pub(super) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
 
 /// Adds an annotation for the program that owns an endpoint. `event` receives the name of the peer.
 #[inline]
-pub(super) fn annotate_endpoint(
+pub(crate) fn annotate_endpoint(
     state: &mut State,
     now: u64,
     id: EndpointId,

@@ -18,26 +18,18 @@
 //! The types provide the `poll`-style primitives that an async runtime's sockets need.
 //! tokio programs use them through `steadfast-tokio`.
 
-mod address;
-mod binding;
-pub(crate) mod connection;
-mod inspect;
-mod kernel;
-mod packet;
-pub(crate) mod readiness;
-mod reset;
+pub(crate) mod inspect;
 mod tcp;
 #[cfg(test)]
 mod tests;
-mod udp;
-mod variation;
+pub(crate) mod udp;
 
 #[doc(hidden)]
 pub use crate::released::sockets::*;
-pub use address::{address, lookup, name_host};
-pub(crate) use address::{address_of, host_names};
+pub use crate::run::net::address::{address, lookup, name_host};
+pub(crate) use crate::run::net::address::{address_of, host_names};
+pub(crate) use crate::run::net::kernel::{Exit, Kernel, Sockets};
+pub(crate) use crate::run::net::packet::SocketPacket;
 pub(crate) use inspect::{connection_peer, socket_waits};
-pub(crate) use kernel::{Exit, Kernel, Sockets};
-pub(crate) use packet::SocketPacket;
 pub use tcp::{PortReservation, TcpListener, TcpStream};
 pub use udp::UdpSocket;

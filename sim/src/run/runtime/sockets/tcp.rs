@@ -7,12 +7,12 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use super::binding::Binding;
-use super::connection::{Close, PeerTimeouts, ReadMode};
 use super::inspect::{on_read, on_use, on_write};
-use super::kernel::{ConnectionEvent, Endpoint, crashed, with_kernel};
-use super::packet::EndpointId;
-use super::readiness::Readiness;
+use crate::run::net::binding::Binding;
+use crate::run::net::connection::{Close, PeerTimeouts, ReadMode};
+use crate::run::net::kernel::{ConnectionEvent, Endpoint, crashed, with_kernel};
+use crate::run::net::packet::EndpointId;
+use crate::run::net::readiness::Readiness;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::task::on_unwind;
 

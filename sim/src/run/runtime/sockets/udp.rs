@@ -8,11 +8,11 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
-use super::address::{address_of, host_at};
-use super::binding::{Binding, bound_at, has_port, is_in_use, reported};
-use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
-use super::packet::{Datagram, SocketPacket};
-use super::readiness::{Readiness, Waiters};
+use crate::run::net::address::{address_of, host_at};
+use crate::run::net::binding::{Binding, bound_at, has_port, is_in_use, reported};
+use crate::run::net::kernel::{HostSockets, Kernel, crashed, with_kernel};
+use crate::run::net::packet::{Datagram, SocketPacket};
+use crate::run::net::readiness::{Readiness, Waiters};
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::annotate::annotate;
 use crate::trace::DropCause;
@@ -32,7 +32,7 @@ struct Received {
 }
 
 /// The kernel state of a bound socket.
-pub(super) struct BoundUdp {
+pub(crate) struct BoundUdp {
     number: u64,
     local: SocketAddr,
     /// The peer, if the socket is connected.
@@ -43,7 +43,7 @@ pub(super) struct BoundUdp {
     error: Option<Errno>,
     /// The number of datagrams and errors that have arrived.
     arrivals: u64,
-    pub(super) readers: Waiters,
+    pub(crate) readers: Waiters,
 }
 
 impl BoundUdp {

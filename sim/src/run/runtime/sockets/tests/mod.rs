@@ -1,5 +1,4 @@
 //! Tests of sockets.
 
-mod connection;
 mod streams;
 mod udp;

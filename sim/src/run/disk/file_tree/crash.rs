@@ -9,8 +9,8 @@ use super::journal::Step;
 use super::undone::{self, Uncommitted};
 use super::{Entry, FileTree, Names};
 use crate::plan::Key;
-use crate::run::runtime::disk::file_content::{PAGE, Survivors, copy, lost_bytes};
-use crate::run::runtime::disk::{Loss, LossDetails, LossReport};
+use crate::run::disk::file_content::{PAGE, Survivors, copy, lost_bytes};
+use crate::run::disk::{Loss, LossDetails, LossReport};
 use crate::trace::annotation::{OnExt4, Remainder};
 
 /// The course of a crash, as far as it is needed to describe the losses.

@@ -8,7 +8,7 @@ use steadfast::runtime::FileName;
 use super::crash::trace_name;
 use super::*;
 use crate::plan::{Key, SimulationModel};
-use crate::run::runtime::disk::LossReport::Detailed;
+use crate::run::disk::LossReport::Detailed;
 
 const WRITE: OpenFlags = OpenFlags {
     read: true,

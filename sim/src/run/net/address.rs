@@ -88,7 +88,7 @@ pub(crate) fn address_of(state: &State, host: NodeId) -> IpAddr {
 /// A loopback address refers to the host itself. From the workload, it also refers to
 /// the single node listening on that port, so that tests need not know where a server
 /// runs.
-pub(super) fn host_at(
+pub(crate) fn host_at(
     state: &State,
     from: NodeId,
     to: SocketAddr,

@@ -13,13 +13,13 @@ const ANY_V6: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 ///
 /// Bindings are ordered by port first, so that those of one port are adjacent in a map.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Binding {
-    pub(super) port: u16,
-    pub(super) ip: IpAddr,
+pub(crate) struct Binding {
+    pub(crate) port: u16,
+    pub(crate) ip: IpAddr,
 }
 
 impl Binding {
-    pub(super) const fn new(ip: IpAddr, port: u16) -> Self {
+    pub(crate) const fn new(ip: IpAddr, port: u16) -> Self {
         Self { port, ip }
     }
 }
@@ -33,13 +33,13 @@ fn covers(behaviors: Behaviors, bound: IpAddr, address: IpAddr) -> bool {
 }
 
 /// Returns whether two bindings conflict.
-pub(super) fn overlap(behaviors: Behaviors, one: Binding, other: Binding) -> bool {
+pub(crate) fn overlap(behaviors: Behaviors, one: Binding, other: Binding) -> bool {
     one.port == other.port
         && (covers(behaviors, one.ip, other.ip) || covers(behaviors, other.ip, one.ip))
 }
 
 /// Returns the binding that receives packets for `to`, either exactly or by wildcard.
-pub(super) fn bound_at<T>(
+pub(crate) fn bound_at<T>(
     behaviors: Behaviors,
     bindings: &SortedMap<Binding, T>,
     to: SocketAddr,
@@ -58,7 +58,7 @@ pub(super) fn bound_at<T>(
 
 /// Returns `address` as a socket bound to `bound` reports it: an IPv6 socket reports IPv4
 /// addresses in their mapped form, such as `::ffff:10.0.0.1`.
-pub(super) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr) -> SocketAddr {
+pub(crate) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr) -> SocketAddr {
     if !behaviors.separates_families {
         return address;
     }
@@ -70,12 +70,12 @@ pub(super) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr
 }
 
 /// Returns whether any socket is bound to the port.
-pub(super) fn has_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> bool {
+pub(crate) fn has_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> bool {
     on_port(bindings, port).next().is_some()
 }
 
 /// Returns whether the binding `new` conflicts with an existing one.
-pub(super) fn is_in_use<T>(
+pub(crate) fn is_in_use<T>(
     behaviors: Behaviors,
     bindings: &SortedMap<Binding, T>,
     new: Binding,

@@ -10,9 +10,9 @@ const SECOND: u64 = 1_000_000_000;
 pub(crate) struct TcpVariation {
     /// The maximum size of a segment on its first transmission, in bytes. A retransmission
     /// may be larger, which stands in for the fast recovery of selective acknowledgements.
-    pub(super) segment_max: usize,
+    pub(crate) segment_max: usize,
     /// The limit of the retransmission backoff, in nanoseconds.
-    pub(super) retransmit_max: u64,
+    pub(crate) retransmit_max: u64,
     /// The key for short reads, or `None` if a read returns all available data.
     short_reads: Option<Key>,
 }
@@ -39,7 +39,7 @@ impl TcpVariation {
     }
 
     /// Returns how many of the `available` bytes a read at stream offset `offset` returns.
-    pub(super) fn read_len(&self, offset: u64, available: usize) -> usize {
+    pub(crate) fn read_len(&self, offset: u64, available: usize) -> usize {
         match self.short_reads.map(|key| key.with(offset)) {
             Some(key) if key.chance(0.25) => 1 + key.with(1).below(available as u64) as usize,
             Some(_) | None => available,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::connection::Segment;
-pub(super) use crate::check::ownership::EndpointId;
+pub(crate) use crate::check::ownership::EndpointId;
 
 /// A packet sent by a socket.
 #[derive(Debug, Clone)]
@@ -38,15 +38,15 @@ impl SocketPacket {
 /// A segment with its addresses.
 #[derive(Debug, Clone)]
 pub(crate) struct TcpPacket {
-    pub(super) from: EndpointId,
-    pub(super) to: Destination,
-    pub(super) port: u16,
-    pub(super) segment: Segment,
+    pub(crate) from: EndpointId,
+    pub(crate) to: Destination,
+    pub(crate) port: u16,
+    pub(crate) segment: Segment,
 }
 
 /// The destination of a segment.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Destination {
+pub(crate) enum Destination {
     /// The peer endpoint of a connection.
     Endpoint(EndpointId),
     /// The listener on a port.
@@ -56,7 +56,7 @@ pub(super) enum Destination {
 /// A datagram with its addresses.
 #[derive(Debug, Clone)]
 pub(crate) struct Datagram {
-    pub(super) from: SocketAddr,
-    pub(super) to: SocketAddr,
-    pub(super) bytes: Vec<u8>,
+    pub(crate) from: SocketAddr,
+    pub(crate) to: SocketAddr,
+    pub(crate) bytes: Vec<u8>,
 }

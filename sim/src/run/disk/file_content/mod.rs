@@ -18,11 +18,11 @@ use crate::check::framework::{FileVersion, FileVersions};
 use crate::plan::Key;
 
 /// The unit in which the page cache writes data back, in bytes.
-pub(super) const PAGE: usize = 4096;
+pub(crate) const PAGE: usize = 4096;
 
 /// The unsynced changes that survive a crash.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Survivors {
+pub(crate) enum Survivors {
     Nothing,
     /// A pseudorandom prefix, whose last write may be partial.
     Prefix(Key),
@@ -98,11 +98,11 @@ struct Pending {
 
 /// The effect of a crash on a file with unsynced changes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Crashed {
+pub(crate) struct Crashed {
     /// The result of [`lost_bytes`].
-    pub(super) lost: u64,
+    pub(crate) lost: u64,
     /// Whether part of the changes has survived.
-    pub(super) is_torn: bool,
+    pub(crate) is_torn: bool,
 }
 
 /// The position in a file's changes up to which a sync applies.
@@ -111,7 +111,7 @@ pub(crate) struct SyncPoint(u64);
 
 /// The contents of one file. `None` contents mean that the file does not exist.
 #[derive(Debug, Default)]
-pub(super) struct FileContent {
+pub(crate) struct FileContent {
     /// The contents visible to operations.
     content: Option<Vec<u8>>,
     /// The contents that survive a crash.
@@ -126,18 +126,18 @@ pub(super) struct FileContent {
     durable_on_ext4: u64,
     /// The progress of ext4's commits, so that each visits only the new changes.
     journaled: ext4::Progress,
-    pub(super) syncs: SyncHistory,
+    pub(crate) syncs: SyncHistory,
     /// The number of syncs that have failed.
-    pub(super) failed_syncs: u64,
+    pub(crate) failed_syncs: u64,
     /// The number of leading bytes for which the disk has allocated space.
-    pub(super) allocated: usize,
+    pub(crate) allocated: usize,
     /// The copy that processes have mapped since the last crash.
     mirror: Option<Mirror>,
 }
 
 impl FileContent {
     /// Creates an empty file that survives a crash.
-    pub(super) fn empty() -> Self {
+    pub(crate) fn empty() -> Self {
         Self {
             content: Some(Vec::new()),
             durable: Some(Vec::new()),
@@ -145,20 +145,20 @@ impl FileContent {
         }
     }
 
-    pub(super) const fn exists(&self) -> bool {
+    pub(crate) const fn exists(&self) -> bool {
         self.content.is_some()
     }
 
-    pub(super) fn read(&self) -> Option<&[u8]> {
+    pub(crate) fn read(&self) -> Option<&[u8]> {
         self.content.as_deref()
     }
 
     /// Returns the contents that survive a crash.
-    pub(super) fn durable(&self) -> Option<&[u8]> {
+    pub(crate) fn durable(&self) -> Option<&[u8]> {
         self.durable.as_deref()
     }
 
-    pub(super) fn versions<'a>(&'a self, name: &'a FileName) -> FileVersions<'a> {
+    pub(crate) fn versions<'a>(&'a self, name: &'a FileName) -> FileVersions<'a> {
         let supersedes = |pending: &Pending| pending.change.supersedes();
         FileVersions {
             name,
@@ -174,7 +174,7 @@ impl FileContent {
     }
 
     /// Returns the number of bytes written since the last sync.
-    pub(super) fn unsynced_len(&self) -> u64 {
+    pub(crate) fn unsynced_len(&self) -> u64 {
         let written = self
             .changes
             .iter()
@@ -182,19 +182,19 @@ impl FileContent {
         written.map(|range| range.len() as u64).sum()
     }
 
-    pub(super) const fn has_changes(&self) -> bool {
+    pub(crate) const fn has_changes(&self) -> bool {
         !self.changes.is_empty()
     }
 
     /// Returns whether there are unsynced changes and all of them are appends.
-    pub(super) fn has_only_appends(&self) -> bool {
+    pub(crate) fn has_only_appends(&self) -> bool {
         let is_append = |pending: &Pending| matches!(pending.change, Change::Append(_));
         !self.changes.is_empty() && self.changes.iter().all(is_append)
     }
 
     /// Changes the durable contents. Operations see the result, with the unsynced changes
     /// applied to it.
-    pub(super) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
+    pub(crate) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
         self.collect_mapped(0..usize::MAX);
         let result = damage(&mut self.durable);
         self.is_damaged = true;
@@ -208,7 +208,7 @@ impl FileContent {
     }
 
     /// Returns the copy for mappings. `create` provides an empty file for it if there is none.
-    pub(super) fn mirror(
+    pub(crate) fn mirror(
         &mut self,
         create: impl FnOnce() -> io::Result<File>,
     ) -> io::Result<Arc<File>> {
@@ -230,7 +230,7 @@ impl FileContent {
 
     /// Records the changes that processes have made to a range through their mappings. Returns
     /// their number of bytes.
-    pub(super) fn collect_mapped(&mut self, range: Range<usize>) -> usize {
+    pub(crate) fn collect_mapped(&mut self, range: Range<usize>) -> usize {
         let mut len = 0;
         if let (Some(mirror), Some(content)) = (&self.mirror, &self.content) {
             for (at, data) in mirror.changes(content, range) {
@@ -242,7 +242,7 @@ impl FileContent {
     }
 
     /// Returns whether a crash would leave the contents as they are.
-    pub(super) fn is_durable(&self) -> bool {
+    pub(crate) fn is_durable(&self) -> bool {
         self.changes.is_empty() && self.content == self.durable
     }
 
@@ -257,14 +257,14 @@ impl FileContent {
         }
     }
 
-    pub(super) fn append(&mut self, data: &[u8]) {
+    pub(crate) fn append(&mut self, data: &[u8]) {
         self.change(Change::Append(data.to_vec()));
         self.note_written(self.content.as_ref().map_or(0, Vec::len), data);
         self.content.get_or_insert_default().extend_from_slice(data);
     }
 
     /// Writes at an offset, or appends if there is none.
-    pub(super) fn write(&mut self, at: Option<usize>, data: &[u8]) {
+    pub(crate) fn write(&mut self, at: Option<usize>, data: &[u8]) {
         let content = self.content.get_or_insert_default();
         let Some(at) = at.filter(|at| *at != content.len()) else {
             return self.append(data);
@@ -277,7 +277,7 @@ impl FileContent {
         self.note_written(at, data);
     }
 
-    pub(super) fn resize(&mut self, len: usize) {
+    pub(crate) fn resize(&mut self, len: usize) {
         let content = self.content.get_or_insert_default();
         if len <= content.len() {
             self.allocated = self.allocated.min(len);
@@ -289,25 +289,25 @@ impl FileContent {
         self.change(Change::Resize(len));
     }
 
-    pub(super) fn replace(&mut self, data: &[u8]) {
+    pub(crate) fn replace(&mut self, data: &[u8]) {
         self.content = Some(data.to_vec());
         self.change(Change::Replace(data.to_vec()));
     }
 
-    pub(super) fn remove(&mut self) {
+    pub(crate) fn remove(&mut self) {
         if self.content.take().is_some() {
             self.change(Change::Remove);
         }
     }
 
     /// Starts a sync that covers all changes so far.
-    pub(super) const fn begin_sync(&self) -> SyncPoint {
+    pub(crate) const fn begin_sync(&self) -> SyncPoint {
         SyncPoint(self.retired + self.changes.len() as u64)
     }
 
     /// Completes a sync, making the changes that it covers durable, except those of an
     /// earlier failed sync. Returns the number of bytes made durable.
-    pub(super) fn finish_sync(&mut self, point: SyncPoint) -> u64 {
+    pub(crate) fn finish_sync(&mut self, point: SyncPoint) -> u64 {
         let count = self.covered(point);
         self.retired += count as u64;
         let mut len = 0;
@@ -341,7 +341,7 @@ impl FileContent {
 
     /// Completes a sync of only a range and of the length. Returns the number of bytes made
     /// durable.
-    pub(super) fn sync_range(&mut self, point: SyncPoint, range: Range<usize>) -> u64 {
+    pub(crate) fn sync_range(&mut self, point: SyncPoint, range: Range<usize>) -> u64 {
         let count = self.covered(point);
         self.fix_offsets();
         let durable = self.durable.get_or_insert_default();
@@ -410,7 +410,7 @@ impl FileContent {
 
     /// Fails a sync. The changes that it covers are lost in the next crash unless
     /// rewritten.
-    pub(super) fn fail_sync(&mut self, point: SyncPoint) {
+    pub(crate) fn fail_sync(&mut self, point: SyncPoint) {
         self.failed_syncs += 1;
         let count = self.covered(point);
         for Pending { durability, .. } in self.changes.iter_mut().take(count) {
@@ -420,7 +420,7 @@ impl FileContent {
 
     /// Discards unsynced changes, as in a crash, except for `survivors`. Returns `None` if
     /// everything was durable.
-    pub(super) fn crash(&mut self, survivors: Survivors) -> Option<Crashed> {
+    pub(crate) fn crash(&mut self, survivors: Survivors) -> Option<Crashed> {
         self.mirror = None;
         self.is_damaged &= self.durable.is_some();
         if self.is_durable() {
@@ -450,7 +450,7 @@ impl FileContent {
     }
 
     /// Deletes the file, synced or not. Returns whether it existed.
-    pub(super) fn wipe(&mut self) -> bool {
+    pub(crate) fn wipe(&mut self) -> bool {
         self.retired += self.changes.len() as u64;
         self.changes.clear();
         let content = self.content.take();
@@ -586,7 +586,7 @@ fn clip(changes: &mut [Pending], len: usize) {
 
 /// Returns the number of bytes of `before` that were lost, counted from the first
 /// difference.
-pub(super) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
+pub(crate) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
     let pages = before.chunks_exact(PAGE).zip(after.chunks_exact(PAGE));
     let equal = PAGE * pages.take_while(|(old, new)| old == new).count();
     let rest = before[equal..].iter().zip(&after[equal..]);
@@ -594,7 +594,7 @@ pub(super) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
 }
 
 /// Returns a copy. Its pages of zeros take no memory, because they are never touched.
-pub(super) fn copy(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn copy(bytes: &[u8]) -> Vec<u8> {
     let mut copy = vec![0; bytes.len()];
     for (from, to) in bytes.chunks(PAGE).zip(copy.chunks_mut(PAGE)) {
         if *from != [0; PAGE][..from.len()] {
@@ -670,7 +670,7 @@ static SEQUENCE: AtomicU64 = AtomicU64::new(1);
 
 /// The byte ranges that the recent syncs of one file made durable.
 #[derive(Debug, Default)]
-pub(super) struct SyncHistory {
+pub(crate) struct SyncHistory {
     /// The ranges, oldest first.
     ranges: VecDeque<Range<usize>>,
     /// The position of the last sync among those of all files, or 0 if there was none.
@@ -679,7 +679,7 @@ pub(super) struct SyncHistory {
 
 impl SyncHistory {
     /// Records a sync of `written`, which supersedes the syncs of later offsets.
-    pub(super) fn record(&mut self, written: Range<usize>) {
+    pub(crate) fn record(&mut self, written: Range<usize>) {
         let is_superseded = |range: &Range<usize>| range.start >= written.start;
         while self.ranges.back().is_some_and(is_superseded) {
             self.ranges.pop_back();
@@ -693,12 +693,12 @@ impl SyncHistory {
 
     /// Returns a number that is greater for a file that was synced later, or `None` if no
     /// data was ever synced.
-    pub(super) fn sequence(&self) -> Option<u64> {
+    pub(crate) fn sequence(&self) -> Option<u64> {
         (self.sequence > 0).then_some(self.sequence)
     }
 
     /// Returns the nonempty parts of the ranges in a file of `len` bytes, latest first.
-    pub(super) fn ranges(&self, len: usize) -> Vec<Range<usize>> {
+    pub(crate) fn ranges(&self, len: usize) -> Vec<Range<usize>> {
         let ranges = self.ranges.iter().rev();
         let within = ranges.map(|range| range.start..range.end.min(len));
         within.filter(|range| !range.is_empty()).collect()

@@ -108,7 +108,7 @@ impl FileTree {
 
     /// Accounts for a change of `len` bytes to a file. If the earlier ones have reached
     /// [`DIRTY_MAX`], it first makes the whole disk durable.
-    pub(in crate::run::runtime::disk) fn add_dirty(&mut self, file: &Entry, len: usize) {
+    pub(crate) fn add_dirty(&mut self, file: &Entry, len: usize) {
         let Entry::File(number, content) = file else {
             return;
         };

@@ -4,9 +4,9 @@
 use nix::errno::Errno;
 use proptest::prelude::*;
 
+use super::connection::{Close, Connection, ReadMode, Segment, SegmentKind};
+use super::variation::TcpVariation;
 use crate::plan::Key;
-use crate::sockets::connection::{Close, Connection, ReadMode, Segment, SegmentKind};
-use crate::sockets::variation::TcpVariation;
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;

@@ -206,11 +206,7 @@ impl FileTree {
     }
 
     /// Orders a range of a file, which has bypassed the page cache, before all later records.
-    pub(in crate::run::runtime::disk) fn order_direct_write(
-        &mut self,
-        entry: &Entry,
-        range: Range<usize>,
-    ) {
+    pub(crate) fn order_direct_write(&mut self, entry: &Entry, range: Range<usize>) {
         if let Ok(mut content) = entry.content() {
             content.set_delayed(false);
             let point = content.begin_sync();
@@ -220,11 +216,7 @@ impl FileTree {
     }
 
     /// Starts the writeback of a truncated file once all clones of `handle` have been dropped.
-    pub(in crate::run::runtime::disk) fn order_data_on_close(
-        &mut self,
-        entry: &Entry,
-        handle: &Arc<()>,
-    ) {
+    pub(crate) fn order_data_on_close(&mut self, entry: &Entry, handle: &Arc<()>) {
         let handle = Arc::downgrade(handle);
         let is_known = |known: &Truncation| known.handle.ptr_eq(&handle);
         if self.has_journal() && !self.journal.truncated.iter().any(is_known) {

@@ -17,25 +17,25 @@ use steadfast::runtime::NodeId;
 use super::address::{address_of, host_at};
 use super::binding::{Binding, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Close, Connection, Segment, SegmentKind};
-use super::inspect::{annotate_endpoint, on_use};
 use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
 use super::readiness::{Readiness, Waiters};
-use super::udp::BoundUdp;
 use super::variation::TcpVariation;
 use crate::plan::{Behaviors, Key};
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::event_queue::slot_of;
 use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
+use crate::sockets::inspect::{annotate_endpoint, on_use};
+use crate::sockets::udp::BoundUdp;
 use crate::trace::annotation::{CrashKind, ProgramEvent};
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
 pub(crate) struct Sockets {
     /// Hosts by registered name.
-    pub(super) names: SortedMap<String, NodeId>,
-    pub(super) hosts: Vec<HostSockets>,
-    pub(super) ends: Slab<Endpoint>,
+    pub(crate) names: SortedMap<String, NodeId>,
+    pub(crate) hosts: Vec<HostSockets>,
+    pub(crate) ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
     created: u64,
 }
@@ -60,7 +60,7 @@ enum Vacancy {
 }
 
 /// The address of a TCP socket that was bound explicitly.
-pub(super) struct Reservation {
+pub(crate) struct Reservation {
     binding: Binding,
     /// Whether the socket has `SO_REUSEADDR`.
     reuses: bool,
@@ -68,18 +68,18 @@ pub(super) struct Reservation {
 
 /// The sockets bound on one host.
 #[derive(Default)]
-pub(super) struct HostSockets {
+pub(crate) struct HostSockets {
     vacancy: Vacancy,
     /// The reservations by socket number.
-    pub(super) reserved: SortedMap<u64, Reservation>,
-    pub(super) listeners: SortedMap<Binding, Listener>,
-    pub(super) udp: SortedMap<Binding, BoundUdp>,
+    pub(crate) reserved: SortedMap<u64, Reservation>,
+    pub(crate) listeners: SortedMap<Binding, Listener>,
+    pub(crate) udp: SortedMap<Binding, BoundUdp>,
     /// The local ports of outgoing connections.
     ports: SortedSet<u16>,
     last_port: u16,
 }
 
-pub(super) struct Listener {
+pub(crate) struct Listener {
     number: u64,
     backlog: usize,
     /// The number of handshakes in progress.
@@ -88,7 +88,7 @@ pub(super) struct Listener {
     ready: VecDeque<EndpointId>,
     /// The number of connections that have been established.
     arrivals: u64,
-    pub(super) waiting: Waiters,
+    pub(crate) waiting: Waiters,
 }
 
 /// Identifies a listener on its host. The number distinguishes it from later ones at its address.
@@ -107,7 +107,7 @@ struct Timer {
 
 /// An event of a connection that the trace records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ConnectionEvent {
+pub(crate) enum ConnectionEvent {
     Connected,
     Accepted,
     Refused,
@@ -135,34 +135,34 @@ impl ConnectionEvent {
 }
 
 /// One endpoint of a connection, with its addresses and waiters.
-pub(super) struct Endpoint {
-    pub(super) number: u64,
-    pub(super) host: NodeId,
-    pub(super) peer_host: NodeId,
+pub(crate) struct Endpoint {
+    pub(crate) number: u64,
+    pub(crate) host: NodeId,
+    pub(crate) peer_host: NodeId,
     /// The peer endpoint, once known.
-    pub(super) peer: Option<EndpointId>,
-    pub(super) local: SocketAddr,
-    pub(super) remote: SocketAddr,
-    pub(super) connection: Connection,
+    pub(crate) peer: Option<EndpointId>,
+    pub(crate) local: SocketAddr,
+    pub(crate) remote: SocketAddr,
+    pub(crate) connection: Connection,
     /// The task that opened or accepted the connection.
     task: Label,
     /// The program that opened the connection.
-    pub(super) program: Option<Label>,
-    pub(super) opened_at: u64,
+    pub(crate) program: Option<Label>,
+    pub(crate) opened_at: u64,
     /// Whether the program has written since it last read data.
-    pub(super) awaits_reply: bool,
+    pub(crate) awaits_reply: bool,
     /// Whether the port was allocated for this endpoint rather than shared with a listener.
-    pub(super) owns_port: bool,
+    pub(crate) owns_port: bool,
     /// The effect of closing the socket, which `SO_LINGER` selects.
-    pub(super) on_close: Close,
+    pub(crate) on_close: Close,
     /// Whether the program was killed while it held the socket.
     is_orphan: bool,
     /// Whether a fault has reset it, and not its peer.
-    pub(super) is_reset_by_fault: bool,
+    pub(crate) is_reset_by_fault: bool,
     /// The listener that owns the endpoint until it is accepted.
     listener: Option<ListenerId>,
-    pub(super) readers: Waiters,
-    pub(super) writers: Waiters,
+    pub(crate) readers: Waiters,
+    pub(crate) writers: Waiters,
     /// The endpoint's pending entry in the event queue.
     timer: Option<Timer>,
     /// The arrival time of its last segment, which keeps segments in order on a healthy
@@ -172,7 +172,7 @@ pub(super) struct Endpoint {
 
 impl Sockets {
     /// The ephemeral port range, as on Linux.
-    pub(super) const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
+    pub(crate) const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 
     pub(crate) fn new(hosts: usize) -> Self {
         Self {
@@ -185,7 +185,7 @@ impl Sockets {
         }
     }
 
-    pub(super) fn host(&mut self, host: NodeId) -> &mut HostSockets {
+    pub(crate) fn host(&mut self, host: NodeId) -> &mut HostSockets {
         &mut self.hosts[host.0 as usize - 1]
     }
 
@@ -200,12 +200,12 @@ impl Sockets {
     }
 
     /// Returns the endpoint, if it still exists.
-    pub(super) fn end(&mut self, id: EndpointId) -> Option<&mut Endpoint> {
+    pub(crate) fn end(&mut self, id: EndpointId) -> Option<&mut Endpoint> {
         let end = self.ends.get_mut(id.slot as usize);
         end.filter(|end| end.number == id.number)
     }
 
-    pub(super) fn next_number(&mut self) -> u64 {
+    pub(crate) fn next_number(&mut self) -> u64 {
         self.created += 1;
         self.created
     }
@@ -218,7 +218,7 @@ impl Sockets {
 
 impl HostSockets {
     /// Returns an unused ephemeral port.
-    pub(super) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
+    pub(crate) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
         for _ in Sockets::PORTS {
             let next = self.last_port.wrapping_add(1);
             let is_within = Sockets::PORTS.contains(&next);
@@ -260,13 +260,13 @@ impl HostSockets {
 /// The socket layer at one instant. The collected wakers must be woken outside the world's
 /// lock.
 pub(crate) struct Kernel<'a> {
-    pub(super) state: &'a mut State,
-    pub(super) now: u64,
-    pub(super) wakers: &'a mut Vec<Waker>,
+    pub(crate) state: &'a mut State,
+    pub(crate) now: u64,
+    pub(crate) wakers: &'a mut Vec<Waker>,
 }
 
 /// Runs `work` in the socket layer, then wakes the collected wakers.
-pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel<'_>) -> T) -> T {
+pub(crate) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel<'_>) -> T) -> T {
     let shared = &runtime.0.shared;
     let now = shared.now();
     let mut wakers = Vec::new();
@@ -281,7 +281,7 @@ pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel
 }
 
 /// Returns the error for a socket whose host has crashed.
-pub(super) fn crashed() -> io::Error {
+pub(crate) fn crashed() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "the node has crashed")
 }
 
@@ -291,7 +291,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Checks that the host can bind to the address.
-    pub(super) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
+    pub(crate) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
         let ip = address.ip().to_canonical();
         let is_own = ip.is_unspecified() || ip.is_loopback() || ip == address_of(self.state, host);
         is_own
@@ -301,7 +301,7 @@ impl<'a> Kernel<'a> {
 
     /// Binds a TCP socket that neither listens nor is connected yet. Returns its address and
     /// number.
-    pub(super) fn reserve(
+    pub(crate) fn reserve(
         &mut self,
         host: NodeId,
         address: SocketAddr,
@@ -328,7 +328,7 @@ impl<'a> Kernel<'a> {
         Ok((SocketAddr::new(address.ip(), port), number))
     }
 
-    pub(super) fn listen(
+    pub(crate) fn listen(
         &mut self,
         host: NodeId,
         address: SocketAddr,
@@ -354,7 +354,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Accepts the listener's next connection, or returns `None` if that would block.
-    pub(super) fn accept(
+    pub(crate) fn accept(
         &mut self,
         host: NodeId,
         bound: Binding,
@@ -384,7 +384,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Returns a listener's readiness, and registers `waker` for the next connection.
-    pub(super) fn watch_listener(
+    pub(crate) fn watch_listener(
         &mut self,
         host: NodeId,
         bound: Binding,
@@ -403,7 +403,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    pub(super) fn stop_listening(&mut self, host: NodeId, bound: Binding, number: u64) {
+    pub(crate) fn stop_listening(&mut self, host: NodeId, bound: Binding, number: u64) {
         let listeners = &mut self.state.sockets.host(host).listeners;
         let is_same = |listener: &Listener| listener.number == number;
         if !listeners.get(&bound).is_some_and(is_same) {
@@ -417,7 +417,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Starts connecting.
-    pub(super) fn connect(
+    pub(crate) fn connect(
         &mut self,
         host: NodeId,
         from: Option<SocketAddr>,
@@ -509,7 +509,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Sends the endpoint's pending segments and schedules its next timer.
-    pub(super) fn flush(&mut self, id: EndpointId) {
+    pub(crate) fn flush(&mut self, id: EndpointId) {
         let now = self.now;
         while let Some(end) = self.state.sockets.end(id)
             && let Some(segment) = end.connection.next_segment(now)
@@ -621,7 +621,7 @@ impl<'a> Kernel<'a> {
 
     /// Applies `change` to a connection, then wakes waiters and sends the resulting
     /// segments.
-    pub(super) fn change(&mut self, id: EndpointId, change: impl FnOnce(&mut Connection, u64)) {
+    pub(crate) fn change(&mut self, id: EndpointId, change: impl FnOnce(&mut Connection, u64)) {
         let now = self.now;
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -834,7 +834,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    pub(super) fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
+    pub(crate) fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
         let selected = self
             .state
             .sockets
@@ -849,7 +849,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Closes an endpoint at the program's request.
-    pub(super) fn close(&mut self, id: EndpointId) {
+    pub(crate) fn close(&mut self, id: EndpointId) {
         // The simulator runs the destructors of a killed program, which must have no effect.
         let Some(end) = self.state.sockets.end(id).filter(|end| !end.is_orphan) else {
             return;
@@ -882,7 +882,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Records a connection event in the trace.
-    pub(super) fn note(&mut self, id: EndpointId, event: ConnectionEvent) {
+    pub(crate) fn note(&mut self, id: EndpointId, event: ConnectionEvent) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };

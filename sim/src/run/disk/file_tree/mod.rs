@@ -24,12 +24,12 @@ use self::journal::{Journal, Step};
 use self::paths::{compare, is_root};
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
-use super::files::{FileSystem, OpenFlags};
+use super::flags::{FileSystem, OpenFlags};
 use crate::plan::Behaviors;
 use crate::sync::Mutex;
 
-pub(super) use self::background::Write;
-pub(super) use self::paths::absolute;
+pub(crate) use self::background::Write;
+pub(crate) use self::paths::absolute;
 pub use self::paths::is_normal;
 
 type Names = SortedMap<PathBuf, Entry>;
@@ -41,7 +41,7 @@ const ROOT: DirectoryId = 0;
 
 /// A file or directory. An open file keeps its contents even if it is renamed or removed.
 #[derive(Debug, Clone)]
-pub(super) enum Entry {
+pub(crate) enum Entry {
     Folder(DirectoryId),
     /// The number of the file, in the order of creation, and its contents.
     File(u64, Arc<Mutex<FileContent>>),
@@ -56,14 +56,14 @@ impl Entry {
     }
 
     /// Locks and returns the contents of a file.
-    pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
+    pub(crate) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
         match self {
             Self::Folder(_) => Err(Errno::EISDIR),
             Self::File(_, content) => Ok(content.lock()),
         }
     }
 
-    pub(super) const fn is_folder(&self) -> bool {
+    pub(crate) const fn is_folder(&self) -> bool {
         self.folder().is_some()
     }
 
@@ -75,7 +75,7 @@ impl Entry {
     }
 
     /// Returns a number that no other entry of the disk has had.
-    pub(super) const fn inode(&self) -> u64 {
+    pub(crate) const fn inode(&self) -> u64 {
         match self {
             Self::Folder(id) => 2 * *id + 2,
             Self::File(number, _) => 2 * *number + 1,
@@ -83,7 +83,7 @@ impl Entry {
     }
 
     /// Returns the size in bytes.
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.with_bytes(|bytes| bytes.len() as u64)
     }
 
@@ -97,7 +97,7 @@ impl Entry {
 
 /// The extent of a sync: its positions in the directory changes, the journal and the file's changes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TreePoint {
+pub(crate) struct TreePoint {
     log_position: u64,
     journal_position: u64,
     content: Option<SyncPoint>,
@@ -114,11 +114,11 @@ pub(crate) struct FileTree {
     names: Names,
     log: EntryLog,
     journal: Journal,
-    pub(super) background: Background,
+    pub(crate) background: Background,
     writeback: Writeback,
     /// The targets of symbolic links, by inode. Such a link is an empty file to the tree, and
     /// the caller follows it.
-    pub(super) link_targets: SortedMap<u64, PathBuf>,
+    pub(crate) link_targets: SortedMap<u64, PathBuf>,
     /// The inodes that have ever had several names.
     hard_linked: SortedSet<u64>,
     /// The paths that disappeared in a crash and have not been created since.
@@ -127,19 +127,19 @@ pub(crate) struct FileTree {
     last_id: u64,
     /// The number of files created.
     files: u64,
-    pub(super) behaviors: Behaviors,
-    pub(super) file_system: FileSystem,
+    pub(crate) behaviors: Behaviors,
+    pub(crate) file_system: FileSystem,
     /// Whether operating-system processes use the disk. The trace then names their failed calls,
     /// and the changes that a crash undoes.
-    pub(super) serves_processes: bool,
+    pub(crate) serves_processes: bool,
     /// The descriptions of those changes that have not been recorded yet.
-    pub(super) undone_changes: Vec<String>,
+    pub(crate) undone_changes: Vec<String>,
     /// The paths and lengths of the files that kept all their unsynced data in the last crash.
     pub(crate) survivors: Vec<(String, u64)>,
 }
 
 impl FileTree {
-    pub(super) const fn new(behaviors: Behaviors) -> Self {
+    pub(crate) const fn new(behaviors: Behaviors) -> Self {
         Self {
             names: SortedMap::new(),
             log: EntryLog::new(),
@@ -160,25 +160,25 @@ impl FileTree {
     }
 
     /// Prepares the tree for an operation at time `now`.
-    pub(super) fn at(&mut self, now: u64) -> &mut Self {
+    pub(crate) fn at(&mut self, now: u64) -> &mut Self {
         self.apply_due_writes(now);
         self.write_back(now);
         self
     }
 
     /// Allocates an ID for a directory or an open file.
-    pub(super) const fn next_id(&mut self) -> u64 {
+    pub(crate) const fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
     /// Returns whether `path` disappeared in a crash because a directory was not synced.
-    pub(super) fn is_undone(&self, path: &Path) -> bool {
+    pub(crate) fn is_undone(&self, path: &Path) -> bool {
         self.behaviors.reorders_writes && self.undone.contains(path)
     }
 
     /// Returns the entry at an [absolute] path.
-    pub(super) fn get(&self, path: &Path) -> Option<Entry> {
+    pub(crate) fn get(&self, path: &Path) -> Option<Entry> {
         if is_root(path) {
             return Some(Entry::Folder(ROOT));
         }
@@ -186,7 +186,7 @@ impl FileTree {
     }
 
     /// Like [`get`](Self::get), and searches the ancestors of a missing path for its error.
-    pub(super) fn find(&self, path: &Path) -> Result<Entry, Errno> {
+    pub(crate) fn find(&self, path: &Path) -> Result<Entry, Errno> {
         if let Some(entry) = self.get(path) {
             return Ok(entry);
         }
@@ -195,12 +195,12 @@ impl FileTree {
     }
 
     /// Returns whether an entry, which was last seen at `path`, still has a name.
-    pub(super) fn is_linked(&self, path: &Path, entry: &Entry) -> bool {
+    pub(crate) fn is_linked(&self, path: &Path, entry: &Entry) -> bool {
         let is_same = |other: &Entry| other.inode() == entry.inode();
         self.find(path).as_ref().is_ok_and(is_same) || self.names.values().any(is_same)
     }
 
-    pub(super) fn open(&mut self, path: &Path, flags: OpenFlags) -> Result<Entry, Errno> {
+    pub(crate) fn open(&mut self, path: &Path, flags: OpenFlags) -> Result<Entry, Errno> {
         flags.check()?;
         let entry = match self.find(path) {
             Ok(_) if flags.create_new => return Err(Errno::EEXIST),
@@ -222,11 +222,11 @@ impl FileTree {
     }
 
     /// Writes to a file at an offset, or appends if there is none.
-    pub(super) fn write(&mut self, file: &Entry, at: Option<usize>, data: &[u8]) {
+    pub(crate) fn write(&mut self, file: &Entry, at: Option<usize>, data: &[u8]) {
         self.modify(file, data.len(), |content| content.write(at, data));
     }
 
-    pub(super) fn resize(&mut self, file: &Entry, len: usize) {
+    pub(crate) fn resize(&mut self, file: &Entry, len: usize) {
         self.modify(file, 0, |content| content.resize(len));
     }
 
@@ -239,7 +239,7 @@ impl FileTree {
     }
 
     /// Gives a file another name.
-    pub(super) fn hard_link(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
+    pub(crate) fn hard_link(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
         let entry = self.find(from)?;
         self.check_parent(to)?;
         if self.find(to).is_ok() {
@@ -253,13 +253,13 @@ impl FileTree {
     }
 
     /// Returns the number of names of a file, unless it has never had several.
-    pub(super) fn hard_links(&self, inode: u64) -> Option<usize> {
+    pub(crate) fn hard_links(&self, inode: u64) -> Option<usize> {
         let names = self.names.values().filter(|entry| entry.inode() == inode);
         self.hard_linked.contains(&inode).then(|| names.count())
     }
 
     /// Creates a symbolic link. Its target survives a crash if its name does.
-    pub(super) fn symlink(&mut self, target: &Path, path: &Path) -> Result<(), Errno> {
+    pub(crate) fn symlink(&mut self, target: &Path, path: &Path) -> Result<(), Errno> {
         let flags = OpenFlags {
             write: true,
             create_new: true,
@@ -270,7 +270,7 @@ impl FileTree {
         Ok(())
     }
 
-    pub(super) fn create_folder(&mut self, path: &Path) -> Result<(), Errno> {
+    pub(crate) fn create_folder(&mut self, path: &Path) -> Result<(), Errno> {
         match self.find(path) {
             Ok(_) => Err(Errno::EEXIST),
             Err(Errno::ENOENT) => {
@@ -283,7 +283,7 @@ impl FileTree {
     }
 
     /// Creates a directory and its missing parents. Succeeds if it already exists.
-    pub(super) fn create_folders(&mut self, path: &Path) -> Result<(), Errno> {
+    pub(crate) fn create_folders(&mut self, path: &Path) -> Result<(), Errno> {
         let mut missing = Vec::new();
         for folder in path.ancestors() {
             match self.names.get(folder) {
@@ -302,7 +302,7 @@ impl FileTree {
 
     /// Creates a durable file with its parents, or a directory if `data` is `None`. Does
     /// nothing if the path exists.
-    pub(super) fn install(&mut self, path: &Path, data: Option<&[u8]>) -> Result<(), Errno> {
+    pub(crate) fn install(&mut self, path: &Path, data: Option<&[u8]>) -> Result<(), Errno> {
         if self.find(path).is_ok() {
             return Ok(());
         }
@@ -324,7 +324,7 @@ impl FileTree {
         Ok(())
     }
 
-    pub(super) fn remove_file(&mut self, path: &Path) -> Result<(), Errno> {
+    pub(crate) fn remove_file(&mut self, path: &Path) -> Result<(), Errno> {
         if self.find(path)?.is_folder() {
             return Err(Errno::EISDIR);
         }
@@ -333,7 +333,7 @@ impl FileTree {
     }
 
     /// Removes a directory. It must be empty unless `all` is set.
-    pub(super) fn remove_folder(&mut self, path: &Path, all: bool) -> Result<(), Errno> {
+    pub(crate) fn remove_folder(&mut self, path: &Path, all: bool) -> Result<(), Errno> {
         if !self.find(path)?.is_folder() {
             return Err(Errno::ENOTDIR);
         }
@@ -351,7 +351,7 @@ impl FileTree {
         Ok(())
     }
 
-    pub(super) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
         let moved = self.find(from)?;
         if from == to || self.find(to).is_ok_and(|other| other.is(&moved)) {
             return Ok(());
@@ -378,7 +378,7 @@ impl FileTree {
     }
 
     /// Returns the entries of a directory in ascending order.
-    pub(super) fn list(&self, path: &Path) -> Result<Vec<(OsString, Entry)>, Errno> {
+    pub(crate) fn list(&self, path: &Path) -> Result<Vec<(OsString, Entry)>, Errno> {
         if !self.find(path)?.is_folder() {
             return Err(Errno::ENOTDIR);
         }
@@ -391,7 +391,7 @@ impl FileTree {
     }
 
     /// Starts a sync that covers the changes so far.
-    pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
+    pub(crate) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
         let is_journaled_file = self.file_system.is_journaled() && !entry.is_folder();
         TreePoint {
             log_position: if is_journaled_file || !self.behaviors.reorders_writes {
@@ -405,12 +405,12 @@ impl FileTree {
     }
 
     /// Completes a sync and returns the number of bytes made durable.
-    pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
+    pub(crate) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
         self.finish_partial_sync(entry, point, None)
     }
 
     /// Completes a sync, which covers only `range` of a file if there is one.
-    pub(super) fn finish_partial_sync(
+    pub(crate) fn finish_partial_sync(
         &mut self,
         entry: &Entry,
         point: TreePoint,
@@ -430,14 +430,14 @@ impl FileTree {
     }
 
     /// Fails a sync. The data that it covers is lost in the next crash unless rewritten.
-    pub(super) fn fail_sync(entry: &Entry, point: TreePoint) {
+    pub(crate) fn fail_sync(entry: &Entry, point: TreePoint) {
         if let (Ok(mut content), Some(point)) = (entry.content(), point.content) {
             content.fail_sync(point);
         }
     }
 
     /// Deletes all files, synced or not. Returns whether there were any.
-    pub(super) fn wipe(&mut self) -> bool {
+    pub(crate) fn wipe(&mut self) -> bool {
         let had_durable = self.log.wipe();
         let any = had_durable || !self.names.is_empty();
         self.background = Background::new();

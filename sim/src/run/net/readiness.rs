@@ -25,7 +25,7 @@ pub struct Readiness {
 
 /// Tasks waiting for the same socket event.
 #[derive(Default)]
-pub(super) struct Waiters(Vec<Waker>);
+pub(crate) struct Waiters(Vec<Waker>);
 
 impl Waiters {
     /// The maximum number of wakers. When full, the oldest is woken and evicted, and its
@@ -34,7 +34,7 @@ impl Waiters {
     const MAX: usize = 64;
 
     /// Registers `waker`.
-    pub(super) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
+    pub(crate) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
         let is_known = |known: &Waker| known.will_wake(waker);
         if self.0.iter().any(is_known) || waker.will_wake(Waker::noop()) {
             return;
@@ -46,12 +46,12 @@ impl Waiters {
     }
 
     /// Returns whether any waker satisfies the predicate.
-    pub(super) fn any(&self, is_task: impl Fn(&Waker) -> bool) -> bool {
+    pub(crate) fn any(&self, is_task: impl Fn(&Waker) -> bool) -> bool {
         self.0.iter().any(is_task)
     }
 
     /// Moves all wakers to `wakers`. The caller wakes them outside the world's lock.
-    pub(super) fn wake(&mut self, wakers: &mut Vec<Waker>) {
+    pub(crate) fn wake(&mut self, wakers: &mut Vec<Waker>) {
         wakers.append(&mut self.0);
     }
 }

@@ -182,7 +182,7 @@ pub(crate) struct Connection {
     variation: TcpVariation,
     /// Set if keepalive is on.
     keepalive: Option<Keepalive>,
-    pub(super) timeouts: PeerTimeouts,
+    pub(crate) timeouts: PeerTimeouts,
     /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
     /// Whether a reset must be sent to the peer.
