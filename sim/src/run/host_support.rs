@@ -17,7 +17,7 @@ use steadfast::runtime::TaskEnd;
 use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
 use super::runtime::ownership::{Observation, Problem, Site, observe, report, track_program};
-use super::runtime::{SimRuntime, annotate_node, sockets, start_detached};
+use super::runtime::{SimRuntime, annotate_node, start_detached};
 use crate::record::{Outcome, target_directory};
 use crate::trace::annotation::ProgramEvent;
 
@@ -179,14 +179,14 @@ pub fn watch_wall_clock(runtime: &SimRuntime, waker: &Waker) {
 #[must_use]
 pub fn addresses(runtime: &SimRuntime) -> (IpAddr, IpAddr) {
     let state = runtime.0.shared.lock();
-    let address = |host| sockets::address_of(&state, host);
+    let address = |host| state.sockets.address_of(host);
     (address(runtime.0.node), address(state.workload_host()))
 }
 
 /// Returns the names that resolve to simulated hosts at this time.
 #[must_use]
 pub fn host_names(runtime: &SimRuntime) -> Vec<String> {
-    sockets::host_names(&runtime.0.shared.lock())
+    runtime.0.shared.lock().sockets.host_names()
 }
 
 /// Returns the seed of the run.

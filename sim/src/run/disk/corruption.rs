@@ -5,15 +5,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use steadfast::__private::collections::CompactSort;
-use steadfast::runtime::{FileName, NodeId};
+use steadfast::runtime::FileName;
 
 use super::Disk;
 use super::file_content::{FileContent, PAGE};
 use super::file_tree::FileTree;
 use crate::fault::Corruption;
 use crate::plan::Key;
-use crate::run::runtime::State;
-use crate::trace::{RunEvent, TraceEvent};
 
 /// A file of either interface to a disk.
 enum File {
@@ -23,24 +21,8 @@ enum File {
     Path(PathBuf),
 }
 
-/// Damages one file of a node on behalf of an episode, and notes the damage in the trace.
-pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, how: Corruption) {
-    let key = Key::new(state.seed, "corruption")
-        .with(state.injector.key(episode))
-        .with(u64::from(node.0));
-    let disk = &mut state.node_mut(node).disk;
-    // Writeback that is due decides which data counts as synced.
-    disk.tree.at(now);
-    if let Some(text) = corrupt_file(disk, key, how) {
-        disk.damages += 1;
-        state.mark_effective(now, episode);
-        let text = text.into();
-        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
-    }
-}
-
 /// Damages one file and describes the damage. Returns `None` if nothing changed.
-fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
+pub(crate) fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
     let mut files: Vec<_> = disk.list("").into_iter().map(File::Named).collect();
     add_paths(&disk.tree, Path::new("/"), &mut files);
     let synced = files.into_iter().filter_map(|file| {
@@ -61,6 +43,7 @@ fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
         (File::Path(path), Corruption::RemoveFile) => remove_path(&mut disk.tree, path),
         _ => with_content(disk, file, |content| damage(content, key, how)),
     }?;
+    disk.damages += 1;
     Some(match file {
         File::Named(name) => format!("corrupted {name}: {damage}"),
         File::Path(path) => format!("corrupted {}: {damage}", path.display()),

@@ -2,13 +2,16 @@
 //!
 //! It has flat files for the `Storage` capability, and the directories of `file_tree`. Both keep
 //! their data in `file_content`, which decides what survives a crash. `corruption` damages synced
-//! data.
+//! data, and `operation` applies the other faults. Nothing here has access to tasks or the trace.
 
 mod corruption;
 pub(crate) mod file_content;
 pub(crate) mod file_tree;
 pub(crate) mod flags;
 mod mirror;
+pub(crate) mod operation;
+
+use std::task::Waker;
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::FileName;
@@ -19,7 +22,7 @@ use crate::check::framework::FileVersions;
 use crate::plan::{Behaviors, Key};
 use crate::trace::annotation::{OnExt4, Remainder};
 
-pub(crate) use corruption::corrupt;
+pub(crate) use corruption::corrupt_file;
 
 #[derive(Debug, Default)]
 struct File {
@@ -70,6 +73,8 @@ pub(crate) enum LossReport {
 pub(crate) struct Disk {
     /// Whether `FailedWrite` or `FailedSync` has failed an operation, and its crash is still to come.
     pub(crate) has_failed: bool,
+    /// The tasks that wait for the end of a stall.
+    pub(crate) waiting: Vec<Waker>,
     files: SortedMap<FileName, File>,
     /// Operation counts for listings, by prefix, and for paths.
     lists: SortedMap<String, u64>,
@@ -85,6 +90,7 @@ impl Disk {
     pub(crate) const fn new(behaviors: Behaviors) -> Self {
         Self {
             has_failed: false,
+            waiting: Vec::new(),
             files: SortedMap::new(),
             lists: SortedMap::new(),
             tree: FileTree::new(behaviors),

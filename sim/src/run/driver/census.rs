@@ -13,7 +13,6 @@ use crate::run::panic::{catch, catch_poll};
 use crate::run::runtime::ownership::{
     Observation, annotate_counts, inspect, observe, report_growth,
 };
-use crate::run::runtime::sockets::Kernel;
 use crate::run::runtime::{State, arm_episodes, heal_all, nanoseconds};
 use crate::run::scenario::BoxFuture;
 
@@ -239,7 +238,11 @@ impl Director<'_> {
         // Tasks on the real tokio cannot be aborted, and would keep those of the servers alive.
         let mut wakers = Vec::new();
         let (closed_at, host) = (self.shared.now(), self.shared.lock().workload_host());
-        Kernel::new(&mut self.shared.lock(), closed_at, &mut wakers).close_since(host, now);
+        self.shared
+            .lock()
+            .with_kernel(closed_at, &mut wakers, |kernel| {
+                kernel.close_since(host, now)
+            });
         wakers.into_iter().for_each(Waker::wake);
         self.sleep_and_count(SETTLING_TIME / 2).await
     }

@@ -3,6 +3,7 @@
 use steadfast::runtime::NodeId;
 
 use super::connection::Segment;
+use super::event::SocketEvent;
 use super::kernel::Kernel;
 use super::packet::{Destination, EndpointId, TcpPacket};
 
@@ -22,15 +23,15 @@ impl Kernel<'_> {
     }
 
     fn reset_both_ends(&mut self, episode: u32, id: EndpointId) {
-        let end = self.state.sockets.end(id);
+        let end = self.sockets.end(id);
         let Some(end) = end.filter(|end| end.connection.is_open() && !end.connection.is_released())
         else {
             return;
         };
         let ends = [Some(id), end.peer];
-        self.state.mark_effective(self.now, episode);
+        self.emit(SocketEvent::Effective(episode));
         for id in ends.into_iter().flatten() {
-            if let Some(end) = self.state.sockets.end(id) {
+            if let Some(end) = self.sockets.end(id) {
                 end.is_reset_by_fault = true;
             }
             self.change(id, |connection, now| {

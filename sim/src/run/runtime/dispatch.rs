@@ -20,9 +20,9 @@ use super::faults::{
 };
 use super::node::terminate_program;
 use super::shared::Shared;
-use super::sockets::{Exit, Kernel};
 use super::state::{State, nanoseconds};
 use crate::plan::Key;
+use crate::run::net::kernel::Exit;
 
 /// Dispatches all due events. The caller must process `wakers` and `commands` outside the
 /// world's lock.
@@ -37,7 +37,9 @@ pub(crate) fn dispatch_due(
         match entry.event {
             QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
             QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            QueuedEvent::Socket(slot) => {
+                state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
+            }
             QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
             QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),
             QueuedEvent::HealAll => heal_all(state, now, commands),
@@ -76,7 +78,9 @@ fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
         match event {
             QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
             QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            QueuedEvent::Socket(slot) => {
+                state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
+            }
             QueuedEvent::EpisodeStart(_)
             | QueuedEvent::EpisodeEnd(_)
             | QueuedEvent::HealAll

@@ -23,12 +23,12 @@
 //! | `real_node` | the backend of a node that runs as an operating-system process |
 //! | `backend` | the runtime traits, which call either the modules above or `real_node` |
 
-pub(super) mod annotate;
+mod annotate;
 mod backend;
 mod clock;
 mod disk;
 mod dispatch;
-pub(super) mod event_queue;
+mod event_queue;
 mod event_waits;
 mod faults;
 mod journal;

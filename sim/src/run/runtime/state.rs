@@ -15,7 +15,6 @@ use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
 use super::annotate::Annotator;
 use super::clock::NodeClock;
-use super::disk::Disk;
 use super::dispatch::Reseed;
 use super::event_queue::{EventQueue, QueuedEvent};
 use super::event_waits::EventWaits;
@@ -24,11 +23,12 @@ use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
 use super::ownership::{annotate_counts, on_event};
-use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Behaviors, Key, Plan};
 use crate::record::{Outcome, StallBound};
+use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
+use crate::run::net::tables::Sockets;
 use crate::run::panic::unseen_panic;
 use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
@@ -45,8 +45,6 @@ pub(crate) struct NodeState {
     pub(crate) tasks_started: u64,
     pub(crate) booting: bool,
     pub(crate) disk: Disk,
-    /// The tasks waiting for a stalled disk.
-    pub(crate) disk_waiting: Vec<Waker>,
     /// The tasks waiting for a jump of the wall clock.
     pub(crate) clock_waiting: Vec<Waker>,
     pub(crate) faults: NodeFaults,
@@ -141,7 +139,6 @@ impl State {
             tasks_started: 0,
             booting: false,
             disk: Disk::new(behaviors),
-            disk_waiting: Vec::new(),
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
             points_reached: SortedMap::new(),
@@ -155,7 +152,7 @@ impl State {
             nodes: ids.iter().map(node).collect(),
             links: Links::new(plan),
             bandwidth: Bandwidth::default(),
-            sockets: Sockets::new(ids.len()),
+            sockets: Sockets::new(ids.len(), behaviors),
             injector: Injector::new(plan),
             event_waits: EventWaits::default(),
             clock: NodeClock::new(0, 0),
@@ -398,6 +395,7 @@ impl State {
         if self.concluded.is_none() {
             self.end_on_unseen_panic();
             self.concluded = Some(now);
+            self.sockets.is_concluded = true;
             self.last_tasks = live_tasks(self);
             self.journal.conclude(now);
         }
@@ -467,7 +465,7 @@ impl State {
         instance.die();
         let processes = state.processes.take();
         let ports = std::mem::take(&mut state.ports);
-        let waiting = std::mem::take(&mut state.disk_waiting);
+        let waiting = std::mem::take(&mut state.disk.waiting);
         state.tasks.clear();
         state.booting = false;
         let mut wakers = self.event_queue.cancel_node_timers(node);

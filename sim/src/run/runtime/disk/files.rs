@@ -11,10 +11,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use nix::errno::Errno;
 use steadfast::runtime::StorageOperation;
 
-use super::storage::{FileCall, OPERATION_TIME, SYNC_TIME};
+use super::storage::{OPERATION_TIME, SYNC_TIME};
 use crate::plan::Key;
 use crate::run::disk::file_tree::{Entry, FileTree, Write, absolute};
 use crate::run::disk::flags::{FileSystem, OpenFlags};
+use crate::run::disk::operation::FileCall;
 use crate::run::runtime::SimRuntime;
 
 /// The longest time for which a write that is not awaited stays invisible, in nanoseconds.

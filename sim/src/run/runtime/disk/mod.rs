@@ -6,6 +6,5 @@ mod storage;
 
 pub use crate::run::disk::file_tree::is_normal;
 pub use crate::run::disk::flags::{FileSystem, OpenFlags};
-pub(crate) use crate::run::disk::{Disk, LossReport, corrupt};
 pub use files::{FileStatus, SimFile, SimFiles};
-pub(super) use storage::SimulatedStorage;
+pub(super) use storage::{SimulatedStorage, corrupt};

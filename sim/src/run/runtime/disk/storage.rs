@@ -1,35 +1,31 @@
 //! The storage of a simulated node.
 
-use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::check::framework::DiskChange;
+use crate::fault::Corruption;
 use crate::plan::Key;
-use crate::run::disk::Disk;
+use crate::run::disk::corrupt_file;
 use crate::run::disk::file_content::SyncPoint;
 use crate::run::disk::file_tree::FileTree;
+use crate::run::disk::operation::{FaultEffects, FileCall, Operation};
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
 use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
-use crate::trace::annotation::ProgramEvent;
-use crate::trace::{DiskEvent, TraceEvent};
+use crate::trace::{RunEvent, TraceEvent};
 
 /// The latency of an operation on a healthy disk.
 pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
 
 /// The latency of a sync on a healthy disk.
 pub(super) const SYNC_TIME: Duration = Duration::from_micros(500);
-
-/// The reason in the trace for a path that is missing because of a crash.
-const UNDONE: &str = "lost in a crash, because a directory on its path was not synced";
 
 /// The simulated disk of a node.
 pub(crate) struct SimulatedStorage<'a>(pub(crate) &'a SimRuntime);
@@ -38,11 +34,11 @@ impl Storage for SimulatedStorage<'_> {
     async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
         let runtime = self.0;
         let operation = StorageOperation::Read;
-        let result = runtime.with_disk(operation, file.as_str(), Some(file), |disk| {
-            match disk.injected_error() {
+        let result = runtime.with_disk(operation, file.as_str(), Some(file), |call| {
+            match call.injected_error() {
                 Some(error) => Err(error),
                 None => {
-                    let content = disk.disk().read(file);
+                    let content = call.disk.read(file);
                     let missing = || StorageError::NotFound { file: file.clone() };
                     let content = content.map(<[u8]>::to_vec).ok_or_else(missing);
                     content.map(|content| (content.len() as u64, content))
@@ -62,15 +58,15 @@ impl Storage for SimulatedStorage<'_> {
         let runtime = self.0;
         let operation = StorageOperation::Append;
         runtime.note_write(file.as_str(), data);
-        let result = runtime.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.injected_error().or_else(|| disk.full_error());
+        let result = runtime.with_disk(operation, file.as_str(), Some(file), |call| {
+            let error = call.injected_error().or_else(|| call.full_error());
             let taken = match error {
                 // A prefix may have been written.
-                Some(_) => disk.key.with(1).below(data.len() as u64 + 1) as usize,
+                Some(_) => call.key.with(1).below(data.len() as u64 + 1) as usize,
                 None => data.len(),
             };
             if taken > 0 || error.is_none() {
-                disk.disk().content(file).append(&data[..taken]);
+                call.disk.content(file).append(&data[..taken]);
             }
             error.map_or(Ok((data.len() as u64, ())), Err)
         });
@@ -85,11 +81,11 @@ impl Storage for SimulatedStorage<'_> {
         let runtime = self.0;
         let operation = StorageOperation::Replace;
         runtime.note_write(file.as_str(), data);
-        let result = runtime.with_disk(operation, file.as_str(), Some(file), |disk| {
-            if let Some(error) = disk.injected_error().or_else(|| disk.full_error()) {
+        let result = runtime.with_disk(operation, file.as_str(), Some(file), |call| {
+            if let Some(error) = call.injected_error().or_else(|| call.full_error()) {
                 return Err(error);
             }
-            disk.disk().content(file).replace(data);
+            call.disk.content(file).replace(data);
             Ok((data.len() as u64, ()))
         });
         runtime
@@ -109,9 +105,9 @@ impl Storage for SimulatedStorage<'_> {
             .wait_for_latency(SYNC_TIME, file.as_str(), Some(file))
             .await;
         let operation = StorageOperation::Sync;
-        runtime.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.injected_error();
-            let files = disk.disk();
+        runtime.with_disk(operation, file.as_str(), Some(file), |call| {
+            let error = call.injected_error();
+            let files = &mut *call.disk;
             match error {
                 Some(error) => {
                     files.content(file).fail_sync(point);
@@ -132,11 +128,11 @@ impl Storage for SimulatedStorage<'_> {
     async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
         let runtime = self.0;
         let operation = StorageOperation::Remove;
-        let result = runtime.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.injected_error();
+        let result = runtime.with_disk(operation, file.as_str(), Some(file), |call| {
+            let error = call.injected_error();
             // After an error, the file may or may not have been removed.
-            if error.is_none() || disk.key.with(1).chance(0.5) {
-                disk.disk().content(file).remove();
+            if error.is_none() || call.key.with(1).chance(0.5) {
+                call.disk.content(file).remove();
             }
             error.map_or(Ok((0, ())), Err)
         });
@@ -144,6 +140,21 @@ impl Storage for SimulatedStorage<'_> {
             .wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
         result
+    }
+}
+
+/// Damages one file of a node on behalf of an episode, and notes the damage in the trace.
+pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, how: Corruption) {
+    let key = Key::new(state.seed, "corruption")
+        .with(state.injector.key(episode))
+        .with(u64::from(node.0));
+    let disk = &mut state.node_mut(node).disk;
+    // Writeback that is due decides which data counts as synced.
+    disk.tree.at(now);
+    if let Some(text) = corrupt_file(disk, key, how) {
+        state.mark_effective(now, episode);
+        let text = text.into();
+        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
     }
 }
 
@@ -158,155 +169,6 @@ fn inspect_disk(state: &mut State, now: u64, node: NodeId, file: &FileName) {
     };
     if state.journal.inspect_disk(now, &change) {
         state.wake_director();
-    }
-}
-
-/// Returns a node's path-based file system at time `now`.
-fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
-    state.node_mut(node).disk.tree.at(now)
-}
-
-/// An operation on the path-based file system.
-#[derive(Clone, Copy)]
-pub(super) struct FileCall {
-    /// The name of the system call.
-    name: &'static str,
-    pub(super) kind: StorageOperation,
-    /// Whether a change needs free space.
-    allocates: bool,
-}
-
-impl FileCall {
-    pub(super) const fn new(name: &'static str, kind: StorageOperation) -> Self {
-        let allocates = true;
-        Self {
-            name,
-            kind,
-            allocates,
-        }
-    }
-
-    pub(super) const fn allocates(self, allocates: bool) -> Self {
-        Self { allocates, ..self }
-    }
-}
-
-/// The reason of an error that a fault has injected.
-const INJECTED: &str = "the disk failed";
-
-/// A disk operation in progress.
-struct Operation<'a> {
-    node: NodeId,
-    state: &'a mut State,
-    now: u64,
-    /// The key for fault decisions about this operation.
-    key: Key,
-    kind: StorageOperation,
-    file: &'a str,
-    name: Option<&'a FileName>,
-    /// The system call of an operating-system process.
-    call: Option<&'static str>,
-}
-
-impl Operation<'_> {
-    fn disk(&mut self) -> &mut Disk {
-        &mut self.state.node_mut(self.node).disk
-    }
-
-    /// Returns an I/O error if a disk fault fails this operation.
-    fn injected_error(&mut self) -> Option<StorageError> {
-        let errors = self.state.node(self.node).faults.disk_error.clone();
-        let Self {
-            now, node, kind, ..
-        } = *self;
-        // For path-based files, `Replace` stands for changes of metadata.
-        let writes = kind == StorageOperation::Append
-            || kind == StorageOperation::Replace && self.name.is_some();
-        let mut failed = writes
-            && self
-                .state
-                .mark_effective_on(now, node, |it| &it.failed_write)
-            || kind == StorageOperation::Sync
-                && self
-                    .state
-                    .mark_effective_on(now, node, |it| &it.failed_sync);
-        self.disk().has_failed |= failed;
-        for fault in errors {
-            if self.key.with(fault.key).chance(fault.probability) {
-                failed = true;
-                self.state.mark_effective(self.now, fault.episode);
-            }
-        }
-        failed.then(|| self.io_error(INJECTED))
-    }
-
-    /// Distinguishes the failure that is recorded next from those that the program expects.
-    fn annotate_fault(&mut self, call: FileCall, error: &str) {
-        annotate(self.state, self.now, self.node, || {
-            ProgramEvent::DiskFailed {
-                call: call.name.to_owned(),
-                path: self.file.to_owned(),
-                error: error.to_owned(),
-            }
-        });
-    }
-
-    /// Returns whether the disk is full.
-    fn is_full(&mut self) -> bool {
-        self.state
-            .mark_effective_on(self.now, self.node, |faults| &faults.disk_full)
-    }
-
-    /// Returns an error if the disk is full.
-    fn full_error(&mut self) -> Option<StorageError> {
-        let file = self.name?.clone();
-        let operation = self.kind;
-        self.is_full()
-            .then_some(StorageError::Full { operation, file })
-    }
-
-    fn io_error(&self, reason: &str) -> StorageError {
-        StorageError::Io {
-            operation: self.kind,
-            file: self.file.to_owned(),
-            reason: reason.to_owned(),
-        }
-    }
-
-    /// Records the result of the operation.
-    fn record_result<T>(
-        &mut self,
-        result: Result<(u64, T), StorageError>,
-    ) -> Result<T, StorageError> {
-        let operation = self.kind;
-        let file = Label::from(self.file);
-        let (event, result) = match result {
-            Ok((len, result)) => {
-                let event = DiskEvent::Done {
-                    operation,
-                    file,
-                    len,
-                };
-                (event, Ok(result))
-            }
-            Err(error) => {
-                let reason = match (self.call, &error) {
-                    (Some(call), StorageError::Io { reason, .. }) => {
-                        format!("`{call}` of {:?} failed: {reason}", self.file).into()
-                    }
-                    _ => error.to_string().into(),
-                };
-                let event = DiskEvent::Failed {
-                    operation,
-                    file,
-                    reason,
-                };
-                (event, Err(error))
-            }
-        };
-        self.state
-            .record(self.now, Some(self.node), TraceEvent::Disk(event));
-        result
     }
 }
 
@@ -369,11 +231,11 @@ impl SimRuntime {
     }
 
     fn list_now(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
-        self.with_disk(StorageOperation::List, prefix, None, |disk| {
-            if let Some(error) = disk.injected_error() {
+        self.with_disk(StorageOperation::List, prefix, None, |call| {
+            if let Some(error) = call.injected_error() {
                 return Err(error);
             }
-            let files = disk.disk().list(prefix);
+            let files = call.disk.list(prefix);
             Ok((files.len() as u64, files))
         })
     }
@@ -397,33 +259,11 @@ impl SimRuntime {
         path: &str,
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> Result<T, Errno> {
-        let changes = matches!(
-            call.kind,
-            StorageOperation::Append | StorageOperation::Replace
-        );
         let mut errno = Errno::EIO;
-        let result = self.with_disk(call.kind, path, None, |disk| {
-            disk.call = disk.disk().tree.serves_processes.then_some(call.name);
-            if let Some(error) = disk.injected_error() {
-                disk.annotate_fault(call, INJECTED);
-                return Err(error);
-            }
-            let needs_space =
-                changes && (call.allocates || !disk.state.behaviors.has_exact_file_errors);
-            let is_full = needs_space && disk.is_full();
-            if is_full {
-                disk.annotate_fault(call, Errno::ENOSPC.desc());
-            }
-            let tree = tree_at(disk.state, self.0.node, disk.now);
-            let result = if is_full {
-                Err(Errno::ENOSPC)
-            } else {
-                work(tree)
-            };
-            let is_undone = matches!(result, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
-            result.map_err(|error| {
-                errno = error;
-                disk.io_error(if is_undone { UNDONE } else { error.desc() })
+        let result = self.with_disk(call.kind, path, None, |operation| {
+            operation.on_tree(call, work).map_err(|(code, error)| {
+                errno = code;
+                error
             })
         });
         result.map_err(|_| errno)
@@ -442,7 +282,7 @@ impl SimRuntime {
     /// Accesses the path-based file system without faults, latency or a trace record.
     pub(super) fn with_tree<T>(&self, work: impl FnOnce(&mut FileTree) -> T) -> T {
         let now = self.0.shared.now();
-        work(tree_at(&mut self.0.shared.lock(), self.0.node, now))
+        work(self.0.shared.lock().node_mut(self.0.node).disk.tree.at(now))
     }
 
     fn with_disk<T>(
@@ -467,22 +307,32 @@ impl SimRuntime {
             .with(u64::from(instance.node.0))
             .with_text(file)
             .with(ordinal);
+        let node = state.node_mut(instance.node);
         let mut operation = Operation {
-            node: instance.node,
-            state: &mut state,
+            disk: &mut node.disk,
+            faults: &node.faults,
             now,
             key,
             kind,
             file,
             name,
             call: None,
+            effects: FaultEffects::default(),
         };
         let result = work(&mut operation);
-        let result = operation.record_result(result);
+        let event = operation.event(result.as_ref().map(|(len, _)| *len));
+        let effects = operation.effects;
+        for episode in effects.episodes {
+            state.mark_effective(now, episode);
+        }
+        if let Some(annotation) = effects.annotation {
+            annotate(&mut state, now, instance.node, || annotation);
+        }
+        state.record(now, Some(instance.node), TraceEvent::Disk(event));
         if let (StorageOperation::Replace | StorageOperation::Remove, Some(name)) = (kind, name) {
             inspect_disk(&mut state, now, instance.node, name);
         }
-        result
+        result.map(|(_, value)| value)
     }
 
     fn dead_error(&self, operation: StorageOperation, file: &str) -> StorageError {

@@ -16,15 +16,16 @@ use steadfast::runtime::NodeId;
 
 pub use self::moments::{has_moments, is_fault_due, reach_moment};
 pub(crate) use self::points::fault_point;
-use super::disk::{LossReport, corrupt};
+use super::disk::corrupt;
 use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::{Program, begin_stop, terminate_program};
-use super::sockets::{Exit, Kernel};
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::Key;
+use crate::run::disk::LossReport;
 use crate::run::injector::Healed;
+use crate::run::net::kernel::Exit;
 use crate::run::runtime::annotate::annotate;
 use crate::trace::annotation::ProgramEvent;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
@@ -90,7 +91,7 @@ pub(crate) fn begin_episode(
         let covers = state.injector.traffic.links_of(&episode.target);
         if fault == AnyFault::Extended(ExtendedFault::Reset) {
             let mut wakers = Vec::new();
-            Kernel::new(state, now, &mut wakers).reset_links(index, covers);
+            state.with_kernel(now, &mut wakers, |kernel| kernel.reset_links(index, covers));
             state.released.append(&mut wakers);
         } else if fault == (AnyFault::Cut { in_flight: true }) && state.lose_in_flight(now, covers)
         {
@@ -192,7 +193,9 @@ fn crash_machine(
     }
     let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
     state.record(now, Some(node), event);
-    Kernel::new(state, now, &mut dead.wakers).crash(node);
+    state.with_kernel(now, &mut dead.wakers, |kernel| {
+        kernel.crash(node, incarnation.0)
+    });
     Some(dead)
 }
 
@@ -320,7 +323,7 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
         let is_paused = !next.pause.is_empty();
         let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
         if disk_recovers {
-            let mut waiting = std::mem::take(&mut state.node_mut(node).disk_waiting);
+            let mut waiting = std::mem::take(&mut state.node_mut(node).disk.waiting);
             state.released.append(&mut waiting);
             state.event_queue.wake_pump();
         }
@@ -430,7 +433,7 @@ pub(crate) fn is_disk_stalled(state: &mut State, now: u64, node: NodeId, waker: 
         return false;
     }
     state.node_mut(node).program.was_blocked = true;
-    let waiting = &mut state.node_mut(node).disk_waiting;
+    let waiting = &mut state.node_mut(node).disk.waiting;
     if !waiting.iter().any(|known| known.will_wake(waker)) {
         waiting.push(waker.clone());
     }

@@ -1,7 +1,6 @@
 //! Starts the episodes that are aimed at the moments of process hosts.
 
 use crate::run::injector::{Moment, Subject};
-use crate::run::runtime::sockets::address_of;
 use crate::run::runtime::{QueuedEvent, SimRuntime};
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -30,7 +29,9 @@ pub fn reach_moment(runtime: &SimRuntime, moment: &Moment) {
     // The closure below borrows the whole state.
     let mut moments = std::mem::take(&mut state.injector.moments);
     let started = moments.reach(now, subject, moment, |address| {
-        let peer = state.ids().find(|id| address_of(&state, *id) == address);
+        let peer = state
+            .ids()
+            .find(|id| state.sockets.address_of(*id) == address);
         peer.map_or_else(
             || address.to_string(),
             |id| state.program_name(id).to_string(),

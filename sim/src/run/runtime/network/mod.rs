@@ -19,9 +19,9 @@ use self::message_faults::{MessageEffect, decide, resetting};
 use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
 use super::ownership::current_task;
-use super::sockets::{Kernel, SocketPacket};
 use super::state::State;
 use crate::fault::AnyFault;
+use crate::run::net::packet::SocketPacket;
 use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
 
 pub(crate) use bandwidth::{Bandwidth, release_throttled, transfer_time};
@@ -150,7 +150,7 @@ impl State {
         now: u64,
         from: NodeId,
         to: NodeId,
-        packet: SocketPacket,
+        packet: Box<SocketPacket>,
         not_before: u64,
     ) -> u64 {
         /// The loopback latency, in nanoseconds.
@@ -197,7 +197,7 @@ impl State {
         let due = now
             .saturating_add(self.slowed(now, from, delay))
             .max(not_before);
-        self.depart(now, due, id, Packet::Socket(Box::new(packet)), effect);
+        self.depart(now, due, id, Packet::Socket(packet), effect);
         due
     }
 
@@ -337,16 +337,20 @@ impl State {
                     )
                 {
                     // The endpoint then discards the segment.
-                    Kernel::new(self, now, wakers).reset_receiver(episode, &segment);
+                    self.with_kernel(now, wakers, |kernel| {
+                        kernel.reset_receiver(episode, &segment)
+                    });
                 }
                 self.links.delivered += u64::from(is_counted);
                 if is_traced {
                     self.record_message(now, to, delivered);
                 }
-                Kernel::new(self, now, wakers).receive(from, to, &segment);
+                self.with_kernel(now, wakers, |kernel| kernel.receive(from, to, &segment));
             }
             SocketPacket::Udp(datagram) => {
-                let taken = Kernel::new(self, now, wakers).receive_datagram(from, to, datagram);
+                let taken = self.with_kernel(now, wakers, |kernel| {
+                    kernel.receive_datagram(from, to, datagram)
+                });
                 self.links.delivered += u64::from(is_counted && taken.is_ok());
                 match taken {
                     _ if !is_traced => {}
@@ -355,7 +359,9 @@ impl State {
                 }
             }
             SocketPacket::Unreachable { from, to: peer } => {
-                Kernel::new(self, now, wakers).receive_unreachable(to, from, peer);
+                self.with_kernel(now, wakers, |kernel| {
+                    kernel.receive_unreachable(to, from, peer)
+                });
             }
         }
         if wakers.len() > woken {

@@ -13,12 +13,12 @@ use super::instance::{NodeInstance, SimRuntime};
 use super::service::{ManagedSystem, Service, restart_or_fail};
 use crate::record::Origin;
 use crate::run::invariants;
+use crate::run::net::kernel::Exit;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::ownership::{on_host_error, source, track_program};
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
-use crate::sockets::{Exit, Kernel};
 use crate::trace::{NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
 /// The interval for polling whether a signaled program has exited, in nanoseconds.
@@ -321,7 +321,7 @@ pub(crate) fn terminate_program(
         },
     };
     state.record(now, Some(node), TraceEvent::Node(event));
-    Kernel::new(state, now, &mut dead.wakers).exit(node, exit);
+    state.with_kernel(now, &mut dead.wakers, |kernel| kernel.exit(node, exit));
     Some(dead)
 }
 

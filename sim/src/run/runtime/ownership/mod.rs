@@ -35,7 +35,7 @@ pub(crate) use policy::{
 };
 pub(crate) use tracked::track_program;
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
-pub(crate) use tracked::{current_task, is_repeated_use, on_warning};
+pub(super) use tracked::{current_task, is_repeated_use, on_warning};
 pub(super) use wait::Inspections;
 pub use wait::own_waker;
 pub(crate) use wait::{describe_waits, inspect};

@@ -2,81 +2,29 @@
 
 use std::task::Waker;
 
-use steadfast::runtime::NodeId;
-
-use crate::check::ownership::{ConnectionStatus, Link};
-use crate::run::net::kernel::{Endpoint, Sockets};
-use crate::run::net::packet::EndpointId;
+use crate::check::ownership::{EndpointId, Link};
+use crate::run::net::event::{ConnectionEvent, Description};
+use crate::run::net::tables::Endpoint;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::ownership::{current_task, is_repeated_use, source};
 use crate::trace::annotation::ProgramEvent;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// The number of bytes of a write that its annotation keeps.
 const SHOWN_BYTES_MAX: usize = 1_024;
 
-impl Sockets {
-    fn get(&self, id: EndpointId) -> Option<&Endpoint> {
-        self.ends
-            .get(id.slot as usize)
-            .filter(|end| end.number == id.number)
-    }
-
-    pub(crate) fn status(&self, id: EndpointId) -> ConnectionStatus {
-        let Some(end) = self.get(id).filter(|end| !end.connection.is_released()) else {
-            return ConnectionStatus::default();
-        };
-        let peer = end.peer.and_then(|peer| self.get(peer));
-        let has_peer =
-            peer.is_some_and(|peer| !peer.connection.is_released() && !peer.connection.is_broken());
-        ConnectionStatus {
-            is_held: true,
-            is_accepted: !end.owns_port,
-            is_connected: has_peer && !end.connection.is_broken(),
-            is_half_open: !has_peer && !end.connection.readiness().read_closed,
-            will_time_out: !has_peer && end.connection.deadline().is_some(),
-            awaits_reply: end.awaits_reply,
-            owes_reply: peer.is_some_and(|peer| peer.awaits_reply),
-        }
-    }
-
-    /// Returns the connections that a host holds.
-    pub(crate) fn connections(&self, host: NodeId) -> Vec<ConnectionStatus> {
-        let ends = self.ends.iter().filter(|(_, end)| end.host == host);
-        let ids = ends.map(|(slot, end)| EndpointId {
-            slot: slot as u32,
-            number: end.number,
-        });
-        ids.map(|id| self.status(id))
-            .filter(|it| it.is_held)
-            .collect()
-    }
-
-    /// Returns `true` if a task is waiting for a connection or a datagram.
-    pub(crate) fn is_listening(&self, is_task: &dyn Fn(&Waker) -> bool) -> bool {
-        self.hosts.iter().any(|host| {
-            host.listeners
-                .values()
-                .any(|listener| listener.waiting.any(is_task))
-                || host.udp.iter().any(|(binding, socket)| {
-                    !Self::PORTS.contains(&binding.port) && socket.readers.any(is_task)
-                })
-        })
-    }
-
-    /// Returns a name that a host has registered.
-    pub(crate) fn name_of(&self, host: NodeId) -> Option<String> {
-        let entry = self.names.iter().find(|(_, named)| **named == host);
-        entry.map(|(name, _)| name.clone())
-    }
+/// Returns the program and the port at the other end of a connection.
+fn described_peer(state: &State, end: &Description) -> String {
+    let name = end
+        .peer_program
+        .clone()
+        .unwrap_or_else(|| state.program_name(end.peer_host));
+    format!("{name}:{}", end.peer_port)
 }
 
-/// Returns the program and the port at the other end of a connection.
 fn peer_name(state: &State, end: &Endpoint) -> String {
-    let peer = end.peer.and_then(|peer| state.sockets.get(peer));
-    let program = peer.and_then(|peer| peer.program.clone());
-    let name = program.unwrap_or_else(|| state.program_name(end.peer_host));
-    format!("{name}:{}", end.remote.port())
+    described_peer(state, &state.sockets.describe(end))
 }
 
 pub(crate) fn connection_peer(state: &State, id: EndpointId) -> Option<String> {
@@ -119,7 +67,7 @@ pub(crate) fn socket_waits(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> V
 
 /// Records that the running task has used a connection.
 #[inline]
-pub(crate) fn on_use(state: &mut State, now: u64, id: EndpointId) {
+pub(super) fn on_use(state: &mut State, now: u64, id: EndpointId) {
     if !is_repeated_use(id) {
         record_use(state, now, id);
     }
@@ -139,7 +87,7 @@ fn record_use(state: &mut State, now: u64, id: EndpointId) {
 }
 
 /// Records that the program has written the first `len` bytes of `parts`.
-pub(crate) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u8]], len: usize) {
+pub(super) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u8]], len: usize) {
     annotate_endpoint(state, now, id, |end, peer| {
         let bytes = parts.iter().copied().flatten();
         ProgramEvent::Wrote {
@@ -154,7 +102,7 @@ pub(crate) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u
 
 /// Records that the program has read `len` bytes.
 #[inline]
-pub(crate) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
+pub(super) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
     annotate_endpoint(state, now, id, |end, peer| ProgramEvent::Read {
         endpoint: id.number,
         sender: end.peer.map_or(0, |sender| sender.number),
@@ -165,19 +113,59 @@ pub(crate) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
 
 /// Adds an annotation for the program that owns an endpoint. `event` receives the name of the peer.
 #[inline]
-pub(crate) fn annotate_endpoint(
+fn annotate_endpoint(
     state: &mut State,
     now: u64,
     id: EndpointId,
     event: impl FnOnce(&Endpoint, String) -> ProgramEvent,
 ) {
     if state.annotator.is_some()
-        && !state.journal.is_closed()
         && let Some(end) = state.sockets.get(id)
     {
-        let mut source = source(state, end.host, current_task());
-        source.name = end.program.clone().unwrap_or(source.name);
-        let event = event(end, peer_name(state, end));
-        annotate_as(state, now, source, event);
+        let description = state.sockets.describe(end);
+        let event = event(end, described_peer(state, &description));
+        annotate_owner(state, now, &description, event);
     }
+}
+
+fn annotate_owner(state: &mut State, now: u64, end: &Description, event: ProgramEvent) {
+    if state.journal.is_closed() {
+        return;
+    }
+    let mut source = source(state, end.host, current_task());
+    source.name = end.program.clone().unwrap_or(source.name);
+    annotate_as(state, now, source, event);
+}
+
+/// Records an event of a connection in the trace.
+pub(super) fn on_connection(
+    state: &mut State,
+    now: u64,
+    end: &Description,
+    event: ConnectionEvent,
+) {
+    let Description {
+        port,
+        peer_port,
+        task,
+        ..
+    } = end;
+    let host = state.host_name(end.host);
+    let peer = state.host_name(end.peer_host);
+    let change = event.text();
+    let text = format!("tcp {host}:{port} to {peer}:{peer_port} {change}, task {task}").into();
+    if state.annotator.is_some() {
+        let opens = event == ConnectionEvent::Connected;
+        let event = ProgramEvent::Connection {
+            peer: described_peer(state, end),
+            change: if opens { "opened".to_owned() } else { change },
+            is_error: end.is_broken,
+        };
+        annotate_owner(state, now, end, event);
+    }
+    state.record(
+        now,
+        Some(end.host),
+        TraceEvent::Run(RunEvent::Note { text }),
+    );
 }

@@ -18,18 +18,18 @@
 //! The types provide the `poll`-style primitives that an async runtime's sockets need.
 //! tokio programs use them through `steadfast-tokio`.
 
-pub(crate) mod inspect;
+mod driver;
+mod inspect;
+mod names;
 mod tcp;
 #[cfg(test)]
 mod tests;
-pub(crate) mod udp;
+mod udp;
 
 #[doc(hidden)]
 pub use crate::released::sockets::*;
-pub use crate::run::net::address::{address, lookup, name_host};
-pub(crate) use crate::run::net::address::{address_of, host_names};
-pub(crate) use crate::run::net::kernel::{Exit, Kernel, Sockets};
-pub(crate) use crate::run::net::packet::SocketPacket;
+pub use crate::run::net::address::address;
 pub(crate) use inspect::{connection_peer, socket_waits};
+pub use names::{lookup, name_host};
 pub use tcp::{PortReservation, TcpListener, TcpStream};
 pub use udp::UdpSocket;

@@ -1,19 +1,23 @@
 //! TCP listeners and streams for programs on simulated hosts.
 
 use std::net::SocketAddr;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::{fmt, io};
 
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
+use super::driver::{with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};
 use crate::run::net::binding::Binding;
 use crate::run::net::connection::{Close, PeerTimeouts, ReadMode};
-use crate::run::net::kernel::{ConnectionEvent, Endpoint, crashed, with_kernel};
+use crate::run::net::event::ConnectionEvent;
+use crate::run::net::kernel::crashed;
 use crate::run::net::packet::EndpointId;
 use crate::run::net::readiness::Readiness;
+use crate::run::net::tables::Endpoint;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::task::on_unwind;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
@@ -56,7 +60,7 @@ impl PortReservation {
 impl Drop for PortReservation {
     fn drop(&mut self) {
         with_kernel(&self.runtime, |kernel| {
-            let sockets = kernel.state.sockets.host(self.runtime.node());
+            let sockets = kernel.sockets.host(self.runtime.node());
             sockets.reserved.remove(&self.number);
         });
     }
@@ -100,8 +104,15 @@ impl TcpListener {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         let host = self.runtime.node();
-        let accepted = with_kernel(&self.runtime, |kernel| {
-            kernel.accept(host, self.bound(), self.number, context.waker())
+        let accepted = with_state(&self.runtime, |state, now, wakers| {
+            let task = state.polled_task(host);
+            let accepted = state.with_kernel(now, wakers, |kernel| {
+                kernel.accept(host, self.bound(), self.number, task, context.waker())
+            });
+            if let Some(Ok((end, _))) = accepted {
+                on_use(state, now, end);
+            }
+            accepted
         });
         let Some(accepted) = accepted else {
             return Poll::Pending;
@@ -178,7 +189,14 @@ impl TcpStream {
             return Err(crashed());
         }
         let host = runtime.node();
-        let end = with_kernel(runtime, |kernel| kernel.connect(host, from, to));
+        let end = with_state(runtime, |state, now, wakers| {
+            let task = state.journal.ownership.tasks.get(current_task());
+            let opener = (
+                state.polled_task(host),
+                task.and_then(|task| task.program.clone()),
+            );
+            state.with_kernel(now, wakers, |kernel| kernel.connect(host, from, to, opener))
+        });
         end.map(|end| Self::new(runtime, end))
     }
 
@@ -189,12 +207,11 @@ impl TcpStream {
     /// Returns an error if the connection is refused, or times out after two minutes.
     pub fn poll_connected(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let connected = with_kernel(&self.runtime, |kernel| {
-            let Some(end) = kernel.state.sockets.end(self.end) else {
+            let Some(end) = kernel.sockets.end(self.end) else {
                 return Some(Err(crashed()));
             };
             if end.connection.is_open() {
                 kernel.note(self.end, ConnectionEvent::Connected);
-                on_use(kernel.state, kernel.now, self.end);
                 return Some(Ok(()));
             }
             if end.connection.is_broken() {
@@ -204,6 +221,9 @@ impl TcpStream {
             end.writers.add(context.waker(), kernel.wakers);
             None
         });
+        if matches!(connected, Some(Ok(()))) {
+            with_state(&self.runtime, |state, now, _| on_use(state, now, self.end));
+        }
         connected.map_or(Poll::Pending, Poll::Ready)
     }
 
@@ -219,7 +239,7 @@ impl TcpStream {
         max: usize,
         take: impl FnMut(&[u8]),
     ) -> Poll<io::Result<usize>> {
-        self.read(context, max, ReadMode::Consume, take)
+        self.read_copy(context, max, ReadMode::Consume, take)
     }
 
     /// Reads like [`poll_read`](Self::poll_read) without consuming the bytes.
@@ -233,31 +253,47 @@ impl TcpStream {
         max: usize,
         take: impl FnMut(&[u8]),
     ) -> Poll<io::Result<usize>> {
-        self.read(context, max, ReadMode::Peek, take)
+        self.read_copy(context, max, ReadMode::Peek, take)
     }
-    fn read(
+
+    /// Reads into a buffer first, because the caller's `take` must not run under the lock.
+    fn read_copy(
+        &self,
+        context: &Context<'_>,
+        max: usize,
+        mode: ReadMode,
+        mut take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
+        let mut bytes = Vec::new();
+        let len = ready!(self.read(context, max, mode, |part| bytes.extend_from_slice(part)))?;
+        if len > 0 {
+            take(&bytes);
+        }
+        Poll::Ready(Ok(len))
+    }
+
+    pub(super) fn read(
         &self,
         context: &Context<'_>,
         max: usize,
         mode: ReadMode,
         take: impl FnMut(&[u8]),
     ) -> Poll<io::Result<usize>> {
-        let read = with_kernel(&self.runtime, |kernel| {
-            let now = kernel.now;
-            let Some(end) = kernel.state.sockets.end(self.end) else {
+        let read = with_state(&self.runtime, |state, now, wakers| {
+            let Some(end) = state.sockets.end(self.end) else {
                 return Some(Err(crashed()));
             };
             let read = end.connection.read(now, max, mode, take);
             let len = read.and_then(Result::ok).unwrap_or(0);
             end.awaits_reply &= len == 0;
             if read.is_none() {
-                end.readers.add(context.waker(), kernel.wakers);
+                end.readers.add(context.waker(), wakers);
             } else if end.connection.must_acknowledge(now) {
-                kernel.flush(self.end);
+                state.with_kernel(now, wakers, |kernel| kernel.flush(self.end));
             }
-            on_use(kernel.state, kernel.now, self.end);
+            on_use(state, now, self.end);
             if len > 0 && mode == ReadMode::Consume {
-                on_read(kernel.state, now, self.end, len);
+                on_read(state, now, self.end, len);
             }
             read.map(|read| read.map_err(io::Error::from))
         });
@@ -274,21 +310,21 @@ impl TcpStream {
         context: &mut Context<'_>,
         parts: &[&[u8]],
     ) -> Poll<io::Result<usize>> {
-        let written = with_kernel(&self.runtime, |kernel| {
-            let Some(end) = kernel.state.sockets.end(self.end) else {
+        let written = with_state(&self.runtime, |state, now, wakers| {
+            let Some(end) = state.sockets.end(self.end) else {
                 return Some(Err(crashed()));
             };
             let written = end.connection.write(parts);
             match written {
-                None => end.writers.add(context.waker(), kernel.wakers),
+                None => end.writers.add(context.waker(), wakers),
                 Some(Ok(len)) => {
                     end.awaits_reply = true;
-                    on_write(kernel.state, kernel.now, self.end, parts, len);
-                    kernel.flush(self.end);
+                    on_write(state, now, self.end, parts, len);
+                    state.with_kernel(now, wakers, |kernel| kernel.flush(self.end));
                 }
                 Some(Err(_)) => {}
             }
-            on_use(kernel.state, kernel.now, self.end);
+            on_use(state, now, self.end);
             written.map(|written| written.map_err(io::Error::from))
         });
         written.map_or(Poll::Pending, Poll::Ready)
@@ -320,7 +356,7 @@ impl TcpStream {
     #[doc(hidden)]
     pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
         with_kernel(&self.runtime, |kernel| {
-            let Some(end) = kernel.state.sockets.end(self.end) else {
+            let Some(end) = kernel.sockets.end(self.end) else {
                 return Readiness::default();
             };
             let readiness = end.connection.readiness();
@@ -335,12 +371,7 @@ impl TcpStream {
     /// Runs `work` on the stream's endpoint, or fails if the node has crashed.
     fn with_endpoint<T>(&self, work: impl FnOnce(&mut Endpoint) -> T) -> io::Result<T> {
         with_kernel(&self.runtime, |kernel| {
-            kernel
-                .state
-                .sockets
-                .end(self.end)
-                .map(work)
-                .ok_or_else(crashed)
+            kernel.sockets.end(self.end).map(work).ok_or_else(crashed)
         })
     }
 
@@ -348,10 +379,10 @@ impl TcpStream {
         &self,
         is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
     ) -> Poll<()> {
-        let is_ready = with_kernel(&self.runtime, |kernel| {
-            on_use(kernel.state, kernel.now, self.end);
-            let end = kernel.state.sockets.end(self.end);
-            end.is_none_or(|end| is_ready(kernel.wakers, end))
+        let is_ready = with_state(&self.runtime, |state, now, wakers| {
+            on_use(state, now, self.end);
+            let end = state.sockets.end(self.end);
+            end.is_none_or(|end| is_ready(wakers, end))
         });
         if is_ready {
             Poll::Ready(())
@@ -368,8 +399,8 @@ impl TcpStream {
     /// Returns an error if the connection is not established yet or the node has crashed.
     pub fn shutdown(&self) -> io::Result<()> {
         with_kernel(&self.runtime, |kernel| {
-            let behaviors = kernel.state.behaviors;
-            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            let behaviors = kernel.sockets.behaviors;
+            let end = kernel.sockets.end(self.end).ok_or_else(crashed)?;
             if end.connection.is_broken() && behaviors.ignores_late_shutdown {
                 return Ok(());
             }
@@ -404,8 +435,8 @@ impl TcpStream {
     /// retransmissions.
     pub(crate) fn set_peer_timeouts(&self, timeouts: PeerTimeouts) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.state.behaviors.has_peer_timeouts
-                && let Some(end) = kernel.state.sockets.end(self.end)
+            if kernel.sockets.behaviors.has_peer_timeouts
+                && let Some(end) = kernel.sockets.end(self.end)
             {
                 end.connection.timeouts = timeouts;
             }
@@ -416,8 +447,8 @@ impl TcpStream {
     /// peer then times out after 2 hours and 11 minutes.
     pub fn set_keepalive(&self, is_on: bool) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.state.behaviors.has_keepalive
-                && let Some(end) = kernel.state.sockets.end(self.end)
+            if kernel.sockets.behaviors.has_keepalive
+                && let Some(end) = kernel.sockets.end(self.end)
             {
                 end.connection.set_keepalive(kernel.now, is_on);
                 kernel.flush(self.end);

@@ -8,49 +8,14 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
-use crate::run::net::address::{address_of, host_at};
-use crate::run::net::binding::{Binding, bound_at, has_port, is_in_use, reported};
-use crate::run::net::kernel::{HostSockets, Kernel, crashed, with_kernel};
+use super::driver::with_kernel;
+use crate::run::net::binding::{Binding, has_port, is_in_use};
+use crate::run::net::kernel::{Kernel, crashed};
 use crate::run::net::packet::{Datagram, SocketPacket};
 use crate::run::net::readiness::{Readiness, Waiters};
-use crate::run::runtime::SimRuntime;
-use crate::run::runtime::annotate::annotate;
-use crate::trace::DropCause;
+use crate::run::net::udp::{BoundUdp, Peer};
+use crate::run::runtime::{SimRuntime, annotate_node};
 use crate::trace::annotation::{BRIEF_BYTES_MAX, ProgramEvent};
-
-/// The peer of a connected socket, or the destination of a datagram.
-#[derive(Clone, Copy)]
-struct Peer {
-    host: NodeId,
-    address: SocketAddr,
-}
-
-/// A datagram that has yet to be read.
-struct Received {
-    from: SocketAddr,
-    bytes: Vec<u8>,
-}
-
-/// The kernel state of a bound socket.
-pub(crate) struct BoundUdp {
-    number: u64,
-    local: SocketAddr,
-    /// The peer, if the socket is connected.
-    peer: Option<Peer>,
-    queue: VecDeque<Received>,
-    /// The memory used by the queue, as Linux accounts for it.
-    len: usize,
-    error: Option<Errno>,
-    /// The number of datagrams and errors that have arrived.
-    arrivals: u64,
-    pub(crate) readers: Waiters,
-}
-
-impl BoundUdp {
-    const LEN_MAX: usize = 212_992;
-    /// The per-datagram overhead in Linux's accounting.
-    const OVERHEAD: usize = 768;
-}
 
 /// A UDP socket on a simulated host.
 pub struct UdpSocket {
@@ -75,9 +40,9 @@ impl UdpSocket {
         let host = runtime.node();
         with_kernel(runtime, |kernel| {
             let ip = kernel.check_bindable(host, address)?;
-            let behaviors = kernel.state.behaviors;
-            let number = kernel.state.sockets.next_number();
-            let sockets = kernel.state.sockets.host(host);
+            let behaviors = kernel.sockets.behaviors;
+            let number = kernel.sockets.next_number();
+            let sockets = kernel.sockets.host(host);
             let port = match address.port() {
                 0 => sockets.free_port(|sockets, port| has_port(&sockets.udp, port))?,
                 port if is_in_use(behaviors, &sockets.udp, Binding::new(ip, port)) => {
@@ -113,9 +78,12 @@ impl UdpSocket {
     pub fn connect(&self, to: SocketAddr) -> io::Result<()> {
         self.with(|kernel, _| {
             let host = self.runtime.node();
-            let peer_host = kernel.udp_host(self, to)?;
+            let peer_host = kernel.udp_host(host, self.bound, to)?;
             let source = kernel.source(host, peer_host, to);
-            let socket = kernel.udp(host, self)?;
+            let socket = kernel
+                .sockets
+                .host(host)
+                .bound_udp(self.bound, self.number)?;
             socket.peer = Some(Peer {
                 host: peer_host,
                 address: to,
@@ -135,14 +103,17 @@ impl UdpSocket {
     /// is connected and an earlier datagram reached a closed port.
     pub fn send(&self, bytes: &[u8], to: Option<SocketAddr>) -> io::Result<usize> {
         self.with(|kernel, host| {
-            let socket = kernel.udp(host, self)?;
+            let socket = kernel
+                .sockets
+                .host(host)
+                .bound_udp(self.bound, self.number)?;
             if let Some(error) = socket.error.take() {
                 return Err(error.into());
             }
             let local = socket.local;
             let peer = socket.peer;
             let (peer_host, to) = match (to, peer) {
-                (Some(to), _) => (kernel.udp_host(self, to)?, to),
+                (Some(to), _) => (kernel.udp_host(host, self.bound, to)?, to),
                 (None, Some(peer)) => (peer.host, peer.address),
                 (None, None) => return Err(Errno::EDESTADDRREQ.into()),
             };
@@ -156,9 +127,7 @@ impl UdpSocket {
                 bytes: bytes.to_vec(),
             };
             let packet = SocketPacket::Udp(datagram);
-            kernel
-                .state
-                .transmit(kernel.now, host, peer_host, packet, 0);
+            kernel.transmit(host, peer_host, packet);
             Ok(bytes.len())
         })
     }
@@ -179,40 +148,41 @@ impl UdpSocket {
         take: impl FnOnce(&[u8]),
     ) -> Poll<io::Result<(usize, SocketAddr)>> {
         let received = self.with(|kernel, host| {
-            let sockets = kernel.state.sockets.host(host);
+            let sockets = kernel.sockets.host(host);
             let socket = sockets.bound_udp(self.bound, self.number)?;
             if let Some(error) = socket.error.take() {
                 return Err(error.into());
             }
-            let Some(Received { from, bytes }) = socket.queue.front() else {
-                socket.readers.add(context.waker(), kernel.wakers);
-                return Ok(None);
+            let received = if keep {
+                socket.queue.front().cloned()
+            } else {
+                socket.queue.pop_front()
             };
-            let from = *from;
-            let len = bytes.len().min(max);
-            take(&bytes[..len]);
-            if !keep {
-                socket.len -= bytes.len() + BoundUdp::OVERHEAD;
-                let bytes = socket.queue.pop_front().map(|it| it.bytes);
-                annotate(kernel.state, kernel.now, host, || ProgramEvent::Datagram {
-                    peer: from.to_string(),
-                    start: bytes
-                        .iter()
-                        .flat_map(|it| it.iter())
-                        .take(BRIEF_BYTES_MAX)
-                        .copied()
-                        .collect(),
-                });
+            match &received {
+                None => socket.readers.add(context.waker(), kernel.wakers),
+                Some(_) if keep => {}
+                Some(received) => socket.len -= received.bytes.len() + BoundUdp::OVERHEAD,
             }
-            Ok(Some((len, from)))
+            Ok(received)
         });
-        received.transpose().map_or(Poll::Pending, Poll::Ready)
+        let Some(received) = received? else {
+            return Poll::Pending;
+        };
+        let len = received.bytes.len().min(max);
+        take(&received.bytes[..len]);
+        if !keep && self.runtime.0.shared.is_annotated {
+            annotate_node(&self.runtime, || ProgramEvent::Datagram {
+                peer: received.from.to_string(),
+                start: received.bytes.into_iter().take(BRIEF_BYTES_MAX).collect(),
+            });
+        }
+        Poll::Ready(Ok((len, received.from)))
     }
 
     /// Polls for read readiness.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         let is_readable = self.with(|kernel, host| {
-            let sockets = kernel.state.sockets.host(host);
+            let sockets = kernel.sockets.host(host);
             let socket = sockets.bound_udp(self.bound, self.number)?;
             let is_readable = !socket.queue.is_empty() || socket.error.is_some();
             if !is_readable {
@@ -232,7 +202,7 @@ impl UdpSocket {
     #[doc(hidden)]
     pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
         let readiness = self.with(|kernel, host| {
-            let sockets = kernel.state.sockets.host(host);
+            let sockets = kernel.sockets.host(host);
             let socket = sockets.bound_udp(self.bound, self.number)?;
             socket.readers.add(context.waker(), kernel.wakers);
             Ok(Readiness {
@@ -253,7 +223,13 @@ impl UdpSocket {
     ///
     /// Returns an error if the node has crashed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.with(|kernel, host| Ok(kernel.udp(host, self)?.local))
+        self.with(|kernel, host| {
+            Ok(kernel
+                .sockets
+                .host(host)
+                .bound_udp(self.bound, self.number)?
+                .local)
+        })
     }
 
     /// Returns the address of the connected peer.
@@ -263,7 +239,11 @@ impl UdpSocket {
     /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.with(|kernel, host| {
-            let peer = kernel.udp(host, self)?.peer;
+            let peer = kernel
+                .sockets
+                .host(host)
+                .bound_udp(self.bound, self.number)?
+                .peer;
             peer.map(|peer| peer.address)
                 .ok_or_else(|| Errno::ENOTCONN.into())
         })
@@ -281,8 +261,13 @@ impl Drop for UdpSocket {
     fn drop(&mut self) {
         with_kernel(&self.runtime, |kernel| {
             let host = self.runtime.node();
-            if kernel.udp(host, self).is_ok() {
-                let socket = kernel.state.sockets.host(host).udp.remove(&self.bound);
+            if kernel
+                .sockets
+                .host(host)
+                .bound_udp(self.bound, self.number)
+                .is_ok()
+            {
+                let socket = kernel.sockets.host(host).udp.remove(&self.bound);
                 if let Some(mut socket) = socket {
                     socket.readers.wake(kernel.wakers);
                 }
@@ -298,105 +283,5 @@ impl fmt::Debug for UdpSocket {
             .field("node", &self.runtime.node())
             .field("bound", &SocketAddr::new(address, port))
             .finish()
-    }
-}
-
-impl HostSockets {
-    fn bound_udp(&mut self, bound: Binding, number: u64) -> io::Result<&mut BoundUdp> {
-        let socket = self
-            .udp
-            .get_mut(&bound)
-            .filter(|socket| socket.number == number);
-        socket.ok_or_else(crashed)
-    }
-}
-
-impl Kernel<'_> {
-    fn udp(&mut self, host: NodeId, socket: &UdpSocket) -> io::Result<&mut BoundUdp> {
-        let sockets = self.state.sockets.host(host);
-        sockets.bound_udp(socket.bound, socket.number)
-    }
-
-    /// Returns the host that a datagram from `socket` to `to` is sent to.
-    fn udp_host(&self, socket: &UdpSocket, to: SocketAddr) -> io::Result<NodeId> {
-        let behaviors = self.state.behaviors;
-        if behaviors.separates_families
-            && socket.bound.ip.is_ipv4()
-            && to.ip().to_canonical().is_ipv6()
-        {
-            return Err(Errno::EAFNOSUPPORT.into());
-        }
-        host_at(self.state, socket.runtime.node(), to, |node| {
-            let udp = &self.state.sockets.hosts[node.0 as usize - 1].udp;
-            bound_at(behaviors, udp, to).is_some()
-        })
-    }
-
-    /// Returns the source address of a datagram.
-    fn source(&self, host: NodeId, peer_host: NodeId, to: SocketAddr) -> std::net::IpAddr {
-        // A node could not reply to the workload at a loopback address.
-        let is_loopback = to.ip().is_loopback()
-            || self.state.behaviors.separates_families && to.ip().to_canonical().is_loopback();
-        if host == peer_host && is_loopback {
-            to.ip()
-        } else {
-            address_of(self.state, host)
-        }
-    }
-
-    /// Processes an incoming datagram.
-    pub(crate) fn receive_datagram(
-        &mut self,
-        from: NodeId,
-        host: NodeId,
-        datagram: Datagram,
-    ) -> Result<(), DropCause> {
-        let behaviors = self.state.behaviors;
-        let sockets = self.state.sockets.host(host);
-        let bound = bound_at(behaviors, &sockets.udp, datagram.to);
-        let Some((bound, socket)) =
-            bound.and_then(|bound| Some((bound, sockets.udp.get_mut(&bound)?)))
-        else {
-            let packet = SocketPacket::Unreachable {
-                from: datagram.from,
-                to: datagram.to,
-            };
-            self.state.transmit(self.now, host, from, packet, 0);
-            return Err(DropCause::PortClosed);
-        };
-        let reported_from = match socket.peer {
-            None => reported(behaviors, bound, datagram.from),
-            Some(peer) if peer.host == from && peer.address.port() == datagram.from.port() => {
-                peer.address
-            }
-            Some(_) => return Err(DropCause::PortClosed),
-        };
-        let len = datagram.bytes.len() + BoundUdp::OVERHEAD;
-        if socket.len + len > BoundUdp::LEN_MAX {
-            return Err(DropCause::InboxFull);
-        }
-        socket.len += len;
-        socket.arrivals += 1;
-        socket.queue.push_back(Received {
-            from: reported_from,
-            bytes: datagram.bytes,
-        });
-        socket.readers.wake(self.wakers);
-        Ok(())
-    }
-
-    /// Processes a port-unreachable notification. Only a connected socket reports it.
-    pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
-        let behaviors = self.state.behaviors;
-        let sockets = self.state.sockets.host(host);
-        let bound = bound_at(behaviors, &sockets.udp, from);
-        let socket = bound.and_then(|bound| sockets.udp.get_mut(&bound));
-        if let Some(socket) = socket
-            && socket.peer.is_some_and(|peer| peer.address == to)
-        {
-            socket.error = Some(Errno::ECONNREFUSED);
-            socket.arrivals += 1;
-            socket.readers.wake(self.wakers);
-        }
     }
 }

@@ -127,7 +127,7 @@ pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
     let is_task = |other: &Waker| WakerId::new(other) == waker;
     let mut waits = socket_waits(state, &is_task);
     waits.dedup();
-    let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
+    let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk.waiting);
     if disk_waiters.any(is_task) {
         waits.push("its stalled disk".to_owned());
     }

@@ -1,0 +1,305 @@
+//! The tables of sockets and ports, and the queries that reports and checks make of them.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::task::Waker;
+
+use nix::errno::Errno;
+use slab::Slab;
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use super::binding::{Binding, bound_at, has_port, is_in_use, overlap};
+use super::connection::{Close, Connection};
+use super::event::{Description, SocketEvent};
+use super::packet::EndpointId;
+use super::readiness::Waiters;
+use super::udp::BoundUdp;
+use crate::check::ownership::ConnectionStatus;
+use crate::plan::Behaviors;
+
+/// The sockets of all hosts.
+pub(crate) struct Sockets {
+    /// Hosts by registered name.
+    pub(crate) names: SortedMap<String, NodeId>,
+    pub(crate) hosts: Vec<HostSockets>,
+    pub(crate) ends: Slab<Endpoint>,
+    /// The number of sockets created, used to assign unique numbers.
+    created: u64,
+    pub(crate) behaviors: Behaviors,
+    /// Whether the run has concluded, after which the end of a program sends nothing.
+    pub(crate) is_concluded: bool,
+    /// The events that the caller has yet to take.
+    pub(crate) events: VecDeque<SocketEvent>,
+}
+
+/// The state of a host's operating system while no program runs on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Vacancy {
+    /// No program has ended since the start of the run or the last power failure.
+    #[default]
+    Silent,
+    /// The program has ended, and the operating system refuses connections unless it has crashed.
+    AfterExit,
+    /// The last crash killed only the program, so the operating system runs while the crash lasts.
+    AfterProgramCrash,
+}
+
+/// The address of a TCP socket that was bound explicitly.
+pub(crate) struct Reservation {
+    pub(super) binding: Binding,
+    /// Whether the socket has `SO_REUSEADDR`.
+    pub(super) reuses: bool,
+}
+
+/// The sockets bound on one host.
+#[derive(Default)]
+pub(crate) struct HostSockets {
+    pub(super) vacancy: Vacancy,
+    /// The reservations by socket number.
+    pub(crate) reserved: SortedMap<u64, Reservation>,
+    pub(crate) listeners: SortedMap<Binding, Listener>,
+    pub(crate) udp: SortedMap<Binding, BoundUdp>,
+    /// The local ports of outgoing connections.
+    pub(super) ports: SortedSet<u16>,
+    pub(super) last_port: u16,
+}
+
+pub(crate) struct Listener {
+    pub(super) number: u64,
+    pub(super) backlog: usize,
+    /// The number of handshakes in progress.
+    pub(super) opening: usize,
+    /// Established connections waiting to be accepted.
+    pub(super) ready: VecDeque<EndpointId>,
+    /// The number of connections that have been established.
+    pub(super) arrivals: u64,
+    pub(crate) waiting: Waiters,
+}
+
+/// Identifies a listener on its host. The number distinguishes it from later ones at its address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ListenerId {
+    pub(super) bound: Binding,
+    pub(super) number: u64,
+}
+
+/// An entry in the event queue.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timer {
+    pub(super) due: u64,
+    pub(super) sequence: u64,
+}
+
+/// One endpoint of a connection, with its addresses and waiters.
+pub(crate) struct Endpoint {
+    pub(crate) number: u64,
+    pub(crate) host: NodeId,
+    pub(crate) peer_host: NodeId,
+    /// The peer endpoint, once known.
+    pub(crate) peer: Option<EndpointId>,
+    pub(crate) local: SocketAddr,
+    pub(crate) remote: SocketAddr,
+    pub(crate) connection: Connection,
+    /// The task that opened or accepted the connection.
+    pub(crate) task: Label,
+    /// The program that opened the connection.
+    pub(crate) program: Option<Label>,
+    pub(crate) opened_at: u64,
+    /// Whether the program has written since it last read data.
+    pub(crate) awaits_reply: bool,
+    /// Whether the port was allocated for this endpoint rather than shared with a listener.
+    pub(crate) owns_port: bool,
+    /// The effect of closing the socket, which `SO_LINGER` selects.
+    pub(crate) on_close: Close,
+    /// Whether the program was killed while it held the socket.
+    pub(super) is_orphan: bool,
+    /// Whether a fault has reset it, and not its peer.
+    pub(crate) is_reset_by_fault: bool,
+    /// The listener that owns the endpoint until it is accepted.
+    pub(super) listener: Option<ListenerId>,
+    pub(crate) readers: Waiters,
+    pub(crate) writers: Waiters,
+    /// The endpoint's pending entry in the event queue.
+    pub(super) timer: Option<Timer>,
+    /// The arrival time of its last segment, which keeps segments in order on a healthy
+    /// link.
+    pub(crate) arrival: u64,
+}
+
+impl Sockets {
+    /// The ephemeral port range, as on Linux.
+    pub(crate) const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
+
+    pub(crate) fn new(hosts: usize, behaviors: Behaviors) -> Self {
+        Self {
+            names: SortedMap::new(),
+            hosts: std::iter::repeat_with(HostSockets::default)
+                .take(hosts)
+                .collect(),
+            ends: Slab::new(),
+            created: 0,
+            behaviors,
+            is_concluded: false,
+            events: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn host(&mut self, host: NodeId) -> &mut HostSockets {
+        &mut self.hosts[host.0 as usize - 1]
+    }
+
+    /// Returns whether the operating system of a host without a running program handles
+    /// packets.
+    pub(crate) fn outlive_program(&self, host: NodeId, is_crashed: bool) -> bool {
+        match self.hosts[host.0 as usize - 1].vacancy {
+            Vacancy::Silent => false,
+            Vacancy::AfterExit => !is_crashed,
+            Vacancy::AfterProgramCrash => true,
+        }
+    }
+
+    /// Returns the endpoint, if it still exists.
+    pub(crate) fn end(&mut self, id: EndpointId) -> Option<&mut Endpoint> {
+        let end = self.ends.get_mut(id.slot as usize);
+        end.filter(|end| end.number == id.number)
+    }
+
+    pub(crate) fn next_number(&mut self) -> u64 {
+        self.created += 1;
+        self.created
+    }
+
+    /// Returns the binding of the listener that accepts connections to `to`.
+    pub(super) fn listener_at(
+        &self,
+        behaviors: Behaviors,
+        host: NodeId,
+        to: SocketAddr,
+    ) -> Option<Binding> {
+        bound_at(behaviors, &self.hosts[host.0 as usize - 1].listeners, to)
+    }
+
+    /// Associates an endpoint's timer with the entry that the event queue has made for it.
+    pub(crate) fn timer_is_set(&mut self, id: EndpointId, due: u64, sequence: u64) {
+        if let Some(end) = self.end(id) {
+            end.timer = Some(Timer { due, sequence });
+        }
+    }
+
+    pub(crate) fn describe(&self, end: &Endpoint) -> Description {
+        let peer = end.peer.and_then(|peer| self.get(peer));
+        Description {
+            host: end.host,
+            peer_host: end.peer_host,
+            port: end.local.port(),
+            peer_port: end.remote.port(),
+            task: end.task.clone(),
+            program: end.program.clone(),
+            peer_program: peer.and_then(|peer| peer.program.clone()),
+            is_broken: end.connection.is_broken(),
+        }
+    }
+
+    pub(crate) fn get(&self, id: EndpointId) -> Option<&Endpoint> {
+        self.ends
+            .get(id.slot as usize)
+            .filter(|end| end.number == id.number)
+    }
+
+    pub(crate) fn status(&self, id: EndpointId) -> ConnectionStatus {
+        let Some(end) = self.get(id).filter(|end| !end.connection.is_released()) else {
+            return ConnectionStatus::default();
+        };
+        let peer = end.peer.and_then(|peer| self.get(peer));
+        let has_peer =
+            peer.is_some_and(|peer| !peer.connection.is_released() && !peer.connection.is_broken());
+        ConnectionStatus {
+            is_held: true,
+            is_accepted: !end.owns_port,
+            is_connected: has_peer && !end.connection.is_broken(),
+            is_half_open: !has_peer && !end.connection.readiness().read_closed,
+            will_time_out: !has_peer && end.connection.deadline().is_some(),
+            awaits_reply: end.awaits_reply,
+            owes_reply: peer.is_some_and(|peer| peer.awaits_reply),
+        }
+    }
+
+    /// Returns the connections that a host holds.
+    pub(crate) fn connections(&self, host: NodeId) -> Vec<ConnectionStatus> {
+        let ends = self.ends.iter().filter(|(_, end)| end.host == host);
+        let ids = ends.map(|(slot, end)| EndpointId {
+            slot: slot as u32,
+            number: end.number,
+        });
+        ids.map(|id| self.status(id))
+            .filter(|status| status.is_held)
+            .collect()
+    }
+
+    /// Returns `true` if a task is waiting for a connection or a datagram.
+    pub(crate) fn is_listening(&self, is_task: &dyn Fn(&Waker) -> bool) -> bool {
+        self.hosts.iter().any(|host| {
+            host.listeners
+                .values()
+                .any(|listener| listener.waiting.any(is_task))
+                || host.udp.iter().any(|(binding, socket)| {
+                    !Self::PORTS.contains(&binding.port) && socket.readers.any(is_task)
+                })
+        })
+    }
+
+    /// Returns a name that a host has registered.
+    pub(crate) fn name_of(&self, host: NodeId) -> Option<String> {
+        let entry = self.names.iter().find(|(_, named)| **named == host);
+        entry.map(|(name, _)| name.clone())
+    }
+}
+
+impl HostSockets {
+    /// Returns an unused ephemeral port.
+    pub(crate) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
+        for _ in Sockets::PORTS {
+            let next = self.last_port.wrapping_add(1);
+            let is_within = Sockets::PORTS.contains(&next);
+            self.last_port = if is_within {
+                next
+            } else {
+                *Sockets::PORTS.start()
+            };
+            if !is_taken(self, self.last_port) {
+                return Ok(self.last_port);
+            }
+        }
+        Err(Errno::EADDRNOTAVAIL.into())
+    }
+
+    pub(super) fn is_tcp_port_taken(&self, port: u16) -> bool {
+        self.ports.contains(&port) || has_port(&self.listeners, port) || self.is_reserved(port)
+    }
+
+    pub(super) fn is_reserved(&self, port: u16) -> bool {
+        self.reserved.values().any(|it| it.binding.port == port)
+    }
+
+    /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
+    pub(super) fn tcp_port(
+        &mut self,
+        behaviors: Behaviors,
+        new: Binding,
+        reuses: bool,
+    ) -> io::Result<u16> {
+        if new.port == 0 {
+            return self.free_port(Self::is_tcp_port_taken);
+        }
+        let conflicts = |other: &Reservation| {
+            overlap(behaviors, other.binding, new) && !(reuses && other.reuses)
+        };
+        if is_in_use(behaviors, &self.listeners, new) || self.reserved.values().any(conflicts) {
+            return Err(Errno::EADDRINUSE.into());
+        }
+        Ok(new.port)
+    }
+}
