@@ -6,6 +6,7 @@
 //! | `collections` | `steadfast-sim`, `steadfast-scenarios` | maps and sorting that compile quickly |
 //! | `audit` | `steadfast-sim`, `steadfast-scenarios` | the evidence that checkers read beside the trace |
 //! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
+//! | `enqueue` | `steadfast-sim` | delivers a message without calling a waker under its lock |
 //! | `with_marker` | `steadfast-sim` | detects task handles that are dropped |
 //! | `message_digest`, `replay`, `replayed`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
@@ -20,8 +21,9 @@
 
 use std::ops::Range;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::task::Waker;
 
-use crate::runtime::TaskHandle;
+use crate::runtime::{InboxSender, Message, Offer, TaskHandle};
 
 #[cfg(not(steadfast_minimal))]
 pub use crate::actor::model::{message_digest, replay, replayed, with_reply};
@@ -36,6 +38,11 @@ pub use crate::store::machine;
 #[cfg(all(feature = "raft", not(steadfast_minimal)))]
 pub use crate::system::backup_file::BackupFile;
 pub use crate::telemetry::incidents::describe as describe_incident;
+
+#[inline]
+pub fn enqueue(inbox: &InboxSender, message: Message) -> (Offer, Option<Waker>) {
+    inbox.enqueue(message)
+}
 
 pub fn with_marker(
     handle: TaskHandle,

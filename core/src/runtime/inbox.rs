@@ -34,21 +34,25 @@ impl InboxSender {
     /// Enqueues a message without waiting.
     #[inline]
     pub fn offer(&self, message: Message) -> Offer {
-        let waker = {
-            let mut shared = self.0.lock();
-            if !shared.open {
-                return Offer::Closed;
-            }
-            if shared.messages.len() >= shared.capacity {
-                return Offer::Full;
-            }
-            shared.messages.push_back(message);
-            shared.receiver.take()
-        };
-        if let Some(waker) = waker {
-            waker.wake();
+        let (offer, receiver) = self.enqueue(message);
+        if let Some(receiver) = receiver {
+            receiver.wake();
         }
-        Offer::Taken
+        offer
+    }
+
+    /// Like [`offer`](Self::offer), but returns the receiver's waker for the caller to wake.
+    #[inline]
+    pub(crate) fn enqueue(&self, message: Message) -> (Offer, Option<Waker>) {
+        let mut shared = self.0.lock();
+        if !shared.open {
+            return (Offer::Closed, None);
+        }
+        if shared.messages.len() >= shared.capacity {
+            return (Offer::Full, None);
+        }
+        shared.messages.push_back(message);
+        (Offer::Taken, shared.receiver.take())
     }
 
     /// Returns `true` if the inbox is open.

@@ -538,13 +538,18 @@ impl<'a> Director<'a> {
     fn start(&self, node: NodeId) {
         let id = self.madsim_id(node);
         let now = self.shared.now();
-        let incarnation = {
+        let (incarnation, retired) = {
             let mut state = self.shared.lock();
             if state.journal.is_closed() {
                 return;
             }
-            state.begin_incarnation(now, node)
+            let incarnation = state.begin_incarnation(now, node);
+            (
+                incarnation,
+                std::mem::take(&mut state.node_mut(node).retired),
+            )
         };
+        drop(retired);
         if incarnation.0 > 1 {
             self.madsim.restart(id);
         }

@@ -61,15 +61,15 @@ pub(crate) fn dispatch_due(
             }
         }
     }
-    wakers.append(&mut state.released);
+    wakers.append(&mut state.event_queue.released);
     state.event_queue.rearm(now);
+    state.event_queue.prepend_immediate(wakers);
 }
 
 /// Dispatches the due events that need no call into madsim, and leaves the rest to the
 /// pump. madsim's timers are locked here, so no alarm can be registered.
 fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
     reseed_at(state, now);
-    state.event_queue.set_firing(true);
     while let Some(
         event @ (QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_)),
     ) = state.event_queue.peek_due(now)
@@ -89,10 +89,10 @@ fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
             | QueuedEvent::ProgramExit(_) => {}
         }
     }
-    state.event_queue.set_firing(false);
     if state.event_queue.peek_due(now).is_some() || !state.event_queue.is_armed() {
         state.event_queue.wake_pump();
     }
+    state.event_queue.prepend_immediate(wakers);
 }
 
 fn fire_timer(state: &mut State, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
@@ -131,30 +131,24 @@ impl Alarm {
 impl Wake for Alarm {
     fn wake(self: Arc<Self>) {
         let world = &self.0;
-        let (one, mut several) = {
-            let mut state = world.lock();
-            let mut wakers = std::mem::take(&mut state.fired);
-            // madsim fires its timers before it advances the readable time.
-            let now = state.event_queue.pop_alarm();
-            dispatch_in_alarm(&mut state, now, &mut wakers);
-            if wakers.len() > 1 {
-                (None, wakers)
-            } else {
-                // The common case; keep the buffer in place.
-                let one = wakers.pop();
-                state.fired = wakers;
-                (one, Vec::new())
+        let mut state = world.lock();
+        let mut wakers = std::mem::take(&mut state.event_queue.fired);
+        // madsim fires its timers before it advances the readable time.
+        let now = state.event_queue.pop_alarm();
+        state.event_queue.set_firing(true);
+        dispatch_in_alarm(&mut state, now, &mut wakers);
+        if !wakers.is_empty() {
+            drop(state);
+            // A waker can do anything, such as close a socket or set a timer.
+            world.no_earlier_than(now, || wakers.drain(..).for_each(Waker::wake));
+            state = world.lock();
+            if !state.event_queue.is_armed() {
+                state.event_queue.wake_pump();
             }
-        };
-        if let Some(waker) = one {
-            waker.wake();
         }
-        if !several.is_empty() {
-            for waker in several.drain(..) {
-                waker.wake();
-            }
-            world.lock().fired = several;
-        }
+        state.event_queue.set_firing(false);
+        state.event_queue.fired = wakers;
+        drop(state);
         world.tokio.wake_dormant();
     }
 }

@@ -147,6 +147,13 @@ pub(crate) struct EventQueue {
     /// Whether an alarm is firing. madsim's timers are then locked, so no alarm can be
     /// registered.
     is_firing: bool,
+    /// The wakers of the inboxes that have received a message in this dispatch, and that of the pump
+    /// if it was woken after one of them.
+    immediate: Vec<Waker>,
+    /// The wakers that the pump wakes after its next dispatch.
+    pub(crate) released: Vec<Waker>,
+    /// A reusable buffer for the wakers of an alarm.
+    pub(super) fired: Vec<Waker>,
 }
 
 impl EventQueue {
@@ -178,6 +185,9 @@ impl EventQueue {
             alarms: BinaryHeap::new(),
             last_alarms: [0; 2],
             is_firing: false,
+            immediate: Vec::new(),
+            released: Vec::new(),
+            fired: Vec::new(),
         }
     }
 
@@ -193,9 +203,27 @@ impl EventQueue {
         }
     }
 
-    /// Wakes the pump immediately.
-    pub(crate) fn wake_pump(&self) {
-        self.pump.wake_by_ref();
+    /// Wakes the pump. The schedule depends on the order of wakeups, so it waits for its turn behind
+    /// those of [`wake_first`](Self::wake_first).
+    pub(crate) fn wake_pump(&mut self) {
+        if self.immediate.is_empty() {
+            self.pump.wake_by_ref();
+        } else {
+            self.immediate.push(self.pump.clone());
+        }
+    }
+
+    /// Adds a waker that precedes those of timers and sockets in the current dispatch.
+    pub(super) fn wake_first(&mut self, waker: Waker) {
+        self.immediate.push(waker);
+    }
+
+    /// Ends a dispatch by moving those wakers to the front of its `wakers`.
+    pub(super) fn prepend_immediate(&mut self, wakers: &mut Vec<Waker>) {
+        if !self.immediate.is_empty() {
+            self.immediate.append(wakers);
+            std::mem::swap(&mut self.immediate, wakers);
+        }
     }
 
     /// Returns the number of entries that were ever added.
@@ -285,17 +313,22 @@ impl EventQueue {
         TimerId { slot, sequence }
     }
 
-    /// Returns whether the timer is still pending, and if so updates its waker.
-    pub(crate) fn refresh_timer(&mut self, id: TimerId, waker: &Waker) -> bool {
-        match self.timers.get_mut(id.slot as usize) {
-            Some(timer) if timer.sequence == id.sequence => {
-                if !timer.waker.will_wake(waker) {
-                    timer.waker.clone_from(waker);
-                }
-                true
-            }
-            _ => false,
+    /// Returns whether the timer is still pending, and if so updates its waker. The previous waker
+    /// is moved to `replaced`, which must be dropped outside the lock.
+    pub(crate) fn refresh_timer(
+        &mut self,
+        id: TimerId,
+        waker: &Waker,
+        replaced: &mut Option<Waker>,
+    ) -> bool {
+        let timer = self.timers.get_mut(id.slot as usize);
+        let Some(timer) = timer.filter(|timer| timer.sequence == id.sequence) else {
+            return false;
+        };
+        if !timer.waker.will_wake(waker) {
+            *replaced = Some(std::mem::replace(&mut timer.waker, waker.clone()));
         }
+        true
     }
 
     /// Cancels a timer. Returns its waker, which must be dropped outside the lock.
@@ -410,7 +443,7 @@ impl EventQueue {
 
     fn arm(&mut self, now: u64, due: u64) {
         if due <= now {
-            self.pump.wake_by_ref();
+            self.wake_pump();
             return;
         }
         if self.is_firing {
@@ -433,7 +466,7 @@ impl EventQueue {
         self.sleep.as_mut().reset(deadline);
         let context = &mut Context::from_waker(&self.alarm);
         if self.sleep.as_mut().poll(context).is_ready() {
-            self.pump.wake_by_ref();
+            self.wake_pump();
         } else {
             self.alarms.push(Reverse(due));
             self.last_alarms = [due, last];

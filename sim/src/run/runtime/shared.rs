@@ -111,6 +111,15 @@ impl Shared {
         self.cached_time.store(outer, Ordering::Relaxed);
     }
 
+    /// Runs `work` at the time of an alarm, which madsim's clock may not have reached yet.
+    pub(super) fn no_earlier_than(&self, alarm: u64, work: impl FnOnce()) {
+        let outer = self.cached_time.load(Ordering::Relaxed);
+        self.cached_time
+            .store(self.now().max(alarm), Ordering::Relaxed);
+        work();
+        self.cached_time.store(outer, Ordering::Relaxed);
+    }
+
     /// Tries to lock the state, for other threads that must not block on the run.
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
         self.state.try_lock()

@@ -53,6 +53,9 @@ pub(crate) struct NodeState {
     /// The fault points that have fired, with their episodes.
     pub(crate) points_fired: SortedSet<(u32, &'static str)>,
     pub(crate) program: Program,
+    /// The programs of earlier incarnations, which own wakers and systems. The director drops them
+    /// outside the lock.
+    pub(crate) retired: Vec<Program>,
     madsim: MadsimId,
 }
 
@@ -97,11 +100,6 @@ pub(crate) struct State {
     pub(crate) workload: Option<Result<(), String>>,
     /// The waker that the workload was last polled with.
     pub(crate) workload_waker: WakerId,
-    /// A reusable buffer for the wakers of fired timers.
-    pub(crate) fired: Vec<Waker>,
-    /// Wakers of tasks whose disk has recovered, whose clock was set or whose event has occurred,
-    /// to be woken by the pump.
-    pub(crate) released: Vec<Waker>,
     /// Whether nodes are being stopped, in which case a boot in progress may fail.
     pub(crate) is_stopping: bool,
     /// The number of nodes that have stopped in the stop phase.
@@ -144,6 +142,7 @@ impl State {
             points_reached: SortedMap::new(),
             points_fired: SortedSet::new(),
             program: Program::default(),
+            retired: Vec::new(),
             madsim: *madsim,
         };
         Self {
@@ -166,8 +165,6 @@ impl State {
             panics: Vec::new(),
             workload: None,
             workload_waker: WakerId::default(),
-            fired: Vec::new(),
-            released: Vec::new(),
             is_stopping: false,
             stopped: 0,
             concluded: None,
@@ -260,7 +257,7 @@ impl State {
         }
         if let Some(node) = node {
             for waker in self.event_waits.observe(node, &event) {
-                self.released.push(waker);
+                self.event_queue.released.push(waker);
                 self.event_queue.wake_pump();
             }
         }
@@ -424,7 +421,8 @@ impl State {
             .below(3_600_000_000_000);
         state.clock = NodeClock::new(now, epoch).with_start_date(start_date);
         state.tasks_started = 0;
-        state.program.begin(now);
+        let previous = state.program.begin(now);
+        state.retired.push(previous);
         state.booting = true;
         Incarnation(incarnation)
     }

@@ -35,6 +35,7 @@ mod streams;
 mod sync;
 mod tasks;
 mod time;
+mod wakers;
 
 /// Turns each function into a test that must observe the same on both backends.
 macro_rules! behaviours {

@@ -67,12 +67,17 @@ impl Future for NodeSleep {
             return Poll::Ready(());
         }
         let now = instance.shared.now();
+        // Declared before the guard, so that it is dropped after it.
+        let mut replaced = None;
         let mut state = instance.shared.lock();
         if !instance.is_alive() {
             return Poll::Pending;
         }
         if let Some(timer) = this.timer {
-            if state.event_queue.refresh_timer(timer, context.waker()) {
+            if state
+                .event_queue
+                .refresh_timer(timer, context.waker(), &mut replaced)
+            {
                 return Poll::Pending;
             }
             this.timer = None;
@@ -131,9 +136,13 @@ impl Future for SimulatedSleep {
         if now >= this.deadline {
             return Poll::Ready(());
         }
+        // Declared before the guard, so that it is dropped after it.
+        let mut replaced = None;
         let mut state = this.shared.lock();
         if let Some(timer) = this.timer
-            && state.event_queue.refresh_timer(timer, context.waker())
+            && state
+                .event_queue
+                .refresh_timer(timer, context.waker(), &mut replaced)
         {
             return Poll::Pending;
         }

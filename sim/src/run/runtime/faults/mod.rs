@@ -19,7 +19,7 @@ pub(crate) use self::points::fault_point;
 use super::disk::corrupt;
 use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
-use super::node::{Program, begin_stop, terminate_program};
+use super::node::{begin_stop, terminate_program};
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::Key;
@@ -92,7 +92,7 @@ pub(crate) fn begin_episode(
         if fault == AnyFault::Extended(ExtendedFault::Reset) {
             let mut wakers = Vec::new();
             state.with_kernel(now, &mut wakers, |kernel| kernel.reset_links(index, covers));
-            state.released.append(&mut wakers);
+            state.event_queue.released.append(&mut wakers);
         } else if fault == (AnyFault::Cut { in_flight: true }) && state.lose_in_flight(now, covers)
         {
             state.mark_effective(now, index);
@@ -324,7 +324,7 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
         let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
         if disk_recovers {
             let mut waiting = std::mem::take(&mut state.node_mut(node).disk.waiting);
-            state.released.append(&mut waiting);
+            state.event_queue.released.append(&mut waiting);
             state.event_queue.wake_pump();
         }
         if state.node(node).instance.is_some() {
@@ -342,7 +342,8 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
                 (false, false) | (true, true) => {}
             }
         } else if starts {
-            state.node_mut(node).program = Program::default();
+            let previous = std::mem::take(&mut state.node_mut(node).program);
+            state.node_mut(node).retired.push(previous);
             commands.push(NodeCommand::Start(node));
         } else {
             restart_if_due(state, now, node, commands);
@@ -409,7 +410,10 @@ pub(crate) fn apply_clock_faults(state: &mut State, now: u64, node: NodeId) {
     let node_state = &mut state.nodes[node.0 as usize - 1];
     node_state.clock.set_offset(node_state.faults.offset_ms);
     if !node_state.clock_waiting.is_empty() {
-        state.released.append(&mut node_state.clock_waiting);
+        state
+            .event_queue
+            .released
+            .append(&mut node_state.clock_waiting);
         state.event_queue.wake_pump();
     }
     let rate = node_state.faults.rate;

@@ -10,6 +10,7 @@ mod message_faults;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
+use steadfast::__private::enqueue;
 use steadfast::runtime::{BindError, Inbox, InboxSender, Message, NodeId, Offer, Port, SendError};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -295,12 +296,11 @@ impl State {
             self.drop_message(now, id.to, id, DropCause::PortClosed);
             return;
         };
-        // This calls the receiver's waker under the lock, but it only marks a task as
-        // ready.
-        let offer = inbox.offer(Message {
-            from: id.from,
-            payload,
-        });
+        let from = id.from;
+        let (offer, receiver) = enqueue(inbox, Message { from, payload });
+        if let Some(receiver) = receiver {
+            self.event_queue.wake_first(receiver);
+        }
         match offer {
             Offer::Taken => {
                 self.links.delivered += 1;

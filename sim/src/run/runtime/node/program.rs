@@ -87,14 +87,16 @@ impl Program {
         }
     }
 
-    /// Resets the state for a new incarnation, keeping the history of its failures.
-    pub(crate) fn begin(&mut self, now: u64) {
-        *self = Self {
+    /// Resets the state for a new incarnation, keeping the history of its failures. Returns the
+    /// previous state.
+    pub(crate) fn begin(&mut self, now: u64) -> Self {
+        let next = Self {
             restarts: self.restarts,
             last_error: self.last_error.take(),
             undisturbed_since: now,
             ..Self::default()
         };
+        std::mem::replace(self, next)
     }
 }
 

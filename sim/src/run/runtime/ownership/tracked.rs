@@ -217,7 +217,8 @@ impl Running {
             let now = shared.now();
             let polled_at = self.polled_at.replace(now);
             if polled_at.is_none() {
-                (shared.inspections.wakers.lock()).insert(number, waker.clone());
+                let replaced = (shared.inspections.wakers.lock()).insert(number, waker.clone());
+                drop(replaced);
             }
             if shared.inspections.take_due(number) {
                 let wait = poll_and_inspect(shared, waker, polled_at.unwrap_or(now), poll);

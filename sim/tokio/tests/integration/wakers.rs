@@ -1,0 +1,80 @@
+//! A waker is the program's own code, and may use the simulator when it is woken or dropped.
+
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
+use std::time::Duration;
+
+use steadfast::runtime::{Clock, Identity, Network, Port};
+use steadfast_sim::{SimRuntime, Test, this_test};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Owner {
+    _stream: TcpStream,
+}
+
+impl Wake for Owner {
+    fn wake(self: Arc<Self>) {
+        drop(self);
+    }
+}
+
+/// Polls `future` with a waker that owns one end of a connection, and returns the other end.
+async fn poll_with_owner(future: Pin<&mut impl Future>) -> io::Result<TcpStream> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let stream = TcpStream::connect(listener.local_addr()?).await?;
+    let waker = Waker::from(Arc::new(Owner { _stream: stream }));
+    assert!(future.poll(&mut Context::from_waker(&waker)).is_pending());
+    Ok(listener.accept().await?.0)
+}
+
+fn test() -> Test {
+    this_test().seeds(0..1).watchdog(10 * SECOND)
+}
+
+#[test]
+fn waker_of_a_timer_closes_its_socket_when_it_is_woken_or_replaced() {
+    let client = async || {
+        let node = SimRuntime::current().unwrap();
+        let start = Instant::now();
+        let mut timer = pin!(node.sleep(SECOND));
+        let mut replaced = poll_with_owner(timer.as_mut()).await?;
+        let mut woken = poll_with_owner(timer.as_mut()).await?;
+        assert_eq!(replaced.read(&mut [0]).await?, 0);
+        assert_eq!(start.elapsed().as_secs(), 0);
+        assert_eq!(woken.read(&mut [0]).await?, 0);
+        assert_eq!(start.elapsed().as_secs(), 1);
+        io::Result::Ok(())
+    };
+    test().client("client", client).run_programs();
+}
+
+#[test]
+fn waker_of_an_inbox_closes_its_socket() {
+    let host = async || {
+        let node = SimRuntime::current().unwrap();
+        let mut inbox = node.bind(Port(1), 1).unwrap();
+        let mut peer = poll_with_owner(pin!(inbox.receive())).await?;
+        node.send(node.node(), Port(1), vec![1]).unwrap();
+        assert_eq!(tokio::time::timeout(SECOND, peer.read(&mut [0])).await??, 0);
+        io::Result::Ok(())
+    };
+    test().host("host", host).run_programs();
+}
+
+#[test]
+fn waker_of_a_signal_is_dropped_with_its_incarnation() {
+    let host = async || {
+        let _peer = poll_with_owner(pin!(tokio::signal::ctrl_c())).await?;
+        tokio::signal::ctrl_c().await
+    };
+    test()
+        .host("host", host)
+        .crash("host", SECOND..2 * SECOND)
+        .run_programs();
+}
