@@ -46,6 +46,36 @@ pub(crate) struct NodeInstance {
     has_clock_offset: AtomicBool,
 }
 
+// Every socket, timer and task handle refers to an instance. Without these implementations, the
+// compiler would walk the whole simulator for each future that must be `Send`.
+#[expect(unsafe_code, reason = "states what the compiler would derive")]
+const _: () = {
+    // SAFETY: every field is `Send`, which `fields` proves.
+    unsafe impl Send for NodeInstance {}
+    // SAFETY: every field is `Sync`, which `fields` proves.
+    unsafe impl Sync for NodeInstance {}
+
+    #[expect(dead_code, reason = "it only has to compile")]
+    fn fields(instance: NodeInstance) -> impl Send + Sync {
+        let NodeInstance {
+            node,
+            incarnation,
+            shared,
+            handle,
+            polled,
+            tokio,
+            alive,
+            clock_offset,
+            has_clock_offset,
+        } = instance;
+        let atomics = (polled, alive, clock_offset, has_clock_offset);
+        (node, incarnation, shared, handle, tokio, atomics)
+    }
+};
+
+// As with tokio's sockets and timers, a panic of the program leaves this state consistent.
+impl std::panic::RefUnwindSafe for NodeInstance {}
+
 impl NodeInstance {
     pub(crate) const fn new(
         node: NodeId,
