@@ -20,7 +20,8 @@ jobs:
       image: rust:1.95-bookworm
       # Docker's default seccomp profile rejects `personality(ADDR_NO_RANDOMIZE)`, which process
       # hosts need to replay a run. Without `--init`, process 1 does not reap orphans.
-      options: --security-opt seccomp=unconfined --init
+      # The tests of real sockets write to `/proc/sys` in a network namespace of their own.
+      options: --security-opt seccomp=unconfined --security-opt systempaths=unconfined --security-opt apparmor=unconfined --cap-add SYS_ADMIN --init
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
@@ -44,7 +45,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm
-      options: --security-opt seccomp=unconfined --init
+      # The tests of real sockets write to `/proc/sys` in a network namespace of their own.
+      options: --security-opt seccomp=unconfined --security-opt systempaths=unconfined --security-opt apparmor=unconfined --cap-add SYS_ADMIN --init
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6

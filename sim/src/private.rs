@@ -30,8 +30,11 @@ pub use insta;
 pub use crate::plan::Premises;
 pub use crate::run::runtime::ownership::Policy;
 
-// For `steadfast-tokio`, which runs tokio's tasks and timers on a simulated node.
+// For `steadfast-tokio`, which runs tokio's tasks, timers and sockets on a simulated node.
 
+pub use crate::run::isolation::descriptors::OwnedSocket;
+pub use crate::run::net::options::SocketOption;
+pub use crate::run::runtime::sockets::socket::{InterfaceId, Protocol, Socket};
 pub use crate::run::runtime::tokio_support as tokio;
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.

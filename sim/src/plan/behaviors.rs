@@ -39,6 +39,8 @@ behaviors! {
     has_keepalive: V2,
     /// The timing of keepalive, and `TCP_USER_TIMEOUT`, have an effect.
     has_peer_timeouts: V3,
+    /// Sockets have all that [`SimulationModel::V5`] lists.
+    has_full_sockets: V5,
 
     /// Unsynced changes survive in any order, and a name needs a sync of its directory.
     reorders_writes: V2,

@@ -82,8 +82,12 @@ pub enum SimulationModel {
     /// Each fault point counts its own visits, and the digest omits source locations. On process
     /// hosts, the calls that containers refuse fail without ending a thread's turn. An ext4 disk
     /// has `dioread_nolock`, and the metadata of an open file includes its last write.
-    #[default]
     V4,
+    /// Buffer sizes have an effect, and accepted connections inherit all options. Datagrams can be
+    /// multicast or broadcast. Connections to different peers can share an ephemeral port, and
+    /// `getaddrinfo` resolves simulated hosts.
+    #[default]
+    V5,
 }
 
 /// One step of a scenario's workload. The scenario defines the meaning of the action.

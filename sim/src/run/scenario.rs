@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 
+use super::net::settings::SocketSettings;
 use super::runtime::SimRuntime;
 use super::runtime::ownership::Policy;
 use super::world::World;
@@ -107,6 +108,11 @@ pub trait Scenario: Send + Sync + 'static {
     /// Returns the time of the wall clocks at the start of a run, since the Unix epoch. `None`
     /// means 2022-01-01.
     fn start_date(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns the settings of all sockets, unless they are the default.
+    fn socket_settings(&self) -> Option<SocketSettings> {
         None
     }
 
@@ -221,6 +227,7 @@ pub(crate) struct ClosureScenario {
     policy: Option<Arc<Policy>>,
     ignores_lost_panics: bool,
     start_date: Option<Duration>,
+    socket_settings: Option<SocketSettings>,
     nodes_min: u32,
     simulated_only: Option<&'static str>,
     single_threaded: bool,
@@ -249,6 +256,7 @@ impl ScenarioBuilder {
             policy: None,
             ignores_lost_panics: false,
             start_date: None,
+            socket_settings: None,
             nodes_min: 1,
             simulated_only: None,
             single_threaded: false,
@@ -327,6 +335,12 @@ impl ScenarioBuilder {
 
     pub(crate) fn policy(mut self, policy: Arc<Policy>) -> Self {
         self.0.policy = Some(policy);
+        self
+    }
+
+    /// See [`Scenario::socket_settings`].
+    pub(crate) const fn sockets(mut self, settings: SocketSettings) -> Self {
+        self.0.socket_settings = Some(settings);
         self
     }
 
@@ -493,6 +507,10 @@ impl Scenario for ClosureScenario {
 
     fn start_date(&self) -> Option<Duration> {
         self.start_date
+    }
+
+    fn socket_settings(&self) -> Option<SocketSettings> {
+        self.socket_settings.clone()
     }
 
     fn nodes_min(&self) -> u32 {

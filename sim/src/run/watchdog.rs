@@ -98,7 +98,7 @@ impl Watchdog {
             limit,
             is_extensible: false,
             separation: Separation::Process,
-            model: SimulationModel::V4,
+            model: SimulationModel::V5,
             is_silent: false,
         }
     }

@@ -18,6 +18,8 @@ mod expected;
 mod intervals;
 #[path = "integration/join_sets.rs"]
 mod join_sets;
+#[path = "integration/linux.rs"]
+mod linux;
 #[path = "integration/selects.rs"]
 mod selects;
 #[path = "integration/streams.rs"]
@@ -51,3 +53,47 @@ macro_rules! behaviours {
 }
 
 use behaviours;
+
+/// Runs the calling test again, in a new network namespace with the addresses of the node `n1`.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn on_one_host(ports: std::ops::RangeInclusive<u16>, case: impl AsyncFn() -> std::io::Result<()>) {
+    use std::io::Write;
+
+    const SETUP: &str = "set -e
+        ip link add eth0 type veth peer name other
+        echo 1 >/proc/sys/net/ipv6/conf/other/disable_ipv6
+        echo $NAMESPACE_PORTS >/proc/sys/net/ipv4/ip_local_port_range
+        for link in lo other eth0; do ip link set $link up; done
+        ip address add 10.0.0.1/8 dev eth0
+        ip address add fd00::1/64 dev eth0 nodad
+        ip route add default dev eth0
+        exec \"$0\" --exact \"$1\"";
+    if std::env::var_os("NAMESPACE_PORTS").is_some() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        return runtime.block_on(case()).unwrap();
+    }
+    let run = |program: &std::path::Path| {
+        std::process::Command::new("unshare")
+            .args(["--map-root-user", "--net", "sh", "-c", SETUP])
+            .arg(program)
+            .args(std::thread::current().name())
+            .env(
+                "NAMESPACE_PORTS",
+                format!("{} {}", ports.start(), ports.end()),
+            )
+            .output()
+    };
+    let probe = run("true".as_ref());
+    if !probe.as_ref().is_ok_and(|probe| probe.status.success()) {
+        let reason = format!("the test needs `unshare`, `ip` and user namespaces: {probe:?}");
+        assert!(
+            std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none(),
+            "{reason}"
+        );
+        // Output of `eprintln!` would be shown only for failed tests.
+        return writeln!(std::io::stderr(), "\nskipped: {reason}").unwrap();
+    }
+    let output = run(&std::env::current_exe().unwrap()).unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains(" 1 passed"), "{text}");
+}

@@ -163,7 +163,8 @@ async fn probe(runtime: &SimRuntime, host: &Startup) -> Result<u32, String> {
 
 async fn connect(runtime: &SimRuntime, host: &str, port: u16) -> io::Result<()> {
     let addresses = lookup(runtime, host)?;
-    let address = addresses.first().ok_or(io::ErrorKind::NotFound)?;
+    // The IPv4 address comes last.
+    let address = addresses.last().ok_or(io::ErrorKind::NotFound)?;
     let stream = TcpStream::connect(runtime, None, SocketAddr::new(*address, port))?;
     poll_fn(|context| stream.poll_connected(context)).await
 }

@@ -35,7 +35,7 @@ use super::runtime::{
 };
 use super::scenario::Scenario;
 use crate::check::ownership::CensusRun;
-use crate::plan::{Plan, PlanError, SimulationModel};
+use crate::plan::{Behaviors, Plan, PlanError, SimulationModel};
 use crate::record::{Outcome, Run, StallBound, Violation};
 use crate::run::injector::Moments;
 use crate::run::invariants;
@@ -128,7 +128,12 @@ fn simulate(
     nodes.push(runtime.create_node().name("workload").build().id());
     runtime.block_on(async {
         let time = TimeHandle::current();
-        let mut state = State::new(plan, model.into(), journal, &time, &nodes);
+        let socket_settings = scenario.socket_settings();
+        let mut behaviors = Behaviors::from(model);
+        // The releases with earlier models had no such settings, so none of their runs changes.
+        behaviors.has_full_sockets |= socket_settings.is_some();
+        let mut state = State::new(plan, behaviors, journal, &time, &nodes);
+        state.sockets.settings = socket_settings.unwrap_or_default();
         state.reseed = reseed;
         state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();

@@ -1,4 +1,4 @@
-//! Wrappers for the C library's functions that open the real network or disk.
+//! Wrappers for the C library's functions that open the real disk, and their shared parts.
 //!
 //! Each wrapper passes its call to [`permits`] and then to the C library. Unlike a seccomp
 //! filter, wrappers are not inherited by the programs that a test starts, and do not see the
@@ -14,59 +14,62 @@ use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
 use nix::errno::Errno;
-use nix::libc::{self, addrinfo, mode_t, sockaddr, socklen_t};
+use nix::libc::{self, mode_t, sockaddr};
 
 use super::real_io::{Access, permits};
 
-/// The signature of `getaddrinfo`.
-type Getaddrinfo = unsafe extern "C" fn(Text, Text, *const addrinfo, *mut *mut addrinfo) -> c_int;
-
 /// A C string, or null.
-type Text = *const c_char;
+pub(super) type Text = *const c_char;
 
-static GETADDRINFO: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
-
-/// Makes `getaddrinfo` call `replacement` instead of the C library in this process.
-pub fn replace_getaddrinfo(replacement: Getaddrinfo) {
-    GETADDRINFO.store(replacement as *mut c_void, Ordering::Relaxed);
-}
-
-/// Defines a function that fails with `$failure` if `$access` is not permitted.
+/// Defines a function of the C library. Its body can call the original with the same arguments as
+/// `$real()`, which returns `$failure` if there is none.
 ///
-/// `open` and its variants are variadic. On the supported architectures, an integer argument
+/// `open`, `fcntl` and `ioctl` are variadic. On the supported architectures, an integer argument
 /// is passed in the same register either way.
-macro_rules! wrap {
-    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty, $failure:expr, $access:expr) => {
-        wrap!($name($($argument: $type),*) -> $result, $failure, $access, {
-            static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
-            &NEXT
-        });
-    };
-    (
-        $name:ident($($argument:ident: $type:ty),*) -> $result:ty,
-        $failure:expr, $access:expr, $next:expr
-    ) => {
+macro_rules! define {
+    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty, $failure:expr, |$real:ident| $body:expr) => {
         /// # Safety
         ///
         /// The arguments must be valid for the C library's function of this name.
         #[unsafe(no_mangle)]
         unsafe extern "C" fn $name($($argument: $type),*) -> $result {
-            // SAFETY: the caller passes valid strings and addresses, which outlive the call.
-            let access: Option<Access<'_>> = unsafe { $access };
-            if access.is_some_and(|access| !permits(stringify!($name), access)) {
-                Errno::EPERM.set();
-                return $failure;
-            }
-            let next = next($next, concat!(stringify!($name), "\0"));
-            if next.is_null() {
-                Errno::ENOSYS.set();
-                return $failure;
-            }
+            static NEXT: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
             type Next = unsafe extern "C" fn($($type),*) -> $result;
-            // SAFETY: `next` has this function's signature and contract.
-            unsafe { std::mem::transmute::<*mut c_void, Next>(next)($($argument),*) }
+            // SAFETY: the caller passes valid arguments, which outlive the call. `next` has this
+            // function's signature and contract.
+            unsafe {
+                let $real = || {
+                    let next = next(&NEXT, concat!(stringify!($name), "\0"));
+                    if next.is_null() {
+                        Errno::ENOSYS.set();
+                        return $failure;
+                    }
+                    std::mem::transmute::<*mut c_void, Next>(next)($($argument),*)
+                };
+                $body
+            }
         }
     };
+}
+
+pub(super) use define;
+
+/// Defines a function that fails with `$failure` if `$access` is not permitted.
+macro_rules! wrap {
+    ($name:ident $arguments:tt -> $result:ty, $failure:expr, $access:expr) => {
+        define!($name $arguments -> $result, $failure, |real| {
+            if is_denied(stringify!($name), $access) { $failure } else { real() }
+        });
+    };
+}
+
+/// Reports an access. If it must fail, sets `errno` and returns `true`.
+pub(super) fn is_denied(function: &str, access: Option<Access<'_>>) -> bool {
+    let is_denied = access.is_some_and(|access| !permits(function, access));
+    if is_denied {
+        Errno::EPERM.set();
+    }
+    is_denied
 }
 
 wrap!(open(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
@@ -82,18 +85,10 @@ wrap!(mkdir(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Access::Wr
 wrap!(rmdir(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
 wrap!(unlink(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
 wrap!(rename(from: Text, to: Text) -> c_int, -1, path_of(to).map(Access::Write));
-wrap!(bind(socket: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, network(to));
-wrap!(connect(socket: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, network(to));
-wrap!(
-    getaddrinfo(name: Text, port: Text, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int,
-    libc::EAI_SYSTEM,
-    path_of(name).map(|_| Access::Network),
-    &GETADDRINFO
-);
 
 /// Returns the C library's definition of a function, or null if it has none. `name` ends in
 /// a null byte.
-fn next(cache: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
+pub(super) fn next(cache: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
     if cache.load(Ordering::Relaxed).is_null() {
         // SAFETY: `name` is a C string.
         let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr().cast()) };
@@ -128,7 +123,7 @@ unsafe fn opened<'a>(path: Text, flags: c_int) -> Option<Access<'a>> {
 /// # Safety
 ///
 /// `address` must be null or point to a socket address.
-unsafe fn network<'a>(address: *const sockaddr) -> Option<Access<'a>> {
+pub(super) unsafe fn network<'a>(address: *const sockaddr) -> Option<Access<'a>> {
     // SAFETY: every socket address starts with its family.
     let family = unsafe { address.cast::<libc::sa_family_t>().as_ref() }?;
     matches!(

@@ -15,10 +15,12 @@
 
 pub(crate) mod allocator;
 mod child;
+pub(crate) mod descriptors;
 pub(super) mod external_kill;
 mod hints;
 mod isolate;
 mod libc_io;
+mod libc_sockets;
 mod output;
 mod real_io;
 mod relay;
@@ -31,7 +33,7 @@ pub(crate) use external_kill::{is_external_signal, take_external_kill};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_with};
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub use libc_io::replace_getaddrinfo;
+pub use libc_sockets::resolver::replace_getaddrinfo;
 pub use real_io::warn_once;
 pub(crate) use real_io::{Monitor, RealIo, depend_on, hint, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};

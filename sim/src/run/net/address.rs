@@ -1,7 +1,7 @@
 //! Addresses and names of simulated hosts.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use steadfast::runtime::NodeId;
 
@@ -9,6 +9,10 @@ use super::tables::Sockets;
 
 /// The address of the workload's host, independent of the number of nodes.
 const WORKLOAD: Ipv4Addr = Ipv4Addr::new(10, 255, 0, 1);
+
+/// The IPv6 network. An address in it ends with the same three bytes as its host's IPv4 address.
+const NETWORK_V6: u128 = Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 0).to_bits();
+const HOST_BITS: u32 = 0x00ff_ffff;
 
 /// Returns the address of a node, such as `10.0.0.1` for `n1`. It is the same for all
 /// incarnations.
@@ -36,8 +40,18 @@ impl Sockets {
         if let Ok(address) = name.parse() {
             return Ok(vec![address]);
         }
+        let addresses = |v6, v4| {
+            if self.settings.has_ipv6 {
+                vec![v6, v4]
+            } else {
+                vec![v4]
+            }
+        };
         if name == "localhost" {
-            return Ok(vec![Ipv4Addr::LOCALHOST.into()]);
+            return Ok(addresses(
+                Ipv6Addr::LOCALHOST.into(),
+                Ipv4Addr::LOCALHOST.into(),
+            ));
         }
         let numbered = name
             .strip_prefix('n')
@@ -49,7 +63,7 @@ impl Sockets {
             let text = format!("no simulated host is named {name}; the names are {names}");
             return Err(io::Error::new(io::ErrorKind::NotFound, text));
         };
-        Ok(vec![address(host)])
+        Ok(addresses(self.address_v6(host), address(host)))
     }
 
     /// Returns the registered names, followed by those of the nodes.
@@ -65,6 +79,39 @@ impl Sockets {
         } else {
             address(host)
         }
+    }
+
+    fn address_v6(&self, host: NodeId) -> IpAddr {
+        let number = if host == self.workload_host() {
+            WORKLOAD.to_bits() & HOST_BITS
+        } else {
+            host.0
+        };
+        Ipv6Addr::from_bits(NETWORK_V6 | u128::from(number)).into()
+    }
+
+    /// Returns the address from which a host sends to `to` over its network interface.
+    pub(super) fn address_for(&self, host: NodeId, to: IpAddr) -> IpAddr {
+        if self.settings.has_ipv6 && to.to_canonical().is_ipv6() {
+            self.address_v6(host)
+        } else {
+            self.address_of(host)
+        }
+    }
+
+    /// Returns the host whose network interface has this address.
+    pub(crate) fn owner_of(&self, address: IpAddr) -> Option<NodeId> {
+        let low_bits = match address {
+            IpAddr::V4(address) => address.to_bits(),
+            IpAddr::V6(address) => address.to_bits() as u32,
+        };
+        let node = NodeId(low_bits & HOST_BITS);
+        let host = if self.has_node(node) {
+            node
+        } else {
+            self.workload_host()
+        };
+        (self.address_for(host, address) == address).then_some(host)
     }
 
     /// Returns the host that an address refers to, as seen from `from`.
@@ -97,16 +144,7 @@ impl Sockets {
                 }
             };
         }
-        let known = match address {
-            IpAddr::V4(WORKLOAD) => Some(self.workload_host()),
-            IpAddr::V4(address) => {
-                let [network, high, middle, low] = address.octets();
-                let node = NodeId(u32::from_be_bytes([0, high, middle, low]));
-                (network == 10 && self.has_node(node)).then_some(node)
-            }
-            IpAddr::V6(_) => None,
-        };
-        known.ok_or_else(|| {
+        self.owner_of(address).ok_or_else(|| {
             let text = format!(
                 "{to}: no simulated host has this address; n1 has {}",
                 self::address(NodeId(1))

@@ -3,8 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use steadfast::__private::collections::SortedMap;
+use steadfast::runtime::NodeId;
 
-use crate::plan::Behaviors;
+use super::options::{Options, SocketOption};
+use crate::plan::{Behaviors, Key};
 
 const ANY_V4: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 const ANY_V6: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
@@ -16,44 +18,73 @@ const ANY_V6: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 pub(crate) struct Binding {
     pub(crate) port: u16,
     pub(crate) ip: IpAddr,
+    /// Distinguishes the socket from others at its address, also from later ones.
+    pub(super) number: u64,
+    pub(super) reuses_address: bool,
+    pub(super) reuses_port: bool,
+    is_only_v6: bool,
 }
 
 impl Binding {
-    pub(crate) const fn new(ip: IpAddr, port: u16) -> Self {
-        Self { port, ip }
+    pub(super) fn new(address: SocketAddr, number: u64, options: &Options) -> Self {
+        Self {
+            port: address.port(),
+            ip: address.ip().to_canonical(),
+            number,
+            reuses_address: options.is_on(SocketOption::ReuseAddress),
+            reuses_port: options.is_on(SocketOption::ReusePort),
+            is_only_v6: options.is_on(SocketOption::OnlyV6),
+        }
+    }
+
+    /// Returns whether the socket receives packets for `address`. As on Linux by default, `[::]` covers
+    /// both address families and `0.0.0.0` covers only IPv4.
+    pub(super) fn covers(self, behaviors: Behaviors, address: IpAddr) -> bool {
+        self.ip == address
+            || self.ip == ANY_V6 && (address.is_ipv6() || !self.is_only_v6)
+            || self.ip == ANY_V4 && (address.is_ipv4() || !behaviors.separates_families)
+    }
+
+    pub(super) fn overlaps(self, behaviors: Behaviors, other: Self) -> bool {
+        self.port == other.port
+            && (self.covers(behaviors, other.ip) || other.covers(behaviors, self.ip))
+    }
+
+    /// Returns whether two sockets that do not listen exclude each other.
+    pub(super) fn conflicts(self, behaviors: Behaviors, other: Self) -> bool {
+        let is_shared =
+            self.reuses_address && other.reuses_address || self.reuses_port && other.reuses_port;
+        self.overlaps(behaviors, other) && !is_shared
+    }
+
+    /// Ranks the sockets that could receive a packet. The most specific one wins, and then the latest,
+    /// except that `SO_REUSEPORT` spreads the senders over its sockets.
+    pub(super) fn rank(self, seed: u64, host: NodeId, from: SocketAddr) -> impl Ord {
+        let turn = if self.reuses_port {
+            let sender = Key::new(seed, "reuse port")
+                .with(host.0.into())
+                .with(from.port().into());
+            sender.with(self.number).bits()
+        } else {
+            self.number
+        };
+        (!self.ip.is_unspecified(), self.ip.is_ipv4(), turn)
     }
 }
 
-/// Returns whether a socket bound to `bound` receives packets for `address`. As on Linux by
-/// default, `[::]` covers both address families and `0.0.0.0` covers only IPv4.
-fn covers(behaviors: Behaviors, bound: IpAddr, address: IpAddr) -> bool {
-    bound == address
-        || bound == ANY_V6
-        || bound == ANY_V4 && (address.is_ipv4() || !behaviors.separates_families)
-}
-
-/// Returns whether two bindings conflict.
-pub(crate) fn overlap(behaviors: Behaviors, one: Binding, other: Binding) -> bool {
-    one.port == other.port
-        && (covers(behaviors, one.ip, other.ip) || covers(behaviors, other.ip, one.ip))
-}
-
-/// Returns the binding that receives packets for `to`, either exactly or by wildcard.
-pub(crate) fn bound_at<T>(
+/// Returns the bindings that receive packets for `to`, either exactly or by wildcard.
+pub(super) fn bound_at<T>(
     behaviors: Behaviors,
     bindings: &SortedMap<Binding, T>,
     to: SocketAddr,
-) -> Option<Binding> {
+) -> impl Iterator<Item = Binding> {
     let address = match to.ip().to_canonical() {
         // As a destination, a wildcard means the loopback address.
         ANY_V4 if behaviors.separates_families => Ipv4Addr::LOCALHOST.into(),
         ANY_V6 if behaviors.separates_families => Ipv6Addr::LOCALHOST.into(),
         address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
     };
-    let candidates = [address, ANY_V4, ANY_V6].map(|ip| Binding::new(ip, to.port()));
-    let receives =
-        |bound: &Binding| covers(behaviors, bound.ip, address) && bindings.contains_key(bound);
-    candidates.into_iter().find(receives)
+    on_port(bindings, to.port()).filter(move |bound| bound.covers(behaviors, address))
 }
 
 /// Returns `address` as a socket bound to `bound` reports it: an IPv6 socket reports IPv4
@@ -74,18 +105,11 @@ pub(crate) fn has_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> bool {
     on_port(bindings, port).next().is_some()
 }
 
-/// Returns whether the binding `new` conflicts with an existing one.
-pub(crate) fn is_in_use<T>(
-    behaviors: Behaviors,
+pub(super) fn on_port<T>(
     bindings: &SortedMap<Binding, T>,
-    new: Binding,
-) -> bool {
-    on_port(bindings, new.port).any(|bound| overlap(behaviors, bound, new))
-}
-
-fn on_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> impl Iterator<Item = Binding> {
-    let from_port = bindings
-        .range(Binding::new(ANY_V4, port)..)
-        .map(|(bound, _)| *bound);
+    port: u16,
+) -> impl Iterator<Item = Binding> {
+    let first = Binding::new(SocketAddr::new(ANY_V4, port), 0, &Options::default());
+    let from_port = bindings.range(first..).map(|(bound, _)| *bound);
     from_port.take_while(move |bound| bound.port == port)
 }

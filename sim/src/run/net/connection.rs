@@ -21,6 +21,9 @@ pub(crate) struct Segment {
     pub(crate) bytes: Vec<u8>,
     /// Whether the stream ends after `bytes` (FIN).
     pub(crate) ends: bool,
+    /// Whether a small send buffer waits for the acknowledgement. Linux acknowledges every second
+    /// frame, which such a buffer holds, whereas it never holds two of the largest segments.
+    pub(crate) is_awaited: bool,
     /// The cumulative acknowledgement: the peer's stream has been received up to this
     /// offset.
     pub(crate) acknowledged: u64,
@@ -40,6 +43,7 @@ impl Segment {
             offset: 0,
             bytes: Vec::new(),
             ends: false,
+            is_awaited: false,
             acknowledged: 0,
             window_end: 0,
             time: now,
@@ -79,9 +83,9 @@ enum Status {
 impl Connection {
     /// The maximum segment size, in bytes.
     pub(crate) const SEGMENT_MAX: usize = 16 << 10;
-    /// The size of the send buffer, including unacknowledged bytes.
+    /// The default size of the send buffer, including unacknowledged bytes.
     pub(crate) const UNSENT_MAX: usize = 64 << 10;
-    /// The size of the receive buffer.
+    /// The default size of the receive buffer.
     pub(crate) const UNREAD_MAX: usize = 64 << 10;
 
     const ACKNOWLEDGE_AFTER: u64 = 40 * MILLISECOND;
@@ -130,6 +134,22 @@ impl PeerTimeouts {
     fn are_exhausted(self, probes: u32) -> bool {
         let elapsed = self.idle + self.interval * u64::from(probes);
         (self.silence).map_or(probes >= self.probes, |max| probes > 0 && elapsed >= max)
+    }
+}
+
+/// The sizes of an endpoint's buffers, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Buffers {
+    pub(crate) send: usize,
+    pub(crate) receive: usize,
+}
+
+impl Default for Buffers {
+    fn default() -> Self {
+        Self {
+            send: Connection::UNSENT_MAX,
+            receive: Connection::UNREAD_MAX,
+        }
     }
 }
 
@@ -183,6 +203,7 @@ pub(crate) struct Connection {
     /// Set if keepalive is on.
     keepalive: Option<Keepalive>,
     pub(crate) timeouts: PeerTimeouts,
+    pub(super) buffers: Buffers,
     /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
     /// Whether a reset must be sent to the peer.
@@ -217,6 +238,8 @@ pub(crate) struct Connection {
 
     /// Bytes received in order and not yet read.
     unread: VecDeque<u8>,
+    /// Whether the program has shut down the read side, after which no read blocks.
+    pub(crate) read_ended: bool,
     received: u64,
     /// The offset up to which a peek has returned data. Reads do not stop short of it.
     peeked: u64,
@@ -269,6 +292,10 @@ impl Connection {
         !matches!(self.hold, Hold::Held)
     }
 
+    pub(super) const fn has_keepalive(&self) -> bool {
+        self.keepalive.is_some()
+    }
+
     /// Turns keepalive probes on or off.
     pub(crate) fn set_keepalive(&mut self, now: u64, is_on: bool) {
         self.keepalive = (is_on && !self.is_broken()).then_some(Keepalive {
@@ -295,22 +322,22 @@ impl Connection {
 
     /// Returns whether a read would complete immediately.
     pub(crate) fn is_readable(&self) -> bool {
-        !self.unread.is_empty() || self.has_ended() || self.is_broken()
+        !self.unread.is_empty() || self.has_ended() || self.read_ended || self.is_broken()
     }
 
     /// Returns whether a writer should be woken: a write would fail, or a third of the
     /// buffer is free.
     pub(crate) fn is_writable(&self) -> bool {
-        let room = Self::UNSENT_MAX - self.unacknowledged.len();
+        let room = self.buffers.send.saturating_sub(self.unacknowledged.len());
         match self.status {
             Status::Connecting | Status::Accepting => false,
-            Status::Open => self.write_ended || room >= Self::UNSENT_MAX / 3,
+            Status::Open => self.write_ended || room >= (self.buffers.send / 3).max(1),
             Status::Broken => true,
         }
     }
 
     pub(crate) fn readiness(&self) -> Readiness {
-        let read_closed = self.has_ended() || self.is_broken();
+        let read_closed = self.has_ended() || self.read_ended || self.is_broken();
         Readiness {
             readable: self.is_readable(),
             writable: self.is_writable(),
@@ -356,7 +383,7 @@ impl Connection {
                     self.error = None;
                     Some(Err(error))
                 }
-                None => self.is_broken().then_some(Ok(0)),
+                None => (self.is_broken() || self.read_ended).then_some(Ok(0)),
             };
         }
         let offset = self.received - self.unread.len() as u64;
@@ -380,7 +407,7 @@ impl Connection {
             // Update a nearly closed window only once it has opened widely, to avoid tiny segments.
             let is_blocked = self.advertised < self.received + Self::SEGMENT_MAX as u64;
             let opened = self.own_window_end().saturating_sub(self.advertised);
-            if is_blocked && opened >= Self::UNREAD_MAX as u64 / 2 && self.is_open() {
+            if is_blocked && opened >= self.buffers.receive as u64 / 2 && self.is_open() {
                 self.acknowledge_at = Some(now);
             }
         }
@@ -401,7 +428,7 @@ impl Connection {
         }
         let before = self.unacknowledged.len();
         for part in parts {
-            let room = Self::UNSENT_MAX - self.unacknowledged.len();
+            let room = self.buffers.send.saturating_sub(self.unacknowledged.len());
             self.unacknowledged.extend(&part[..part.len().min(room)]);
         }
         let len = self.unacknowledged.len() - before;
@@ -638,6 +665,7 @@ impl Connection {
             .bytes
             .extend_from_slice(&second[start..start + rest]);
         segment.offset = offset;
+        segment.is_awaited = self.buffers.send < Self::UNSENT_MAX && !self.is_writable();
         let end = offset + len as u64;
         segment.ends = self.write_ended && end == self.written;
         if segment.ends && self.sent <= self.written {
@@ -657,6 +685,7 @@ impl Connection {
             offset: self.sent,
             bytes: Vec::new(),
             ends: false,
+            is_awaited: false,
             acknowledged: self.received + u64::from(self.has_ended()),
             window_end: self.advertised,
             time: now,
@@ -734,6 +763,7 @@ impl Connection {
         let is_urgent = !is_new
             || !is_next
             || segment.ends
+            || segment.is_awaited
             || !self.out_of_order.is_empty()
             || self.arrived >= 2 * Self::SEGMENT_MAX;
         let by = now
@@ -779,7 +809,9 @@ impl Connection {
     }
 
     fn own_window_end(&self) -> u64 {
-        self.received + (Self::UNREAD_MAX - self.unread.len()) as u64
+        let room = self.buffers.receive.saturating_sub(self.unread.len());
+        // A smaller buffer does not take back a window that the peer already has.
+        (self.received + room as u64).max(self.advertised)
     }
 
     /// Returns whether the peer's whole stream has been received.

@@ -5,21 +5,21 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::task::Waker;
+use std::time::Duration;
 
 use nix::errno::Errno;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use super::binding::{Binding, overlap, reported};
-use super::connection::{Close, Connection, Segment, SegmentKind};
+use super::binding::{Binding, bound_at, reported};
+use super::connection::{Buffers, Close, Connection, Segment, SegmentKind};
 use super::event::{ConnectionEvent, SocketEvent};
+use super::options::{Options, SocketOption};
 use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
 use super::readiness::{Readiness, Waiters};
-use super::tables::{
-    Endpoint, HostSockets, Listener, ListenerId, Reservation, Sockets, Timer, Vacancy,
-};
+use super::tables::{Endpoint, Listener, Sockets, Timer, Vacancy};
 use super::variation::TcpVariation;
 use crate::plan::Key;
 use crate::trace::annotation::CrashKind;
@@ -50,47 +50,9 @@ impl Kernel<'_> {
         self.sockets.events.push_back(event);
     }
 
-    pub(crate) fn transmit(&mut self, from: NodeId, to: NodeId, packet: SocketPacket) {
+    pub(super) fn transmit(&mut self, from: NodeId, to: NodeId, packet: SocketPacket) {
         let packet = Box::new(packet);
         self.emit(SocketEvent::Packet { from, to, packet });
-    }
-
-    /// Checks that the host can bind to the address.
-    pub(crate) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
-        let ip = address.ip().to_canonical();
-        let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.sockets.address_of(host);
-        is_own
-            .then_some(ip)
-            .ok_or_else(|| Errno::EADDRNOTAVAIL.into())
-    }
-
-    /// Binds a TCP socket that neither listens nor is connected yet. Returns its address and
-    /// number.
-    pub(crate) fn reserve(
-        &mut self,
-        host: NodeId,
-        address: SocketAddr,
-        reuses: bool,
-    ) -> io::Result<(SocketAddr, u64)> {
-        let ip = self.check_bindable(host, address)?;
-        let behaviors = self.sockets.behaviors;
-        let number = self.sockets.next_number();
-        let sockets = self.sockets.host(host);
-        let port = sockets.tcp_port(behaviors, Binding::new(ip, address.port()), reuses)?;
-        if behaviors.reserves_ports {
-            // This includes closed connections in `TIME_WAIT`.
-            let holds_port = |end: &Endpoint| {
-                let local = Binding::new(end.local.ip().to_canonical(), end.local.port());
-                end.host == host && overlap(behaviors, local, Binding::new(ip, address.port()))
-            };
-            if !reuses && !self.select(holds_port).is_empty() {
-                return Err(Errno::EADDRINUSE.into());
-            }
-            let binding = Binding::new(ip, port);
-            let reserved = &mut self.sockets.host(host).reserved;
-            reserved.insert(number, Reservation { binding, reuses });
-        }
-        Ok((SocketAddr::new(address.ip(), port), number))
     }
 
     pub(crate) fn listen(
@@ -98,24 +60,54 @@ impl Kernel<'_> {
         host: NodeId,
         address: SocketAddr,
         backlog: u32,
-    ) -> io::Result<(SocketAddr, u64)> {
-        let ip = self.check_bindable(host, address)?;
-        let behaviors = self.sockets.behaviors;
-        let number = self.sockets.next_number();
-        let sockets = self.sockets.host(host);
-        // The standard library and tokio set `SO_REUSEADDR` on their listeners.
-        let reuses = true;
-        let port = sockets.tcp_port(behaviors, Binding::new(ip, address.port()), reuses)?;
+        mut options: Options,
+    ) -> io::Result<Binding> {
+        // The standard library and tokio set it on their listeners. Other sockets were checked by `reserve`.
+        options.values.insert(SocketOption::ReuseAddress, 1);
+        let bound = self.sockets.tcp_binding(host, address, &options)?;
         let listener = Listener {
-            number,
+            buffers: self.sockets.buffers(&options),
             backlog: backlog.max(1) as usize,
             opening: 0,
             ready: VecDeque::new(),
             arrivals: 0,
             waiting: Waiters::default(),
         };
-        sockets.listeners.insert(Binding::new(ip, port), listener);
-        Ok((SocketAddr::new(address.ip(), port), number))
+        self.sockets.host(host).listeners.insert(bound, listener);
+        Ok(bound)
+    }
+
+    pub(crate) fn configure_listener(&mut self, host: NodeId, bound: Binding, options: &Options) {
+        let buffers = self.sockets.buffers(options);
+        if let Some(listener) = self.sockets.host(host).listeners.get_mut(&bound) {
+            listener.buffers = buffers;
+        }
+    }
+
+    /// Applies a socket's options to its connection.
+    pub(crate) fn configure(&mut self, id: EndpointId, options: &Options) {
+        let buffers = self.sockets.buffers(options);
+        let timeouts = options.peer_timeouts();
+        let keeps_alive =
+            options.is_on(SocketOption::KeepAlive) && self.sockets.behaviors.has_keepalive;
+        let Some(end) = self.sockets.end(id) else {
+            return;
+        };
+        end.on_close = if options.linger == Some(Duration::ZERO) {
+            Close::Reset
+        } else {
+            Close::Graceful
+        };
+        // Setting another option must not restart the idle time.
+        let changes_probes =
+            (end.connection.has_keepalive(), end.connection.timeouts) != (keeps_alive, timeouts);
+        if changes_probes {
+            end.connection.timeouts = timeouts;
+            end.connection.set_keepalive(self.now, keeps_alive);
+        }
+        if changes_probes || end.connection.buffers != buffers {
+            self.change(id, |connection, _| connection.buffers = buffers);
+        }
     }
 
     /// Accepts the listener's next connection, or returns `None` if that would block.
@@ -123,14 +115,12 @@ impl Kernel<'_> {
         &mut self,
         host: NodeId,
         bound: Binding,
-        number: u64,
         task: Label,
         waker: &Waker,
     ) -> Option<io::Result<(EndpointId, SocketAddr)>> {
         loop {
             let listeners = &mut self.sockets.host(host).listeners;
-            let listener = listeners.get_mut(&bound);
-            let Some(listener) = listener.filter(|listener| listener.number == number) else {
+            let Some(listener) = listeners.get_mut(&bound) else {
                 return Some(Err(crashed()));
             };
             let Some(id) = listener.ready.pop_front() else {
@@ -152,11 +142,10 @@ impl Kernel<'_> {
         &mut self,
         host: NodeId,
         bound: Binding,
-        number: u64,
         waker: &Waker,
     ) -> Readiness {
         let listener = self.sockets.host(host).listeners.get_mut(&bound);
-        let Some(listener) = listener.filter(|listener| listener.number == number) else {
+        let Some(listener) = listener else {
             return Readiness::default();
         };
         listener.waiting.add(waker, self.wakers);
@@ -167,17 +156,11 @@ impl Kernel<'_> {
         }
     }
 
-    pub(crate) fn stop_listening(&mut self, host: NodeId, bound: Binding, number: u64) {
-        let listeners = &mut self.sockets.host(host).listeners;
-        let is_same = |listener: &Listener| listener.number == number;
-        if !listeners.get(&bound).is_some_and(is_same) {
-            return;
-        }
-        if let Some(mut listener) = listeners.remove(&bound) {
+    pub(crate) fn stop_listening(&mut self, host: NodeId, bound: Binding) {
+        if let Some(mut listener) = self.sockets.host(host).listeners.remove(&bound) {
             listener.waiting.wake(self.wakers);
+            self.release_matching(Close::Reset, |end| end.listener == Some(bound));
         }
-        let key = Some(ListenerId { bound, number });
-        self.release_matching(Close::Reset, |end| end.listener == key);
     }
 
     /// Starts connecting, on behalf of a task and its program.
@@ -186,44 +169,30 @@ impl Kernel<'_> {
         host: NodeId,
         from: Option<SocketAddr>,
         to: SocketAddr,
+        options: &Options,
         (task, program): (Label, Option<Label>),
     ) -> io::Result<EndpointId> {
         let sockets = &self.sockets;
         let listens = |node| {
-            sockets
-                .listener_at(self.sockets.behaviors, node, to)
+            bound_at(sockets.behaviors, &sockets.of(node).listeners, to)
+                .next()
                 .is_some()
         };
         let peer_host = self.sockets.host_at(host, to, listens)?;
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
-                self.check_bindable(host, from)?;
+                self.sockets.check_bindable(host, from)?;
                 from.ip()
             }
             _ if to.ip().to_canonical().is_loopback() || to.ip().is_unspecified() => to.ip(),
-            _ => self.sockets.address_of(host),
+            _ => self.sockets.address_for(host, to.ip()),
         };
         let number = self.sockets.next_number();
-        let sockets = self.sockets.host(host);
-        let port = match from.map_or(0, |from| from.port()) {
-            0 => sockets.free_port(HostSockets::is_tcp_port_taken)?,
-            port if sockets.is_reserved(port) => {
-                // The port may be shared, but not by two open connections to one peer.
-                let is_same = |end: &Endpoint| {
-                    (end.host, end.local.port(), end.remote) == (host, port, to)
-                        && !end.connection.is_released()
-                };
-                if !self.select(is_same).is_empty() {
-                    return Err(Errno::EADDRNOTAVAIL.into());
-                }
-                port
-            }
-            port if sockets.is_tcp_port_taken(port) => return Err(Errno::EADDRINUSE.into()),
-            port => port,
-        };
-        self.sockets.host(host).ports.insert(port);
+        let port = from.map_or(0, |from| from.port());
+        let port = self.sockets.connection_port(host, port, to)?;
         let variation = self.variation((host, port), (peer_host, to.port()));
-        let id = self.insert(Endpoint {
+        let buffers = self.sockets.buffers(options);
+        let end = Endpoint {
             task,
             program,
             opened_at: self.now,
@@ -244,7 +213,8 @@ impl Kernel<'_> {
             writers: Waiters::default(),
             timer: None,
             arrival: 0,
-        });
+        };
+        let id = self.insert(buffers, end);
         self.flush(id);
         Ok(id)
     }
@@ -266,7 +236,8 @@ impl Kernel<'_> {
         TcpVariation::choose(coordinates.fold(Key::new(self.seed, "tcp"), Key::with))
     }
 
-    fn insert(&mut self, end: Endpoint) -> EndpointId {
+    fn insert(&mut self, buffers: Buffers, mut end: Endpoint) -> EndpointId {
+        end.connection.buffers = buffers;
         let number = end.number;
         let slot = self.sockets.ends.insert(end) as u32;
         EndpointId { slot, number }
@@ -327,7 +298,7 @@ impl Kernel<'_> {
         end.writers.wake(self.wakers);
         if end.owns_port {
             let sockets = self.sockets.host(end.host);
-            sockets.ports.remove(&end.local.port());
+            sockets.release_port(end.local.port(), end.remote);
         }
     }
 
@@ -408,8 +379,7 @@ impl Kernel<'_> {
     }
 
     /// Updates the listener after a handshake has completed or failed.
-    fn on_handshake_end(&mut self, id: EndpointId, listener: ListenerId) {
-        let ListenerId { bound, number } = listener;
+    fn on_handshake_end(&mut self, id: EndpointId, bound: Binding) {
         let Some(end) = self.sockets.end(id) else {
             return;
         };
@@ -419,8 +389,7 @@ impl Kernel<'_> {
             end.connection.release(self.now, Close::Reset);
         }
         let listeners = &mut self.sockets.host(host).listeners;
-        let listener = listeners.get_mut(&bound);
-        if let Some(listener) = listener.filter(|listener| listener.number == number) {
+        if let Some(listener) = listeners.get_mut(&bound) {
             listener.opening = listener.opening.saturating_sub(1);
             if opens {
                 listener.ready.push_back(id);
@@ -441,7 +410,8 @@ impl Kernel<'_> {
         segment: &Segment,
     ) {
         let behaviors = self.sockets.behaviors;
-        let Some(bound) = self.sockets.listener_at(behaviors, host, local) else {
+        let listeners = bound_at(behaviors, &self.sockets.of(host).listeners, local);
+        let Some(bound) = listeners.max_by_key(|bound| bound.rank(self.seed, from, remote)) else {
             let no_endpoint = EndpointId {
                 slot: u32::MAX,
                 number: 0,
@@ -459,12 +429,9 @@ impl Kernel<'_> {
             return;
         }
         listener.opening += 1;
-        let listener = Some(ListenerId {
-            bound,
-            number: listener.number,
-        });
+        let buffers = listener.buffers;
         let variation = self.variation((host, local.port()), (from, remote.port()));
-        let id = self.insert(Endpoint {
+        let end = Endpoint {
             task: Label::from(""),
             program: None,
             opened_at: self.now,
@@ -480,12 +447,13 @@ impl Kernel<'_> {
             local: reported(behaviors, bound, local),
             remote: reported(behaviors, bound, remote),
             connection: Connection::accepting(self.now, segment, variation),
-            listener,
+            listener: Some(bound),
             readers: Waiters::default(),
             writers: Waiters::default(),
             timer: None,
             arrival: 0,
-        });
+        };
+        let id = self.insert(buffers, end);
         self.flush(id);
     }
 

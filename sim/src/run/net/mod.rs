@@ -8,9 +8,12 @@ pub(crate) mod binding;
 pub(crate) mod connection;
 pub(crate) mod event;
 pub(crate) mod kernel;
+pub(crate) mod options;
 pub(crate) mod packet;
+mod ports;
 pub(crate) mod readiness;
 mod reset;
+pub(crate) mod settings;
 pub(crate) mod tables;
 #[cfg(test)]
 mod tests;

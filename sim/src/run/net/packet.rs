@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use super::connection::Segment;
+use super::options::Interface;
 pub(crate) use crate::check::ownership::EndpointId;
 
 /// A packet sent by a socket.
@@ -59,4 +60,6 @@ pub(crate) struct Datagram {
     pub(crate) from: SocketAddr,
     pub(crate) to: SocketAddr,
     pub(crate) bytes: Vec<u8>,
+    /// The interface of a multicast or broadcast.
+    pub(super) group_on: Option<Interface>,
 }

@@ -1,21 +1,21 @@
 //! The tables of sockets and ports, and the queries that reports and checks make of them.
 
 use std::collections::VecDeque;
-use std::io;
 use std::net::SocketAddr;
 use std::task::Waker;
 
-use nix::errno::Errno;
 use slab::Slab;
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use super::binding::{Binding, bound_at, has_port, is_in_use, overlap};
-use super::connection::{Close, Connection};
+use super::binding::Binding;
+use super::connection::{Buffers, Close, Connection};
 use super::event::{Description, SocketEvent};
+use super::options::{Options, SocketOption};
 use super::packet::EndpointId;
 use super::readiness::Waiters;
+use super::settings::SocketSettings;
 use super::udp::BoundUdp;
 use crate::check::ownership::ConnectionStatus;
 use crate::plan::Behaviors;
@@ -29,6 +29,7 @@ pub(crate) struct Sockets {
     /// The number of sockets created, used to assign unique numbers.
     created: u64,
     pub(crate) behaviors: Behaviors,
+    pub(crate) settings: SocketSettings,
     /// Whether the run has concluded, after which the end of a program sends nothing.
     pub(crate) is_concluded: bool,
     /// The events that the caller has yet to take.
@@ -47,28 +48,22 @@ pub(super) enum Vacancy {
     AfterProgramCrash,
 }
 
-/// The address of a TCP socket that was bound explicitly.
-pub(crate) struct Reservation {
-    pub(super) binding: Binding,
-    /// Whether the socket has `SO_REUSEADDR`.
-    pub(super) reuses: bool,
-}
-
 /// The sockets bound on one host.
 #[derive(Default)]
 pub(crate) struct HostSockets {
     pub(super) vacancy: Vacancy,
-    /// The reservations by socket number.
-    pub(crate) reserved: SortedMap<u64, Reservation>,
+    /// The TCP sockets that were bound explicitly, and do not listen.
+    pub(crate) reserved: SortedMap<Binding, ()>,
     pub(crate) listeners: SortedMap<Binding, Listener>,
     pub(crate) udp: SortedMap<Binding, BoundUdp>,
-    /// The local ports of outgoing connections.
-    pub(super) ports: SortedSet<u16>,
+    /// The peers of outgoing connections, by local port.
+    pub(super) ports: SortedMap<u16, Vec<SocketAddr>>,
     pub(super) last_port: u16,
 }
 
 pub(crate) struct Listener {
-    pub(super) number: u64,
+    /// The buffers of its connections.
+    pub(super) buffers: Buffers,
     pub(super) backlog: usize,
     /// The number of handshakes in progress.
     pub(super) opening: usize,
@@ -77,13 +72,6 @@ pub(crate) struct Listener {
     /// The number of connections that have been established.
     pub(super) arrivals: u64,
     pub(crate) waiting: Waiters,
-}
-
-/// Identifies a listener on its host. The number distinguishes it from later ones at its address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ListenerId {
-    pub(super) bound: Binding,
-    pub(super) number: u64,
 }
 
 /// An entry in the event queue.
@@ -119,7 +107,7 @@ pub(crate) struct Endpoint {
     /// Whether a fault has reset it, and not its peer.
     pub(crate) is_reset_by_fault: bool,
     /// The listener that owns the endpoint until it is accepted.
-    pub(super) listener: Option<ListenerId>,
+    pub(super) listener: Option<Binding>,
     pub(crate) readers: Waiters,
     pub(crate) writers: Waiters,
     /// The endpoint's pending entry in the event queue.
@@ -130,9 +118,6 @@ pub(crate) struct Endpoint {
 }
 
 impl Sockets {
-    /// The ephemeral port range, as on Linux.
-    pub(crate) const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
-
     pub(crate) fn new(hosts: usize, behaviors: Behaviors) -> Self {
         Self {
             names: SortedMap::new(),
@@ -142,6 +127,7 @@ impl Sockets {
             ends: Slab::new(),
             created: 0,
             behaviors,
+            settings: SocketSettings::default(),
             is_concluded: false,
             events: VecDeque::new(),
         }
@@ -172,14 +158,20 @@ impl Sockets {
         self.created
     }
 
-    /// Returns the binding of the listener that accepts connections to `to`.
-    pub(super) fn listener_at(
-        &self,
-        behaviors: Behaviors,
-        host: NodeId,
-        to: SocketAddr,
-    ) -> Option<Binding> {
-        bound_at(behaviors, &self.hosts[host.0 as usize - 1].listeners, to)
+    pub(super) fn of(&self, host: NodeId) -> &HostSockets {
+        &self.hosts[host.0 as usize - 1]
+    }
+
+    /// Returns the buffers of a stream with these options.
+    pub(super) fn buffers(&self, options: &Options) -> Buffers {
+        let default = self.settings.tcp;
+        if !self.behaviors.has_full_sockets {
+            return default;
+        }
+        Buffers {
+            send: options.size_or(SocketOption::SendBuffer, default.send),
+            receive: options.size_or(SocketOption::ReceiveBuffer, default.receive),
+        }
     }
 
     /// Associates an endpoint's timer with the entry that the event queue has made for it.
@@ -246,7 +238,7 @@ impl Sockets {
                 .values()
                 .any(|listener| listener.waiting.any(is_task))
                 || host.udp.iter().any(|(binding, socket)| {
-                    !Self::PORTS.contains(&binding.port) && socket.readers.any(is_task)
+                    !self.settings.ports.contains(&binding.port) && socket.readers.any(is_task)
                 })
         })
     }
@@ -255,51 +247,5 @@ impl Sockets {
     pub(crate) fn name_of(&self, host: NodeId) -> Option<String> {
         let entry = self.names.iter().find(|(_, named)| **named == host);
         entry.map(|(name, _)| name.clone())
-    }
-}
-
-impl HostSockets {
-    /// Returns an unused ephemeral port.
-    pub(crate) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
-        for _ in Sockets::PORTS {
-            let next = self.last_port.wrapping_add(1);
-            let is_within = Sockets::PORTS.contains(&next);
-            self.last_port = if is_within {
-                next
-            } else {
-                *Sockets::PORTS.start()
-            };
-            if !is_taken(self, self.last_port) {
-                return Ok(self.last_port);
-            }
-        }
-        Err(Errno::EADDRNOTAVAIL.into())
-    }
-
-    pub(super) fn is_tcp_port_taken(&self, port: u16) -> bool {
-        self.ports.contains(&port) || has_port(&self.listeners, port) || self.is_reserved(port)
-    }
-
-    pub(super) fn is_reserved(&self, port: u16) -> bool {
-        self.reserved.values().any(|it| it.binding.port == port)
-    }
-
-    /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
-    pub(super) fn tcp_port(
-        &mut self,
-        behaviors: Behaviors,
-        new: Binding,
-        reuses: bool,
-    ) -> io::Result<u16> {
-        if new.port == 0 {
-            return self.free_port(Self::is_tcp_port_taken);
-        }
-        let conflicts = |other: &Reservation| {
-            overlap(behaviors, other.binding, new) && !(reuses && other.reuses)
-        };
-        if is_in_use(behaviors, &self.listeners, new) || self.reserved.values().any(conflicts) {
-            return Err(Errno::EADDRINUSE.into());
-        }
-        Ok(new.port)
     }
 }

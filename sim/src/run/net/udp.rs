@@ -2,23 +2,47 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::task::Waker;
 
 use nix::errno::Errno;
 use steadfast::runtime::NodeId;
 
 use super::binding::{Binding, bound_at, reported};
 use super::kernel::{Kernel, crashed};
+use super::options::{Interface, Options, SocketOption};
 use super::packet::{Datagram, SocketPacket};
-use super::readiness::Waiters;
-use super::tables::HostSockets;
+use super::readiness::{Readiness, Waiters};
+use super::tables::Sockets;
 use crate::trace::DropCause;
 
-/// The peer of a connected socket, or the destination of a datagram.
-#[derive(Clone, Copy)]
-pub(crate) struct Peer {
-    pub(crate) host: NodeId,
-    pub(crate) address: SocketAddr,
+/// The maximum size of a datagram, in bytes.
+pub(crate) const LEN_MAX: usize = 65_507;
+
+/// The per-datagram overhead in Linux's accounting.
+const OVERHEAD: usize = 768;
+
+/// The multicast groups of which every host is a member.
+const ALL_HOSTS: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(224, 0, 0, 1)),
+    IpAddr::V6(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1)),
+];
+
+/// Returns whether an address is for multicast, or for broadcast on any or one interface.
+pub(super) const fn is_group(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(ip) => {
+            ip.is_multicast() || matches!(ip.octets(), [10 | 127 | 255, 255, 255, 255])
+        }
+        IpAddr::V6(ip) => ip.is_multicast(),
+    }
+}
+
+/// The receivers of a datagram.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    Host(NodeId),
+    Group(Interface),
 }
 
 /// A datagram that has yet to be read.
@@ -30,119 +54,281 @@ pub(crate) struct Received {
 
 /// The kernel state of a bound socket.
 pub(crate) struct BoundUdp {
-    pub(crate) number: u64,
     pub(crate) local: SocketAddr,
+    pub(crate) options: Options,
     /// The peer, if the socket is connected.
-    pub(crate) peer: Option<Peer>,
-    pub(crate) queue: VecDeque<Received>,
+    peer: Option<(Route, SocketAddr)>,
+    queue: VecDeque<Received>,
     /// The memory used by the queue, as Linux accounts for it.
-    pub(crate) len: usize,
+    len: usize,
     pub(crate) error: Option<Errno>,
     /// The number of datagrams and errors that have arrived.
-    pub(crate) arrivals: u64,
+    arrivals: u64,
     pub(crate) readers: Waiters,
 }
 
 impl BoundUdp {
-    pub(crate) const LEN_MAX: usize = 212_992;
-    /// The per-datagram overhead in Linux's accounting.
-    pub(crate) const OVERHEAD: usize = 768;
+    pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
+        self.peer.map(|(_, address)| address)
+    }
+
+    pub(crate) fn readiness(&self) -> Readiness {
+        Readiness {
+            readable: !self.queue.is_empty(),
+            writable: true,
+            has_error: self.error.is_some(),
+            available: self.queue.front().map_or(0, |next| next.bytes.len()),
+            arrivals: self.arrivals,
+            ..Readiness::default()
+        }
+    }
+
+    /// Returns the pending error or the next datagram, which stays queued if `keep` is set.
+    pub(crate) fn read(&mut self, keep: bool) -> Result<Option<Received>, Errno> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        if keep {
+            return Ok(self.queue.front().cloned());
+        }
+        let next = self.queue.pop_front();
+        Ok(next.inspect(|next| self.len -= next.bytes.len() + OVERHEAD))
+    }
+
+    fn accepts(&self, host: NodeId, from: SocketAddr) -> bool {
+        self.peer
+            .is_none_or(|(route, peer)| route == Route::Host(host) && peer.port() == from.port())
+    }
+
+    /// Queues a datagram, and returns whether there was room for it.
+    fn push(&mut self, received: Received, default_size: usize, wakers: &mut Vec<Waker>) -> bool {
+        let len = self.len + received.bytes.len() + OVERHEAD;
+        let size = self
+            .options
+            .size_or(SocketOption::ReceiveBuffer, default_size);
+        if len > size && !self.queue.is_empty() {
+            return false;
+        }
+        self.len = len;
+        self.arrivals += 1;
+        self.queue.push_back(received);
+        self.readers.wake(wakers);
+        true
+    }
 }
 
-impl HostSockets {
-    pub(crate) fn bound_udp(&mut self, bound: Binding, number: u64) -> io::Result<&mut BoundUdp> {
-        let socket = self
-            .udp
-            .get_mut(&bound)
-            .filter(|socket| socket.number == number);
-        socket.ok_or_else(crashed)
+impl Sockets {
+    pub(crate) fn udp(&mut self, host: NodeId, bound: Binding) -> io::Result<&mut BoundUdp> {
+        self.host(host).udp.get_mut(&bound).ok_or_else(crashed)
+    }
+
+    pub(crate) fn bind_udp(
+        &mut self,
+        host: NodeId,
+        address: SocketAddr,
+        options: Options,
+    ) -> io::Result<Binding> {
+        let bound = self.udp_binding(host, address, &options)?;
+        let socket = BoundUdp {
+            local: SocketAddr::new(address.ip(), bound.port),
+            options,
+            peer: None,
+            queue: VecDeque::new(),
+            len: 0,
+            error: None,
+            arrivals: 0,
+            readers: Waiters::default(),
+        };
+        self.host(host).udp.insert(bound, socket);
+        Ok(bound)
+    }
+
+    pub(crate) fn connect_udp(
+        &mut self,
+        host: NodeId,
+        bound: Binding,
+        to: SocketAddr,
+    ) -> io::Result<()> {
+        let route = self.route(host, bound, to)?;
+        let source = self.source(host, route, to.ip());
+        let socket = self.udp(host, bound)?;
+        socket.peer = Some((route, to));
+        if socket.local.ip().is_unspecified() {
+            socket.local.set_ip(source);
+        }
+        Ok(())
+    }
+
+    fn route(&mut self, host: NodeId, bound: Binding, to: SocketAddr) -> io::Result<Route> {
+        let behaviors = self.behaviors;
+        let ip = to.ip().to_canonical();
+        if behaviors.separates_families && bound.ip.is_ipv4() && ip.is_ipv6() {
+            return Err(Errno::EAFNOSUPPORT.into());
+        }
+        let has_groups = behaviors.has_full_sockets && (ip.is_ipv4() || self.settings.has_ipv6);
+        if !is_group(ip) || !has_groups {
+            let listens = |node| bound_at(behaviors, &self.of(node).udp, to).next().is_some();
+            return self.host_at(host, to, listens).map(Route::Host);
+        }
+        let options = &self.udp(host, bound)?.options;
+        if !ip.is_multicast() && !options.is_on(SocketOption::Broadcast) {
+            return Err(Errno::EACCES.into());
+        }
+        Ok(Route::Group(match options.multicast_interface {
+            Some(chosen) if ip.is_multicast() => chosen,
+            _ if ip.is_loopback() || bound.ip.is_loopback() => Interface::Loopback,
+            _ => Interface::Ethernet,
+        }))
+    }
+
+    /// Returns the source address of a datagram.
+    fn source(&self, host: NodeId, route: Route, to: IpAddr) -> IpAddr {
+        let is_loopback = to.is_loopback()
+            || self.behaviors.separates_families && to.to_canonical().is_loopback();
+        match route {
+            // A node could not reply to the workload at a loopback address.
+            Route::Host(peer) if peer == host && is_loopback => to,
+            Route::Group(Interface::Loopback) if to.is_ipv4() => Ipv4Addr::LOCALHOST.into(),
+            Route::Host(_) | Route::Group(_) => self.address_for(host, to),
+        }
+    }
+
+    /// Returns whether a host receives the datagrams for a group. As on Linux, the membership of one
+    /// socket admits them to all that are bound to their port.
+    fn is_member(&self, host: NodeId, group: IpAddr, interface: Interface) -> bool {
+        let has_joined = |socket: &BoundUdp| socket.options.groups.contains(&(group, interface));
+        !group.is_multicast()
+            || ALL_HOSTS.contains(&group)
+            || self.of(host).udp.values().any(has_joined)
+    }
+}
+
+/// Returns whether a datagram for a group reaches its sender's host, and whether it reaches others.
+fn scope(group: IpAddr, interface: Interface, options: &Options) -> (bool, bool) {
+    let is_on = |option| options.is_on(option);
+    match group.to_canonical() {
+        _ if interface == Interface::Loopback => (true, false),
+        IpAddr::V4(group) if !group.is_multicast() => (true, true),
+        IpAddr::V4(_) => (
+            is_on(SocketOption::MulticastLoopV4),
+            is_on(SocketOption::MulticastTtlV4),
+        ),
+        IpAddr::V6(group) => {
+            let is_interface_local = group.segments()[0] & 0xf == 1;
+            let leaves = is_on(SocketOption::MulticastHopsV6) && !is_interface_local;
+            (is_on(SocketOption::MulticastLoopV6), leaves)
+        }
     }
 }
 
 impl Kernel<'_> {
-    /// Returns the host that a datagram from `socket` to `to` is sent to.
-    pub(crate) fn udp_host(
-        &self,
+    /// Sends a datagram to `to`, or to the socket's peer.
+    pub(crate) fn send_datagram(
+        &mut self,
         host: NodeId,
         bound: Binding,
-        to: SocketAddr,
-    ) -> io::Result<NodeId> {
-        let behaviors = self.sockets.behaviors;
-        if behaviors.separates_families && bound.ip.is_ipv4() && to.ip().to_canonical().is_ipv6() {
-            return Err(Errno::EAFNOSUPPORT.into());
+        bytes: &[u8],
+        to: Option<SocketAddr>,
+    ) -> io::Result<()> {
+        let socket = self.sockets.udp(host, bound)?;
+        if let Some(error) = socket.error.take() {
+            return Err(error.into());
         }
-        self.sockets.host_at(host, to, |node| {
-            let udp = &self.sockets.hosts[node.0 as usize - 1].udp;
-            bound_at(behaviors, udp, to).is_some()
-        })
-    }
-
-    /// Returns the source address of a datagram.
-    pub(crate) fn source(
-        &self,
-        host: NodeId,
-        peer_host: NodeId,
-        to: SocketAddr,
-    ) -> std::net::IpAddr {
-        // A node could not reply to the workload at a loopback address.
-        let is_loopback = to.ip().is_loopback()
-            || self.sockets.behaviors.separates_families && to.ip().to_canonical().is_loopback();
-        if host == peer_host && is_loopback {
-            to.ip()
-        } else {
-            self.sockets.address_of(host)
+        let (route, to) = match to {
+            Some(to) => (self.sockets.route(host, bound, to)?, to),
+            None => socket.peer.ok_or(Errno::EDESTADDRREQ)?,
+        };
+        if bytes.len() > LEN_MAX {
+            return Err(Errno::EMSGSIZE.into());
         }
+        let from = SocketAddr::new(self.sockets.source(host, route, to.ip()), bound.port);
+        let packet = |group_on| {
+            SocketPacket::Udp(Datagram {
+                from,
+                to,
+                bytes: bytes.to_vec(),
+                group_on,
+            })
+        };
+        let interface = match route {
+            Route::Group(interface) => interface,
+            Route::Host(peer) => {
+                self.transmit(host, peer, packet(None));
+                return Ok(());
+            }
+        };
+        // Each copy takes its own link, so faults can reach some members and spare others.
+        let (loops, leaves) = scope(to.ip(), interface, &self.sockets.udp(host, bound)?.options);
+        for peer in (1..=self.sockets.hosts.len() as u32).map(NodeId) {
+            let is_reached = if peer == host { loops } else { leaves };
+            if is_reached {
+                self.transmit(host, peer, packet(Some(interface)));
+            }
+        }
+        Ok(())
     }
 
     /// Processes an incoming datagram.
     pub(crate) fn receive_datagram(
         &mut self,
-        from: NodeId,
+        sender: NodeId,
         host: NodeId,
         datagram: Datagram,
     ) -> Result<(), DropCause> {
+        let Datagram {
+            from,
+            to,
+            bytes,
+            group_on,
+        } = datagram;
         let behaviors = self.sockets.behaviors;
-        let sockets = self.sockets.host(host);
-        let bound = bound_at(behaviors, &sockets.udp, datagram.to);
-        let Some((bound, socket)) =
-            bound.and_then(|bound| Some((bound, sockets.udp.get_mut(&bound)?)))
-        else {
-            let packet = SocketPacket::Unreachable {
-                from: datagram.from,
-                to: datagram.to,
-            };
-            self.transmit(host, from, packet);
+        let udp = &self.sockets.of(host).udp;
+        if group_on.is_none() && bound_at(behaviors, udp, to).next().is_none() {
+            self.transmit(host, sender, SocketPacket::Unreachable { from, to });
             return Err(DropCause::PortClosed);
+        }
+        let accepting =
+            bound_at(behaviors, udp, to).filter(|bound| udp[bound].accepts(sender, from));
+        let rank = |bound: &Binding| {
+            (
+                udp[bound].peer.is_some(),
+                bound.rank(self.seed, sender, from),
+            )
         };
-        let reported_from = match socket.peer {
-            None => reported(behaviors, bound, datagram.from),
-            Some(peer) if peer.host == from && peer.address.port() == datagram.from.port() => {
-                peer.address
+        let group = to.ip().to_canonical();
+        let receivers: Vec<Binding> = match group_on {
+            None => accepting.max_by_key(rank).into_iter().collect(),
+            Some(interface) if self.sockets.is_member(host, group, interface) => {
+                accepting.collect()
             }
             Some(_) => return Err(DropCause::PortClosed),
         };
-        let len = datagram.bytes.len() + BoundUdp::OVERHEAD;
-        if socket.len + len > BoundUdp::LEN_MAX {
-            return Err(DropCause::InboxFull);
+        if receivers.is_empty() {
+            return Err(DropCause::PortClosed);
         }
-        socket.len += len;
-        socket.arrivals += 1;
-        socket.queue.push_back(Received {
-            from: reported_from,
-            bytes: datagram.bytes,
-        });
-        socket.readers.wake(self.wakers);
-        Ok(())
+        let default_size = self.sockets.settings.udp_buffer;
+        let mut result = Err(DropCause::InboxFull);
+        for (bytes, bound) in std::iter::repeat_n(bytes, receivers.len()).zip(receivers) {
+            let Ok(socket) = self.sockets.udp(host, bound) else {
+                continue;
+            };
+            let from = socket
+                .peer_addr()
+                .unwrap_or(reported(behaviors, bound, from));
+            if socket.push(Received { from, bytes }, default_size, self.wakers) {
+                result = Ok(());
+            }
+        }
+        result
     }
 
     /// Processes a port-unreachable notification. Only a connected socket reports it.
     pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
-        let behaviors = self.sockets.behaviors;
-        let sockets = self.sockets.host(host);
-        let bound = bound_at(behaviors, &sockets.udp, from);
-        let socket = bound.and_then(|bound| sockets.udp.get_mut(&bound));
-        if let Some(socket) = socket
-            && socket.peer.is_some_and(|peer| peer.address == to)
+        let udp = &self.sockets.of(host).udp;
+        let sender = bound_at(self.sockets.behaviors, udp, from)
+            .find(|bound| udp[bound].peer_addr() == Some(to));
+        if let Some(bound) = sender
+            && let Ok(socket) = self.sockets.udp(host, bound)
         {
             socket.error = Some(Errno::ECONNREFUSED);
             socket.arrivals += 1;

@@ -56,6 +56,11 @@ impl Shared {
         }
     }
 
+    /// Returns `false` on a node that runs as an operating-system process.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.backend.is_simulated()
+    }
+
     /// Records the text of a fact as a note, and passes its value to the checkers.
     pub(crate) fn record_fact<F>(&self, node: Option<NodeId>, fact: F)
     where

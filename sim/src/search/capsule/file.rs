@@ -75,7 +75,7 @@ struct Envelope {
 
 impl Capsule {
     /// The format version that this build reads and writes.
-    pub const FORMAT_VERSION: u32 = 4;
+    pub const FORMAT_VERSION: u32 = 5;
 
     /// The maximum number of capsules per scenario and seed in a directory.
     pub const SAME_NAME_MAX: usize = 100;
@@ -105,7 +105,8 @@ impl Capsule {
             1 => SimulationModel::V1,
             2 => SimulationModel::V2,
             3 => SimulationModel::V3,
-            _ => SimulationModel::V4,
+            4 => SimulationModel::V4,
+            _ => SimulationModel::V5,
         }
     }
 
@@ -117,6 +118,7 @@ impl Capsule {
             SimulationModel::V2 => 2,
             SimulationModel::V3 => 3,
             SimulationModel::V4 => 4,
+            SimulationModel::V5 => 5,
         };
         self
     }

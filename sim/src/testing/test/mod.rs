@@ -584,6 +584,15 @@ impl Test {
         self
     }
 
+    /// Sets the addresses, ports and buffers of all sockets.
+    ///
+    /// A snapshot of a trace runs under an earlier [model](crate::SimulationModel). With this call, it
+    /// too has the sockets of `V5`, such as multicast.
+    pub fn sockets(mut self, settings: crate::sockets::SocketSettings) -> Self {
+        self.scenario = self.scenario.sockets(settings);
+        self
+    }
+
     /// Sets the guarantees of the nodes' disks. Defaults to [`FileSystem::Posix`].
     pub const fn file_system(mut self, file_system: FileSystem) -> Self {
         self.file_system = file_system;

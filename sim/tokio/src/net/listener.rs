@@ -5,30 +5,21 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
 
-use steadfast_sim::{SimRuntime, sockets};
+use steadfast_sim::__private::{Protocol, Socket, SocketOption};
+use steadfast_sim::SimRuntime;
 
+use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
 use super::first_of;
 use super::stream::TcpStream;
-use super::system_only::{refuse_on_node, unsupported};
 
 /// A TCP socket that listens for connections; see [`tokio::net::TcpListener`].
 #[derive(Debug)]
-pub struct TcpListener(pub(super) Listener);
-
-#[derive(Debug)]
-pub(super) enum Listener {
-    System(tokio::net::TcpListener),
-    Simulated {
-        listener: sockets::TcpListener,
-        /// Whether its connections inherit `SO_KEEPALIVE`.
-        keepalive: bool,
-    },
-}
+pub struct TcpListener(pub(super) Backend<tokio::net::TcpListener>);
 
 impl TcpListener {
     /// Maximum number of pending connections. Same value as in tokio.
-    const BACKLOG: u32 = 1024;
+    pub(super) const BACKLOG: u32 = 1024;
 
     /// Creates a listener on the first address that can be bound.
     ///
@@ -39,14 +30,15 @@ impl TcpListener {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
             let listener = tokio::net::TcpListener::bind(&addresses[..]).await?;
-            return Ok(Self(Listener::System(listener)));
+            return Ok(Self(System(listener)));
         };
-        let bind = |address| sockets::TcpListener::bind(&runtime, address, Self::BACKLOG);
-        let listener = first_of(&addresses, bind)?;
-        Ok(Self(Listener::Simulated {
-            listener,
-            keepalive: false,
-        }))
+        first_of(&addresses, |address| {
+            let socket = Socket::new(&runtime, Protocol::Tcp, address.is_ipv6());
+            socket.set_option(SocketOption::ReuseAddress, 1)?;
+            socket.bind(address)?;
+            socket.listen(Self::BACKLOG)?;
+            Ok(Self(Simulated(socket.into())))
+        })
     }
 
     /// Accepts the next connection and returns it with the peer's address.
@@ -60,11 +52,11 @@ impl TcpListener {
     /// This method is cancel safe: dropping the future accepts no connection.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match &self.0 {
-            Listener::System(listener) => {
+            System(listener) => {
                 let (stream, peer) = listener.accept().await?;
-                Ok((TcpStream::system(stream), peer))
+                Ok((TcpStream(System(stream)), peer))
             }
-            Listener::Simulated { .. } => poll_fn(|context| self.poll_accept(context)).await,
+            Simulated(_) => poll_fn(|context| self.poll_accept(context)).await,
         }
     }
 
@@ -75,52 +67,15 @@ impl TcpListener {
     /// Returns an error if the system call fails.
     pub fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         Poll::Ready(match &self.0 {
-            Listener::System(listener) => {
+            System(listener) => {
                 let accepted = ready!(listener.poll_accept(cx));
-                accepted.map(|(stream, peer)| (TcpStream::system(stream), peer))
+                accepted.map(|(stream, peer)| (TcpStream(System(stream)), peer))
             }
-            Listener::Simulated {
-                listener,
-                keepalive,
-            } => {
-                let (stream, peer) = ready!(listener.poll_accept(cx))?;
-                if *keepalive {
-                    stream.set_keepalive(true);
-                }
-                Ok((TcpStream::simulated(stream, None), peer))
+            Simulated(listener) => {
+                let accepted = ready!(listener.poll_accept(cx));
+                accepted.map(|(stream, peer)| (TcpStream(Simulated(stream.into())), peer))
             }
         })
-    }
-
-    /// Wraps a standard listener, which must be in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
-    /// registered with the current tokio runtime.
-    pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
-        refuse_on_node("TcpListener::from_std")?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        Ok(Self(Listener::System(listener)))
-    }
-
-    /// Converts to the standard library's socket, which is in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
-    pub fn into_std(self) -> io::Result<std::net::TcpListener> {
-        match self.0 {
-            Listener::System(socket) => socket.into_std(),
-            Listener::Simulated { .. } => Err(unsupported("into_std")),
-        }
-    }
-
-    pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpListener> {
-        match &self.0 {
-            Listener::System(socket) => Some(socket),
-            Listener::Simulated { .. } => None,
-        }
     }
 
     /// Returns and clears the value of `SO_ERROR`, which a simulated listener never sets.
@@ -131,8 +86,8 @@ impl TcpListener {
     pub fn take_error(&self) -> io::Result<Option<io::Error>> {
         match &self.0 {
             // tokio has this method only since 1.55.
-            Listener::System(listener) => socket2::SockRef::from(listener).take_error(),
-            Listener::Simulated { .. } => Ok(None),
+            System(listener) => socket2::SockRef::from(listener).take_error(),
+            Simulated(_) => Ok(None),
         }
     }
 
@@ -142,9 +97,6 @@ impl TcpListener {
     ///
     /// Returns an error if the system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            Listener::System(listener) => listener.local_addr(),
-            Listener::Simulated { listener, .. } => Ok(listener.local_addr()),
-        }
+        either!(&self.0, |listener| listener.local_addr())
     }
 }

@@ -2,36 +2,49 @@
 //!
 //! A socket is simulated if it was created on a simulated node. Node `n1` has the address
 //! `10.0.0.1` and the host name `n1`; see `steadfast_sim::sockets` for the fault model.
-//! Methods that need a socket of the operating system, such as `from_std`, fail with
-//! `Unsupported` on a simulated node. Unix sockets are not simulated: they panic on a
-//! simulated node, which has no runtime with an I/O driver.
+//! Unix sockets are not simulated; see [`unix`].
 //!
 //! `TcpSocket::bind` reserves its port until the socket or its stream is dropped. Without
 //! `set_reuseaddr(true)`, it fails while a closed connection on that port is in `TIME_WAIT`.
 //! `TcpListener::bind` sets that option, as in tokio.
 //!
+//! # File descriptors
+//!
+//! On Linux with glibc, `as_fd` and `into_std` give a simulated socket a descriptor that counts
+//! against no limit of the machine. `socket2` and `std::net` can then use its options, addresses and
+//! data. A call that would block the thread fails with `Unsupported`, and an unknown option with
+//! `ENOPROTOOPT`. Raw system calls, `poll`, `recvmmsg` and `splice` treat the descriptor as closed.
+//!
+//! A socket that `std::net` or `socket2` creates is a real one, unless the test has
+//! `SocketSettings::simulate_std`. `from_std` and `from_std_stream` replace it with a simulated
+//! socket that has the same address, and the options that the program has set. They fail for a TCP
+//! socket that has connected.
+//!
 //! # Limits on a simulated node
 //!
-//! - `from_std` and `into_std` fail, and a standard socket that you create is a real one. Set
-//!   options with `TcpSocket` instead.
-//! - `as_fd` and `as_raw_fd` panic, because there is no file descriptor and they cannot return an
-//!   error. `socket2::SockRef` and `AsyncFd` therefore cannot be used. Detect dead peers with a
-//!   timeout instead of tuning keepalive.
-//! - Multicast, `bind_device`, `set_reuseport`, `set_quickack`, and the TTL of listeners and UDP
-//!   sockets fail with `Unsupported`.
-//! - `set_broadcast` has no effect, and sending to a broadcast address fails.
-//! - In place of Unix sockets, use loopback TCP or `tokio::io::duplex`.
+//! - `TCP_NODELAY`, `TCP_QUICKACK`, the type of service, a unicast TTL and a linger duration other
+//!   than zero are stored, but have no effect.
+//! - `bind_device` fails with `Unsupported`.
 //! - A `TcpSocket` accepts addresses of either family.
-//! - `try_io`, `async_io`, `from_std_stream`, the type-of-service options, and UDP's
-//!   `peek_sender`, `try_recv_buf` and non-async peek methods are not implemented. They do not
-//!   compile with `--cfg madsim`.
+
+/// Evaluates the same expression for a real or a simulated socket.
+macro_rules! either {
+    ($backend:expr, |$socket:ident| $body:expr) => {
+        match $backend {
+            System($socket) => $body,
+            Simulated($socket) => $body,
+        }
+    };
+}
 
 mod address;
+mod convert;
 mod listener;
+mod options;
+mod readiness;
 mod socket;
 mod split;
 mod stream;
-mod system_only;
 mod udp;
 
 pub use address::{ToSocketAddrs, lookup_host};
@@ -50,29 +63,20 @@ pub mod tcp {
 use std::io;
 use std::task::{Context, Poll, Waker};
 
-use tokio::io::Ready;
+use steadfast_sim::__private::OwnedSocket;
+
+/// A socket of tokio, or of a simulated node.
+#[derive(Debug)]
+enum Backend<T> {
+    System(T),
+    Simulated(OwnedSocket),
+}
 
 /// Polls once and returns the result, or `WouldBlock` if it is pending.
 fn at_once<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>) -> io::Result<T> {
     match poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
         Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
-    }
-}
-
-/// Returns the readiness set, or `Pending` if it is empty.
-fn any_ready(readable: bool, writable: bool) -> Poll<io::Result<Ready>> {
-    let mut ready = Ready::EMPTY;
-    if readable {
-        ready |= Ready::READABLE;
-    }
-    if writable {
-        ready |= Ready::WRITABLE;
-    }
-    if ready.is_empty() {
-        Poll::Pending
-    } else {
-        Poll::Ready(Ok(ready))
     }
 }
 

@@ -4,55 +4,23 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use bytes::BufMut;
+use steadfast_sim::__private::{OwnedSocket, Protocol, Socket};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::sockets::{self, PortReservation};
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
-use super::system_only::{refuse_on_node, unsupported};
-use super::{any_ready, at_once, no_address};
+use super::{at_once, no_address};
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]
-pub struct TcpStream(Stream);
-
-#[derive(Debug)]
-enum Stream {
-    System(tokio::net::TcpStream),
-    Simulated(sockets::TcpStream, Mutex<Options>),
-}
-
-/// The options of a simulated socket, stored for the getters.
-#[derive(Debug)]
-struct Options {
-    nodelay: bool,
-    linger: Option<Duration>,
-    ttl: u32,
-    /// Keeps an explicitly bound port reserved for as long as the stream exists.
-    _port: Option<PortReservation>,
-}
+pub struct TcpStream(pub(super) Backend<tokio::net::TcpStream>);
 
 impl TcpStream {
-    pub(super) const fn system(stream: tokio::net::TcpStream) -> Self {
-        Self(Stream::System(stream))
-    }
-
-    pub(super) fn simulated(stream: sockets::TcpStream, port: Option<PortReservation>) -> Self {
-        let options = Options {
-            nodelay: false,
-            linger: None,
-            ttl: 64,
-            _port: port,
-        };
-        Self(Stream::Simulated(stream, Mutex::new(options)))
-    }
-
     /// Connects to the first address that accepts the connection.
     ///
     /// # Errors
@@ -66,56 +34,23 @@ impl TcpStream {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
             let stream = tokio::net::TcpStream::connect(&addresses[..]).await?;
-            return Ok(Self::system(stream));
+            return Ok(Self(System(stream)));
         };
         let mut last = no_address();
         for address in addresses {
-            match Self::connect_simulated(&runtime, None, address).await {
-                Ok(stream) => return Ok(Self::simulated(stream, None)),
+            let socket = Socket::new(&runtime, Protocol::Tcp, address.is_ipv6());
+            match Self::connect_simulated(socket.into(), address).await {
+                Ok(stream) => return Ok(stream),
                 Err(error) => last = error,
             }
         }
         Err(last)
     }
 
-    pub(super) async fn connect_simulated(
-        runtime: &SimRuntime,
-        from: Option<SocketAddr>,
-        to: SocketAddr,
-    ) -> io::Result<sockets::TcpStream> {
-        let stream = sockets::TcpStream::connect(runtime, from, to)?;
-        poll_fn(|context| stream.poll_connected(context)).await?;
-        Ok(stream)
-    }
-
-    /// Wraps a standard stream, which must be in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
-    /// registered with the current tokio runtime.
-    pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
-        refuse_on_node("TcpStream::from_std")?;
-        tokio::net::TcpStream::from_std(stream).map(Self::system)
-    }
-
-    /// Converts to the standard library's socket, which is in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
-    pub fn into_std(self) -> io::Result<std::net::TcpStream> {
-        match self.0 {
-            Stream::System(socket) => socket.into_std(),
-            Stream::Simulated(..) => Err(unsupported("into_std")),
-        }
-    }
-
-    pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpStream> {
-        match &self.0 {
-            Stream::System(socket) => Some(socket),
-            Stream::Simulated(..) => None,
-        }
+    pub(super) async fn connect_simulated(socket: OwnedSocket, to: SocketAddr) -> io::Result<Self> {
+        socket.connect(to)?;
+        poll_fn(|context| socket.poll_connected(context)).await?;
+        Ok(Self(Simulated(socket)))
     }
 
     /// Returns the local address.
@@ -124,10 +59,7 @@ impl TcpStream {
     ///
     /// Returns an error if the socket is closed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            Stream::System(stream) => stream.local_addr(),
-            Stream::Simulated(stream, _) => stream.local_addr(),
-        }
+        either!(&self.0, |stream| stream.local_addr())
     }
 
     /// Returns the address of the peer.
@@ -136,10 +68,7 @@ impl TcpStream {
     ///
     /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            Stream::System(stream) => stream.peer_addr(),
-            Stream::Simulated(stream, _) => stream.peer_addr(),
-        }
+        either!(&self.0, |stream| stream.peer_addr())
     }
 
     /// Returns and clears the pending socket error, if any.
@@ -148,69 +77,7 @@ impl TcpStream {
     ///
     /// Returns an error if the socket is closed.
     pub fn take_error(&self) -> io::Result<Option<io::Error>> {
-        match &self.0 {
-            Stream::System(stream) => stream.take_error(),
-            Stream::Simulated(stream, _) => stream.take_error(),
-        }
-    }
-
-    /// Waits for any of the requested ready states.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
-        if let Stream::System(stream) = &self.0 {
-            return stream.ready(interest).await;
-        }
-        poll_fn(|context| {
-            let readable = interest.is_readable() && self.poll_read_ready(context).is_ready();
-            let writable = interest.is_writable() && self.poll_write_ready(context).is_ready();
-            any_ready(readable, writable)
-        })
-        .await
-    }
-
-    /// Waits for the socket to become readable.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn readable(&self) -> io::Result<()> {
-        self.ready(Interest::READABLE).await.map(drop)
-    }
-
-    /// Waits for the socket to become writable.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn writable(&self) -> io::Result<()> {
-        self.ready(Interest::WRITABLE).await.map(drop)
-    }
-
-    /// Polling version of [`readable`](Self::readable).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &self.0 {
-            Stream::System(stream) => stream.poll_read_ready(cx),
-            Stream::Simulated(stream, _) => stream.poll_readable(cx).map(Ok),
-        }
-    }
-
-    /// Polling version of [`writable`](Self::writable).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub fn poll_write_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &self.0 {
-            Stream::System(stream) => stream.poll_write_ready(cx),
-            Stream::Simulated(stream, _) => stream.poll_writable(cx).map(Ok),
-        }
+        either!(&self.0, |stream| stream.take_error())
     }
 
     /// Reads available data without waiting.
@@ -232,8 +99,8 @@ impl TcpStream {
     /// broken.
     pub fn try_read_vectored(&self, bufs: &mut [IoSliceMut<'_>]) -> io::Result<usize> {
         match &self.0 {
-            Stream::System(stream) => stream.try_read_vectored(bufs),
-            Stream::Simulated(stream, _) => {
+            System(stream) => stream.try_read_vectored(bufs),
+            Simulated(socket) => {
                 let max = bufs.iter().map(|buf| buf.len()).sum();
                 let mut rest = bufs.iter_mut().map(|buf| &mut buf[..]);
                 let mut current = rest.next().unwrap_or_default();
@@ -251,7 +118,7 @@ impl TcpStream {
                         (current, part) = (tail, &part[len..]);
                     }
                 };
-                at_once(|context| stream.poll_read(context, max, &mut fill))
+                at_once(|context| socket.stream()?.poll_read(context, max, &mut fill))
             }
         }
     }
@@ -264,11 +131,15 @@ impl TcpStream {
     /// broken.
     pub fn try_read_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
         match &self.0 {
-            Stream::System(stream) => stream.try_read_buf(buf),
-            Stream::Simulated(stream, _) => {
+            System(stream) => stream.try_read_buf(buf),
+            Simulated(socket) => {
                 // As in tokio, read at most one chunk into a growable buffer.
                 let max = buf.chunk_mut().len();
-                at_once(|context| stream.poll_read(context, max, |part| buf.put_slice(part)))
+                at_once(|context| {
+                    socket
+                        .stream()?
+                        .poll_read(context, max, |part| buf.put_slice(part))
+                })
             }
         }
     }
@@ -281,8 +152,8 @@ impl TcpStream {
     /// is broken.
     pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
-            Stream::System(stream) => stream.try_write(buf),
-            Stream::Simulated(stream, _) => at_once(|context| stream.poll_write(context, &[buf])),
+            System(stream) => stream.try_write(buf),
+            Simulated(socket) => at_once(|context| socket.stream()?.poll_write(context, &[buf])),
         }
     }
 
@@ -294,8 +165,8 @@ impl TcpStream {
     /// is broken.
     pub fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.0 {
-            Stream::System(stream) => stream.try_write_vectored(bufs),
-            Stream::Simulated(..) => at_once(|context| self.poll_write_shared(context, bufs)),
+            System(stream) => stream.try_write_vectored(bufs),
+            Simulated(..) => at_once(|context| self.poll_write_shared(context, bufs)),
         }
     }
 
@@ -305,7 +176,7 @@ impl TcpStream {
     ///
     /// Returns an error if the connection is broken.
     pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
-        if let Stream::System(stream) = &self.0 {
+        if let System(stream) = &self.0 {
             return stream.peek(buf).await;
         }
         let mut buf = ReadBuf::new(buf);
@@ -323,105 +194,10 @@ impl TcpStream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
-            Stream::System(stream) => stream.poll_peek(cx, buf),
-            Stream::Simulated(stream, _) => {
-                stream.poll_peek(cx, buf.remaining(), |part| buf.put_slice(part))
-            }
-        }
-    }
-
-    /// Returns the `TCP_NODELAY` option. The simulator always sends small writes
-    /// immediately.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn nodelay(&self) -> io::Result<bool> {
-        match &self.0 {
-            Stream::System(stream) => stream.nodelay(),
-            Stream::Simulated(_, options) => Ok(lock(options).nodelay),
-        }
-    }
-
-    /// Sets the `TCP_NODELAY` option.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
-        match &self.0 {
-            Stream::System(stream) => stream.set_nodelay(nodelay),
-            Stream::Simulated(_, options) => {
-                lock(options).nodelay = nodelay;
-                Ok(())
-            }
-        }
-    }
-
-    /// Returns how long dropping the stream waits for unsent data (`SO_LINGER`).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn linger(&self) -> io::Result<Option<Duration>> {
-        match &self.0 {
-            Stream::System(stream) => stream.linger(),
-            Stream::Simulated(_, options) => Ok(lock(options).linger),
-        }
-    }
-
-    /// Sets how long dropping the stream waits for unsent data (`SO_LINGER`). With a zero
-    /// duration, dropping resets the connection. The simulator cannot block, so it treats
-    /// any other duration as `None`.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn set_linger(&self, dur: Option<Duration>) -> io::Result<()> {
-        match &self.0 {
-            Stream::System(stream) => socket2::SockRef::from(stream).set_linger(dur),
-            Stream::Simulated(stream, options) => {
-                lock(options).linger = dur;
-                stream.set_reset_on_drop(dur == Some(Duration::ZERO));
-                Ok(())
-            }
-        }
-    }
-
-    /// Sets a zero linger duration, so that dropping the stream resets the connection.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn set_zero_linger(&self) -> io::Result<()> {
-        self.set_linger(Some(Duration::ZERO))
-    }
-
-    /// Returns the time-to-live of outgoing packets (`IP_TTL`).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn ttl(&self) -> io::Result<u32> {
-        match &self.0 {
-            Stream::System(stream) => stream.ttl(),
-            Stream::Simulated(_, options) => Ok(lock(options).ttl),
-        }
-    }
-
-    /// Sets the time-to-live of outgoing packets (`IP_TTL`). Simulated routes always have
-    /// one hop.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn set_ttl(&self, ttl: u32) -> io::Result<()> {
-        match &self.0 {
-            Stream::System(stream) => stream.set_ttl(ttl),
-            Stream::Simulated(_, options) => {
-                lock(options).ttl = ttl;
-                Ok(())
-            }
+            System(stream) => stream.poll_peek(cx, buf),
+            Simulated(socket) => socket
+                .stream()?
+                .poll_peek(cx, buf.remaining(), |part| buf.put_slice(part)),
         }
     }
 
@@ -444,11 +220,8 @@ impl TcpStream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let stream = match &self.0 {
-            Stream::System(stream) => stream,
-            Stream::Simulated(stream, _) => {
-                let read = stream.poll_read(cx, buf.remaining(), |part| buf.put_slice(part));
-                return read.map_ok(drop);
-            }
+            System(stream) => stream,
+            Simulated(socket) => return socket.poll_read(cx, buf).map_ok(drop),
         };
         loop {
             ready!(stream.poll_read_ready(cx))?;
@@ -469,13 +242,13 @@ impl TcpStream {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let stream = match &self.0 {
-            Stream::System(stream) => stream,
-            Stream::Simulated(stream, _) => {
+            System(stream) => stream,
+            Simulated(socket) => {
                 return match bufs {
-                    [buf] => stream.poll_write(cx, &[&**buf]),
+                    [buf] => socket.stream()?.poll_write(cx, &[&**buf]),
                     bufs => {
                         let parts: Vec<&[u8]> = bufs.iter().map(|buf| &**buf).collect();
-                        stream.poll_write(cx, &parts)
+                        socket.stream()?.poll_write(cx, &parts)
                     }
                 };
             }
@@ -496,20 +269,22 @@ impl TcpStream {
 
     pub(super) fn shut_down_writing(&self) -> io::Result<()> {
         match &self.0 {
-            Stream::System(stream) => {
+            System(stream) => {
                 match socket2::SockRef::from(stream).shutdown(Shutdown::Write) {
                     // tokio ignores this error, which follows a reset.
                     Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(()),
                     result => result,
                 }
             }
-            Stream::Simulated(stream, _) => stream.shutdown(),
+            Simulated(socket) => socket.stream()?.shutdown(),
         }
     }
 }
 
-fn lock(options: &Mutex<Options>) -> MutexGuard<'_, Options> {
-    options.lock().unwrap_or_else(PoisonError::into_inner)
+impl AsRef<Self> for TcpStream {
+    fn as_ref(&self) -> &Self {
+        self
+    }
 }
 
 impl AsyncRead for TcpStream {
@@ -519,8 +294,8 @@ impl AsyncRead for TcpStream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self(Stream::System(stream)) => Pin::new(stream).poll_read(cx, buf),
-            simulated @ Self(Stream::Simulated(..)) => simulated.poll_read_shared(cx, buf),
+            Self(System(stream)) => Pin::new(stream).poll_read(cx, buf),
+            simulated @ Self(Simulated(..)) => simulated.poll_read_shared(cx, buf),
         }
     }
 }

@@ -6,22 +6,17 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::BufMut;
-use steadfast_sim::{SimRuntime, sockets};
-use tokio::io::{Interest, ReadBuf, Ready};
+use steadfast_sim::__private::{Protocol, Socket};
+use steadfast_sim::SimRuntime;
+use tokio::io::ReadBuf;
 
+use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
-use super::system_only::{refuse_on_node, unsupported};
-use super::{any_ready, at_once, first_of};
+use super::{at_once, first_of};
 
 /// A UDP socket; see [`tokio::net::UdpSocket`].
 #[derive(Debug)]
-pub struct UdpSocket(Socket);
-
-#[derive(Debug)]
-enum Socket {
-    System(tokio::net::UdpSocket),
-    Simulated(sockets::UdpSocket),
-}
+pub struct UdpSocket(pub(super) Backend<tokio::net::UdpSocket>);
 
 impl UdpSocket {
     /// Creates a socket on the first address that can be bound.
@@ -33,41 +28,13 @@ impl UdpSocket {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
             let socket = tokio::net::UdpSocket::bind(&addresses[..]).await?;
-            return Ok(Self(Socket::System(socket)));
+            return Ok(Self(System(socket)));
         };
-        let bind = |address| sockets::UdpSocket::bind(&runtime, address);
-        first_of(&addresses, bind).map(Socket::Simulated).map(Self)
-    }
-
-    /// Wraps a standard socket, which must be in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
-    /// registered with the current tokio runtime.
-    pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
-        refuse_on_node("UdpSocket::from_std")?;
-        let socket = tokio::net::UdpSocket::from_std(socket)?;
-        Ok(Self(Socket::System(socket)))
-    }
-
-    /// Converts to the standard library's socket, which is in non-blocking mode.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
-    pub fn into_std(self) -> io::Result<std::net::UdpSocket> {
-        match self.0 {
-            Socket::System(socket) => socket.into_std(),
-            Socket::Simulated(..) => Err(unsupported("into_std")),
-        }
-    }
-
-    pub(super) const fn as_system(&self) -> Option<&tokio::net::UdpSocket> {
-        match &self.0 {
-            Socket::System(socket) => Some(socket),
-            Socket::Simulated(..) => None,
-        }
+        first_of(&addresses, |address| {
+            let socket = Socket::new(&runtime, Protocol::Udp, address.is_ipv6());
+            socket.bind(address)?;
+            Ok(Self(Simulated(socket.into())))
+        })
     }
 
     /// Connects the socket, so that it only sends to and receives from `addr`.
@@ -78,8 +45,8 @@ impl UdpSocket {
     pub async fn connect<A: ToSocketAddrs>(&self, addr: A) -> io::Result<()> {
         let addresses = resolve(addr).await?;
         match &self.0 {
-            Socket::System(socket) => socket.connect(&addresses[..]).await,
-            Socket::Simulated(socket) => first_of(&addresses, |address| socket.connect(address)),
+            System(socket) => socket.connect(&addresses[..]).await,
+            Simulated(socket) => first_of(&addresses, |address| socket.connect(address)),
         }
     }
 
@@ -89,10 +56,7 @@ impl UdpSocket {
     ///
     /// Returns an error if the socket is closed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            Socket::System(socket) => socket.local_addr(),
-            Socket::Simulated(socket) => socket.local_addr(),
-        }
+        either!(&self.0, |socket| socket.local_addr())
     }
 
     /// Returns the address that the socket is connected to.
@@ -101,46 +65,7 @@ impl UdpSocket {
     ///
     /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            Socket::System(socket) => socket.peer_addr(),
-            Socket::Simulated(socket) => socket.peer_addr(),
-        }
-    }
-
-    /// Waits for any of the requested ready states.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
-        let socket = match &self.0 {
-            Socket::System(socket) => return socket.ready(interest).await,
-            Socket::Simulated(socket) => socket,
-        };
-        poll_fn(|context| {
-            let readable = interest.is_readable() && socket.poll_readable(context).is_ready();
-            // A simulated socket is always writable.
-            any_ready(readable, interest.is_writable())
-        })
-        .await
-    }
-
-    /// Waits for the socket to become readable.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn readable(&self) -> io::Result<()> {
-        self.ready(Interest::READABLE).await.map(drop)
-    }
-
-    /// Waits for the socket to become writable.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub async fn writable(&self) -> io::Result<()> {
-        self.ready(Interest::WRITABLE).await.map(drop)
+        either!(&self.0, |socket| socket.peer_addr())
     }
 
     /// Sends a datagram to the connected peer.
@@ -150,8 +75,8 @@ impl UdpSocket {
     /// Returns an error if the datagram is too long or the socket is not connected.
     pub async fn send(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
-            Socket::System(socket) => socket.send(buf).await,
-            Socket::Simulated(socket) => socket.send(buf, None),
+            System(socket) => socket.send(buf).await,
+            Simulated(socket) => socket.datagrams()?.send(buf, None),
         }
     }
 
@@ -162,8 +87,8 @@ impl UdpSocket {
     /// Returns an error if the datagram is too long or the socket is not connected.
     pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &self.0 {
-            Socket::System(socket) => socket.poll_send(cx, buf),
-            Socket::Simulated(socket) => Poll::Ready(socket.send(buf, None)),
+            System(socket) => socket.poll_send(cx, buf),
+            Simulated(socket) => Poll::Ready(socket.datagrams()?.send(buf, None)),
         }
     }
 
@@ -175,8 +100,8 @@ impl UdpSocket {
     /// is too long or the socket is not connected.
     pub fn try_send(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
-            Socket::System(socket) => socket.try_send(buf),
-            Socket::Simulated(socket) => socket.send(buf, None),
+            System(socket) => socket.try_send(buf),
+            Simulated(socket) => socket.datagrams()?.send(buf, None),
         }
     }
 
@@ -192,8 +117,8 @@ impl UdpSocket {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         };
         match &self.0 {
-            Socket::System(socket) => socket.send_to(buf, *address).await,
-            Socket::Simulated(socket) => socket.send(buf, Some(*address)),
+            System(socket) => socket.send_to(buf, *address).await,
+            Simulated(socket) => socket.datagrams()?.send(buf, Some(*address)),
         }
     }
 
@@ -209,8 +134,8 @@ impl UdpSocket {
         target: SocketAddr,
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
-            Socket::System(socket) => socket.poll_send_to(cx, buf, target),
-            Socket::Simulated(socket) => Poll::Ready(socket.send(buf, Some(target))),
+            System(socket) => socket.poll_send_to(cx, buf, target),
+            Simulated(socket) => Poll::Ready(socket.datagrams()?.send(buf, Some(target))),
         }
     }
 
@@ -222,8 +147,8 @@ impl UdpSocket {
     /// is too long or the address does not exist.
     pub fn try_send_to(&self, buf: &[u8], target: SocketAddr) -> io::Result<usize> {
         match &self.0 {
-            Socket::System(socket) => socket.try_send_to(buf, target),
-            Socket::Simulated(socket) => socket.send(buf, Some(target)),
+            System(socket) => socket.try_send_to(buf, target),
+            Simulated(socket) => socket.datagrams()?.send(buf, Some(target)),
         }
     }
 
@@ -251,10 +176,8 @@ impl UdpSocket {
     /// This method is cancel safe: dropping the future consumes no datagram.
     pub async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.recv_from(buf).await,
-            Socket::Simulated(socket) => {
-                poll_fn(|context| receive(socket, context, buf, false)).await
-            }
+            System(socket) => socket.recv_from(buf).await,
+            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, false)).await,
         }
     }
 
@@ -278,12 +201,8 @@ impl UdpSocket {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<SocketAddr>> {
         match &self.0 {
-            Socket::System(socket) => socket.poll_recv_from(cx, buf),
-            Socket::Simulated(socket) => {
-                let max = buf.remaining();
-                let received = socket.poll_receive(cx, max, false, |bytes| buf.put_slice(bytes));
-                received.map_ok(|(_, from)| from)
-            }
+            System(socket) => socket.poll_recv_from(cx, buf),
+            Simulated(socket) => append(socket, cx, buf, false).map_ok(|(_, from)| from),
         }
     }
 
@@ -305,8 +224,8 @@ impl UdpSocket {
     /// datagram was refused.
     pub fn try_recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.try_recv_from(buf),
-            Socket::Simulated(socket) => at_once(|context| receive(socket, context, buf, false)),
+            System(socket) => socket.try_recv_from(buf),
+            Simulated(socket) => at_once(|context| append(socket, context, &mut *buf, false)),
         }
     }
 
@@ -317,14 +236,8 @@ impl UdpSocket {
     /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.recv_buf_from(buf).await,
-            Socket::Simulated(socket) => {
-                poll_fn(|context| {
-                    let max = buf.chunk_mut().len();
-                    socket.poll_receive(context, max, false, |bytes| buf.put_slice(bytes))
-                })
-                .await
-            }
+            System(socket) => socket.recv_buf_from(buf).await,
+            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, false)).await,
         }
     }
 
@@ -344,10 +257,8 @@ impl UdpSocket {
     /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.peek_from(buf).await,
-            Socket::Simulated(socket) => {
-                poll_fn(|context| receive(socket, context, buf, true)).await
-            }
+            System(socket) => socket.peek_from(buf).await,
+            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, true)).await,
         }
     }
 
@@ -359,53 +270,80 @@ impl UdpSocket {
     pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.peek_from(buf).await.map(|(len, _)| len)
     }
+}
 
-    /// Polling version of [`readable`](Self::readable).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub fn poll_recv_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "each links to the method with its errors"
+)]
+impl UdpSocket {
+    /// Non-blocking version of [`recv_buf_from`](Self::recv_buf_from).
+    pub fn try_recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.poll_recv_ready(cx),
-            Socket::Simulated(socket) => socket.poll_readable(cx).map(Ok),
+            System(socket) => socket.try_recv_buf_from(buf),
+            Simulated(socket) => at_once(|context| append(socket, context, buf, false)),
         }
     }
 
-    /// Polling version of [`writable`](Self::writable).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the runtime is shutting down.
-    pub fn poll_send_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Non-blocking version of [`recv_buf`](Self::recv_buf).
+    pub fn try_recv_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
+        self.try_recv_buf_from(buf).map(|(len, _)| len)
+    }
+
+    /// Polling version of [`peek_from`](Self::peek_from).
+    pub fn poll_peek_from(
+        &self,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<SocketAddr>> {
         match &self.0 {
-            Socket::System(socket) => socket.poll_send_ready(cx),
-            Socket::Simulated(_) => Poll::Ready(Ok(())),
+            System(socket) => socket.poll_peek_from(cx, buf),
+            Simulated(socket) => append(socket, cx, buf, true).map_ok(|(_, from)| from),
         }
     }
 
-    /// Sets the `SO_BROADCAST` option. Has no effect in the simulator, which has no
-    /// broadcast address.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the system call fails.
-    pub fn set_broadcast(&self, on: bool) -> io::Result<()> {
+    /// Non-blocking version of [`peek_from`](Self::peek_from).
+    pub fn try_peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
-            Socket::System(socket) => socket.set_broadcast(on),
-            Socket::Simulated(_) => Ok(()),
+            System(socket) => socket.try_peek_from(buf),
+            Simulated(socket) => at_once(|context| append(socket, context, buf, true)),
         }
+    }
+
+    /// Polling version of [`peek`](Self::peek).
+    pub fn poll_peek(&self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.poll_peek_from(cx, buf).map_ok(drop)
+    }
+
+    /// Non-blocking version of [`peek`](Self::peek).
+    pub fn try_peek(&self, buf: &mut [u8]) -> io::Result<usize> {
+        self.try_peek_from(buf).map(|(len, _)| len)
+    }
+
+    /// Like [`peek_from`](Self::peek_from), but returns only the sender.
+    pub async fn peek_sender(&self) -> io::Result<SocketAddr> {
+        self.peek_from(&mut [0]).await.map(|(_, from)| from)
+    }
+
+    /// Polling version of [`peek_sender`](Self::peek_sender).
+    pub fn poll_peek_sender(&self, cx: &mut Context<'_>) -> Poll<io::Result<SocketAddr>> {
+        self.poll_peek_from(cx, &mut ReadBuf::new(&mut [0]))
+    }
+
+    /// Non-blocking version of [`peek_sender`](Self::peek_sender).
+    pub fn try_peek_sender(&self) -> io::Result<SocketAddr> {
+        self.try_peek_from(&mut [0]).map(|(_, from)| from)
     }
 }
 
-fn receive(
-    socket: &sockets::UdpSocket,
+/// Receives a datagram into the buffer's next chunk. It stays queued if `keep` is set.
+fn append(
+    socket: &Socket,
     context: &mut Context<'_>,
-    buf: &mut [u8],
+    mut buf: impl BufMut,
     keep: bool,
 ) -> Poll<io::Result<(usize, SocketAddr)>> {
-    let max = buf.len();
-    socket.poll_receive(context, max, keep, |bytes| {
-        buf[..bytes.len()].copy_from_slice(bytes);
-    })
+    let max = buf.chunk_mut().len();
+    let socket = socket.datagrams()?;
+    socket.poll_receive(context, max, keep, |bytes| buf.put_slice(bytes))
 }

@@ -234,26 +234,3 @@ fn address_families_are_separate_except_for_the_ipv6_wildcard() {
     let test = quick("families").seeds(0..1).client("client", client);
     test.run_programs();
 }
-
-#[test]
-fn system_socket_operations_are_unsupported_on_a_node() {
-    let client = || async {
-        let system = std::net::TcpListener::bind("127.0.0.1:0")?;
-        let udp = UdpSocket::bind("0.0.0.0:0").await?;
-        let errors = [
-            ("TcpListener::from_std", TcpListener::from_std(system).err()),
-            (
-                "set_multicast_loop_v4",
-                udp.set_multicast_loop_v4(false).err(),
-            ),
-            ("into_std", udp.into_std().err()),
-        ];
-        for (operation, error) in errors {
-            let expected = format!("`{operation}` is not supported on a simulated node");
-            assert!(error.unwrap().to_string().starts_with(&expected));
-        }
-        Done::Ok(())
-    };
-    let test = quick("system_only").seeds(0..1).client("client", client);
-    test.run_programs();
-}

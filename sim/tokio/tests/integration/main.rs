@@ -25,6 +25,8 @@ mod intervals;
 mod join_sets;
 mod leaks;
 mod library_tasks;
+mod linux;
+mod network;
 mod newest;
 mod node_limits;
 mod ownership;
@@ -56,3 +58,5 @@ macro_rules! behaviours {
 }
 
 use behaviours;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+use network::on_one_host;

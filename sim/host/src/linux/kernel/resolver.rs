@@ -64,7 +64,9 @@ fn resolve(kernel: &Kernel, name: &str) -> std::io::Result<Vec<IpAddr>> {
             .then(|| vec![addresses(&kernel.runtime).0])
             .ok_or(error)
     };
-    lookup(&kernel.runtime, name).or_else(own)
+    let mut found = lookup(&kernel.runtime, name).or_else(own)?;
+    // The interfaces of a process host list only the IPv4 address, which comes last.
+    Ok(found.pop().into_iter().collect())
 }
 
 pub(super) fn hosts_file(kernel: &Kernel) -> String {

@@ -21,6 +21,7 @@
 mod driver;
 mod inspect;
 mod names;
+pub(crate) mod socket;
 mod tcp;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ mod udp;
 #[doc(hidden)]
 pub use crate::released::sockets::*;
 pub use crate::run::net::address::address;
+pub use crate::run::net::settings::SocketSettings;
 pub(crate) use inspect::{connection_peer, socket_waits};
 pub use names::{lookup, name_host};
 pub use tcp::{PortReservation, TcpListener, TcpStream};

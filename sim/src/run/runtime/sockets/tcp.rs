@@ -13,6 +13,7 @@ use crate::run::net::binding::Binding;
 use crate::run::net::connection::{Close, PeerTimeouts, ReadMode};
 use crate::run::net::event::ConnectionEvent;
 use crate::run::net::kernel::crashed;
+use crate::run::net::options::{Options, SocketOption};
 use crate::run::net::packet::EndpointId;
 use crate::run::net::readiness::Readiness;
 use crate::run::net::tables::Endpoint;
@@ -26,7 +27,7 @@ use crate::run::runtime::task::on_unwind;
 pub struct PortReservation {
     runtime: SimRuntime,
     local: SocketAddr,
-    number: u64,
+    pub(super) bound: Binding,
 }
 
 impl PortReservation {
@@ -38,15 +39,26 @@ impl PortReservation {
     ///
     /// Returns an error if the address is in use or does not belong to this host.
     pub fn bind(runtime: &SimRuntime, address: SocketAddr, reuses: bool) -> io::Result<Self> {
+        let options = Options::with(SocketOption::ReuseAddress, reuses);
+        Self::bind_with(runtime, address, &options)
+    }
+
+    pub(super) fn bind_with(
+        runtime: &SimRuntime,
+        address: SocketAddr,
+        options: &Options,
+    ) -> io::Result<Self> {
         if !runtime.0.is_alive() {
             return Err(crashed());
         }
         let host = runtime.node();
-        let reserved = with_kernel(runtime, |kernel| kernel.reserve(host, address, reuses));
-        reserved.map(|(local, number)| Self {
+        let reserved = with_kernel(runtime, |kernel| {
+            kernel.sockets.reserve(host, address, options)
+        });
+        reserved.map(|bound| Self {
             runtime: runtime.clone(),
-            local,
-            number,
+            local: SocketAddr::new(address.ip(), bound.port),
+            bound,
         })
     }
 
@@ -61,7 +73,7 @@ impl Drop for PortReservation {
     fn drop(&mut self) {
         with_kernel(&self.runtime, |kernel| {
             let sockets = kernel.sockets.host(self.runtime.node());
-            sockets.reserved.remove(&self.number);
+            sockets.reserved.remove(&self.bound);
         });
     }
 }
@@ -70,7 +82,7 @@ impl Drop for PortReservation {
 pub struct TcpListener {
     runtime: SimRuntime,
     local: SocketAddr,
-    number: u64,
+    pub(super) bound: Binding,
 }
 
 impl TcpListener {
@@ -82,15 +94,26 @@ impl TcpListener {
     ///
     /// Returns an error if the address is in use or does not belong to this host.
     pub fn bind(runtime: &SimRuntime, address: SocketAddr, backlog: u32) -> io::Result<Self> {
+        Self::bind_with(runtime, address, backlog, Options::default())
+    }
+
+    pub(super) fn bind_with(
+        runtime: &SimRuntime,
+        address: SocketAddr,
+        backlog: u32,
+        options: Options,
+    ) -> io::Result<Self> {
         if !runtime.0.is_alive() {
             return Err(crashed());
         }
         let host = runtime.node();
-        let listening = with_kernel(runtime, |kernel| kernel.listen(host, address, backlog));
-        listening.map(|(local, number)| Self {
+        let listening = with_kernel(runtime, |kernel| {
+            kernel.listen(host, address, backlog, options)
+        });
+        listening.map(|bound| Self {
             runtime: runtime.clone(),
-            local,
-            number,
+            local: SocketAddr::new(address.ip(), bound.port),
+            bound,
         })
     }
 
@@ -107,7 +130,7 @@ impl TcpListener {
         let accepted = with_state(&self.runtime, |state, now, wakers| {
             let task = state.polled_task(host);
             let accepted = state.with_kernel(now, wakers, |kernel| {
-                kernel.accept(host, self.bound(), self.number, task, context.waker())
+                kernel.accept(host, self.bound, task, context.waker())
             });
             if let Some(Ok((end, _))) = accepted {
                 on_use(state, now, end);
@@ -126,7 +149,7 @@ impl TcpListener {
     pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
         let host = self.runtime.node();
         with_kernel(&self.runtime, |kernel| {
-            kernel.watch_listener(host, self.bound(), self.number, context.waker())
+            kernel.watch_listener(host, self.bound, context.waker())
         })
     }
 
@@ -135,17 +158,13 @@ impl TcpListener {
     pub const fn local_addr(&self) -> SocketAddr {
         self.local
     }
-
-    fn bound(&self) -> Binding {
-        Binding::new(self.local.ip().to_canonical(), self.local.port())
-    }
 }
 
 impl Drop for TcpListener {
     fn drop(&mut self) {
         let host = self.runtime.node();
         with_kernel(&self.runtime, |kernel| {
-            kernel.stop_listening(host, self.bound(), self.number);
+            kernel.stop_listening(host, self.bound);
         });
     }
 }
@@ -163,7 +182,7 @@ impl fmt::Debug for TcpListener {
 /// still sent.
 pub struct TcpStream {
     runtime: SimRuntime,
-    end: EndpointId,
+    pub(super) end: EndpointId,
 }
 
 impl TcpStream {
@@ -185,6 +204,15 @@ impl TcpStream {
         from: Option<SocketAddr>,
         to: SocketAddr,
     ) -> io::Result<Self> {
+        Self::connect_with(runtime, from, to, &Options::default())
+    }
+
+    pub(super) fn connect_with(
+        runtime: &SimRuntime,
+        from: Option<SocketAddr>,
+        to: SocketAddr,
+        options: &Options,
+    ) -> io::Result<Self> {
         if !runtime.0.is_alive() {
             return Err(crashed());
         }
@@ -195,7 +223,9 @@ impl TcpStream {
                 state.polled_task(host),
                 task.and_then(|task| task.program.clone()),
             );
-            state.with_kernel(now, wakers, |kernel| kernel.connect(host, from, to, opener))
+            state.with_kernel(now, wakers, |kernel| {
+                kernel.connect(host, from, to, options, opener)
+            })
         });
         end.map(|end| Self::new(runtime, end))
     }
@@ -369,7 +399,7 @@ impl TcpStream {
     }
 
     /// Runs `work` on the stream's endpoint, or fails if the node has crashed.
-    fn with_endpoint<T>(&self, work: impl FnOnce(&mut Endpoint) -> T) -> io::Result<T> {
+    pub(super) fn with_endpoint<T>(&self, work: impl FnOnce(&mut Endpoint) -> T) -> io::Result<T> {
         with_kernel(&self.runtime, |kernel| {
             kernel.sockets.end(self.end).map(work).ok_or_else(crashed)
         })

@@ -1,0 +1,422 @@
+//! A socket in any stage, with its options. tokio's API and the C library's both operate on it.
+
+#![expect(clippy::missing_errors_doc, reason = "the errors are those of Linux")]
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
+use std::sync::OnceLock;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use steadfast::runtime::Identity;
+use tokio::io::{Interest, ReadBuf, Ready};
+
+use super::driver::with_kernel;
+use super::{PortReservation, TcpListener, TcpStream, UdpSocket};
+use crate::run::net::connection::ReadMode;
+use crate::run::net::options::{Interface, Options, SocketOption};
+use crate::run::net::readiness::Readiness;
+use crate::run::runtime::SimRuntime;
+use crate::sync::Mutex;
+
+/// The protocol of a socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "standard names")]
+pub enum Protocol {
+    Tcp,
+    Udp,
+}
+
+/// A program's choice of an interface. `0.0.0.0` and 0 leave it to the host.
+#[derive(Debug, Clone, Copy)]
+pub enum InterfaceId {
+    /// The interface with this address.
+    Address(Ipv4Addr),
+    /// 1 for loopback, or 2 for the network.
+    Index(u32),
+}
+
+#[derive(Debug)]
+enum Role {
+    Listener(TcpListener),
+    Stream(TcpStream),
+    Datagrams(UdpSocket),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Settings {
+    options: Options,
+    /// Keeps an explicitly bound TCP port reserved.
+    reservation: Option<PortReservation>,
+    pub(crate) is_blocking: bool,
+    /// The number of arrivals when the program last found the available data insufficient.
+    cleared_at: Option<u64>,
+}
+
+/// A simulated socket.
+#[derive(Debug)]
+pub struct Socket {
+    runtime: SimRuntime,
+    pub(crate) protocol: Protocol,
+    pub(crate) is_ipv6: bool,
+    role: OnceLock<Role>,
+    pub(crate) settings: Mutex<Settings>,
+}
+
+impl Socket {
+    /// Creates an unbound, non-blocking socket.
+    #[must_use]
+    pub fn new(runtime: &SimRuntime, protocol: Protocol, is_ipv6: bool) -> Self {
+        Self {
+            runtime: runtime.clone(),
+            protocol,
+            is_ipv6,
+            role: OnceLock::new(),
+            settings: Mutex::default(),
+        }
+    }
+
+    /// Returns a copy, because an operation may call wakers, which may use this socket.
+    fn options(&self) -> Options {
+        self.settings.lock().options.clone()
+    }
+
+    fn assume(&self, role: Role) -> io::Result<()> {
+        self.role.set(role).map_err(|_| Errno::EINVAL.into())
+    }
+
+    fn reserved(&self) -> Option<SocketAddr> {
+        let settings = self.settings.lock();
+        Some(settings.reservation.as_ref()?.local_addr())
+    }
+
+    /// Binds the socket. Port 0 selects a free port.
+    pub fn bind(&self, address: SocketAddr) -> io::Result<()> {
+        if self.role.get().is_some() {
+            return Err(Errno::EINVAL.into());
+        }
+        if self.protocol == Protocol::Udp {
+            let socket = UdpSocket::bind_with(&self.runtime, address, self.options())?;
+            return self.assume(Role::Datagrams(socket));
+        }
+        let reservation = PortReservation::bind_with(&self.runtime, address, &self.options())?;
+        self.settings.lock().reservation = Some(reservation);
+        Ok(())
+    }
+
+    /// Starts listening, unless the socket already is.
+    pub fn listen(&self, backlog: u32) -> io::Result<()> {
+        match (self.protocol, self.role.get()) {
+            (Protocol::Udp, _) => return Err(Errno::EOPNOTSUPP.into()),
+            (_, Some(Role::Listener(_))) => return Ok(()),
+            (_, Some(_)) => return Err(Errno::EINVAL.into()),
+            (_, None) => {}
+        }
+        let address = self.local_addr()?;
+        // The listener takes over the reserved port.
+        self.settings.lock().reservation = None;
+        let listener = TcpListener::bind_with(&self.runtime, address, backlog, self.options())?;
+        self.assume(Role::Listener(listener))
+    }
+
+    pub(crate) fn is_listening(&self) -> bool {
+        matches!(self.role.get(), Some(Role::Listener(_)))
+    }
+
+    /// Polls for the next connection, which inherits the listener's options.
+    pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(Self, SocketAddr)>> {
+        let Some(Role::Listener(listener)) = self.role.get() else {
+            return Poll::Ready(Err(Errno::EINVAL.into()));
+        };
+        let (stream, peer) = ready!(listener.poll_accept(context))?;
+        let mut options = self.options();
+        if !self.runtime.0.shared.behaviors.has_full_sockets {
+            let inherited = SocketOption::KeepAlive;
+            options = Options::with(inherited, options.is_on(inherited));
+        }
+        let socket = Self::new(&self.runtime, Protocol::Tcp, self.is_ipv6);
+        socket.assume(Role::Stream(stream))?;
+        socket.update(|own| *own = options);
+        Poll::Ready(Ok((socket, peer)))
+    }
+
+    /// Sets the peer of a UDP socket, or starts connecting a TCP socket.
+    pub fn connect(&self, to: SocketAddr) -> io::Result<()> {
+        if self.protocol == Protocol::Udp {
+            return self.datagrams()?.connect(to);
+        }
+        if self.role.get().is_some() {
+            return Err(Errno::EISCONN.into());
+        }
+        let stream = TcpStream::connect_with(&self.runtime, self.reserved(), to, &self.options())?;
+        self.assume(Role::Stream(stream))
+    }
+
+    /// Polls until the connection is established.
+    pub fn poll_connected(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.stream()?.poll_connected(context))?;
+        self.apply_options();
+        Poll::Ready(Ok(()))
+    }
+
+    /// Returns the socket's stream.
+    #[inline]
+    pub fn stream(&self) -> io::Result<&TcpStream> {
+        match self.role.get() {
+            Some(Role::Stream(stream)) => Ok(stream),
+            _ => Err(Errno::ENOTCONN.into()),
+        }
+    }
+
+    /// Returns the UDP socket, which its first use binds.
+    pub fn datagrams(&self) -> io::Result<&UdpSocket> {
+        if self.role.get().is_none() {
+            self.bind(self.local_addr()?)?;
+        }
+        match self.role.get() {
+            Some(Role::Datagrams(socket)) => Ok(socket),
+            _ => Err(Errno::ENOTCONN.into()),
+        }
+    }
+
+    /// Reads from the stream, without the copy that a caller's own callback needs.
+    pub fn poll_read(
+        &self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<usize>> {
+        let max = buffer.remaining();
+        let take = |part: &[u8]| buffer.put_slice(part);
+        self.stream()?.read(context, max, ReadMode::Consume, take)
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        match self.role.get() {
+            Some(Role::Listener(listener)) => listener.watch(context),
+            Some(Role::Stream(stream)) => stream.watch(context),
+            Some(Role::Datagrams(socket)) => socket.watch(context),
+            None => Readiness::default(),
+        }
+    }
+
+    /// Returns the current readiness.
+    #[must_use]
+    pub fn readiness(&self) -> Readiness {
+        self.watch(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// Makes [`poll_readable`](Self::poll_readable) wait for the next arrival, even if there is data.
+    pub fn clear_readable(&self) {
+        self.settings.lock().cleared_at = Some(self.readiness().arrivals);
+    }
+
+    /// Polls for read readiness.
+    pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let cleared_at = self.settings.lock().cleared_at;
+        if let Some(arrivals) = cleared_at {
+            let readiness = self.watch(context);
+            if readiness.arrivals == arrivals && !readiness.read_closed {
+                return Poll::Pending;
+            }
+        }
+        match self.protocol {
+            Protocol::Tcp => self.stream()?.poll_readable(context).map(Ok),
+            Protocol::Udp => self.datagrams()?.poll_readable(context).map(Ok),
+        }
+    }
+
+    /// Polls for write readiness.
+    pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.protocol {
+            Protocol::Tcp => self.stream()?.poll_writable(context).map(Ok),
+            Protocol::Udp => Poll::Ready(Ok(())),
+        }
+    }
+
+    /// Polls for any of the states in `interest`.
+    pub fn poll_ready(
+        &self,
+        context: &mut Context<'_>,
+        interest: Interest,
+    ) -> Poll<io::Result<Ready>> {
+        let is_readable = interest.is_readable() && self.poll_readable(context)?.is_ready();
+        let is_writable = interest.is_writable() && self.poll_writable(context)?.is_ready();
+        let details = if !self.runtime.0.shared.behaviors.has_full_sockets {
+            Readiness::default()
+        } else if interest.is_error() {
+            self.watch(context)
+        } else {
+            self.readiness()
+        };
+        let states = [
+            (is_readable, Ready::READABLE),
+            (is_writable, Ready::WRITABLE),
+            (is_readable && details.read_closed, Ready::READ_CLOSED),
+            (is_writable && details.closed, Ready::WRITE_CLOSED),
+            (interest.is_error() && details.has_error, Ready::ERROR),
+        ];
+        let present = states
+            .into_iter()
+            .filter_map(|(is_set, state)| is_set.then_some(state));
+        present
+            .reduce(|all, state| all | state)
+            .map_or(Poll::Pending, |ready| Poll::Ready(Ok(ready)))
+    }
+
+    /// Shuts down one or both directions of the stream.
+    pub fn shutdown(&self, how: Shutdown) -> io::Result<()> {
+        let stream = self.stream()?;
+        self.peer_addr()?;
+        if how != Shutdown::Write {
+            with_kernel(&self.runtime, |kernel| {
+                kernel.change(stream.end, |connection, _| connection.read_ended = true)
+            });
+        }
+        if how != Shutdown::Read {
+            stream.shutdown()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the local address, which is unspecified until the socket is bound.
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        match (self.role.get(), self.reserved()) {
+            (Some(Role::Listener(listener)), _) => Ok(listener.local_addr()),
+            (Some(Role::Stream(stream)), _) => stream.local_addr(),
+            (Some(Role::Datagrams(socket)), _) => socket.local_addr(),
+            (None, Some(reserved)) => Ok(reserved),
+            (None, None) if self.is_ipv6 => Ok((Ipv6Addr::UNSPECIFIED, 0).into()),
+            (None, None) => Ok((Ipv4Addr::UNSPECIFIED, 0).into()),
+        }
+    }
+
+    /// Returns the address of the peer.
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        if let Some(Role::Datagrams(socket)) = self.role.get() {
+            return socket.peer_addr();
+        }
+        let peer = self
+            .stream()?
+            .with_endpoint(|end| end.connection.is_open().then_some(end.remote))?;
+        peer.ok_or_else(|| Errno::ENOTCONN.into())
+    }
+
+    /// Returns and clears `SO_ERROR`.
+    pub fn take_error(&self) -> io::Result<Option<io::Error>> {
+        match self.role.get() {
+            Some(Role::Stream(stream)) => stream.take_error(),
+            Some(Role::Datagrams(socket)) => {
+                socket.with(|socket, _| socket.error.take().map(io::Error::from))
+            }
+            Some(Role::Listener(_)) | None => Ok(None),
+        }
+    }
+
+    /// Returns the value of an option.
+    #[must_use]
+    pub fn option(&self, option: SocketOption) -> u32 {
+        let defaults = self.runtime.0.shared.lock().sockets.settings.clone();
+        let default = match (option, self.protocol) {
+            (SocketOption::SendBuffer, Protocol::Tcp) => defaults.tcp.send,
+            (SocketOption::ReceiveBuffer, Protocol::Tcp) => defaults.tcp.receive,
+            (SocketOption::SendBuffer | SocketOption::ReceiveBuffer, _) => defaults.udp_buffer,
+            _ => return self.options().get(option),
+        };
+        self.options().size_or(option, default) as u32
+    }
+
+    /// Sets an option.
+    pub fn set_option(&self, option: SocketOption, mut value: u32) -> io::Result<()> {
+        // Earlier models stored any value for the options that they had.
+        let was_stored = matches!(
+            option,
+            SocketOption::SendBuffer | SocketOption::ReceiveBuffer | SocketOption::Ttl
+        );
+        if self.runtime.0.shared.behaviors.has_full_sockets || !was_stored {
+            value = option.accept(value)?;
+        }
+        if option == SocketOption::OnlyV6 && self.local_addr()?.port() != 0 {
+            return Err(Errno::EINVAL.into());
+        }
+        self.update(|options| options.values.insert(option, value));
+        Ok(())
+    }
+
+    /// Returns `SO_LINGER`.
+    #[must_use]
+    pub fn linger(&self) -> Option<Duration> {
+        self.options().linger
+    }
+
+    /// Sets `SO_LINGER`. A close cannot block, so only a duration of zero has an effect.
+    pub fn set_linger(&self, linger: Option<Duration>) {
+        self.update(|options| options.linger = linger);
+    }
+
+    /// Joins a multicast group.
+    pub fn join(&self, group: IpAddr, interface: InterfaceId) -> io::Result<()> {
+        if group.is_ipv6() && !self.is_ipv6 {
+            return Err(Errno::ENOPROTOOPT.into());
+        }
+        let interface = self.interface(interface)?;
+        Ok(self.update(|options| options.join(group, interface))?)
+    }
+
+    /// Leaves a multicast group.
+    pub fn leave(&self, group: IpAddr, interface: InterfaceId) -> io::Result<()> {
+        let interface = self.interface(interface)?;
+        Ok(self.update(|options| options.leave(group, interface))?)
+    }
+
+    /// Sets the interface of outgoing multicasts.
+    pub fn set_multicast_interface(&self, interface: InterfaceId) -> io::Result<()> {
+        let interface = self.interface(interface)?;
+        self.update(|options| options.multicast_interface = interface);
+        Ok(())
+    }
+
+    fn interface(&self, id: InterfaceId) -> Result<Option<Interface>, Errno> {
+        let own = self
+            .runtime
+            .0
+            .shared
+            .lock()
+            .sockets
+            .address_of(self.runtime.node());
+        match id {
+            InterfaceId::Index(0) | InterfaceId::Address(Ipv4Addr::UNSPECIFIED) => Ok(None),
+            InterfaceId::Index(1) | InterfaceId::Address(Ipv4Addr::LOCALHOST) => {
+                Ok(Some(Interface::Loopback))
+            }
+            InterfaceId::Index(2) => Ok(Some(Interface::Ethernet)),
+            InterfaceId::Address(address) if own == address => Ok(Some(Interface::Ethernet)),
+            InterfaceId::Index(_) | InterfaceId::Address(_) => Err(Errno::ENODEV),
+        }
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Options) -> T) -> T {
+        let result = change(&mut self.settings.lock().options);
+        self.apply_options();
+        result
+    }
+
+    pub(crate) fn apply_options(&self) {
+        let options = self.options();
+        let host = self.runtime.node();
+        match self.role.get() {
+            Some(Role::Listener(listener)) => with_kernel(&self.runtime, |kernel| {
+                kernel.configure_listener(host, listener.bound, &options)
+            }),
+            Some(Role::Stream(stream)) => with_kernel(&self.runtime, |kernel| {
+                kernel.configure(stream.end, &options)
+            }),
+            // The options are irrelevant once the node has crashed.
+            Some(Role::Datagrams(socket)) => {
+                drop(socket.with(|socket, _| socket.options = options))
+            }
+            None => {}
+        }
+    }
+}
