@@ -77,48 +77,51 @@ pub(super) fn check_keys<M: Model>(
 ) -> EveryKey {
     let objects = objects(model, history);
     let mut judgement = count_operations::<M>(history, objects.len());
-    let mut witnesses = Vec::new();
+    let mut explained = 0;
     let mut unexplained = Vec::new();
-    let mut unknown: Option<UnknownReason> = None;
     let mut orders = BTreeMap::new();
-    for (key, operations) in objects {
-        let result = check_key(model, &operations, bounds);
+    let mut verdicts = objects.into_iter().filter_map(|(key, operations)| {
+        let mut result = check_key(model, &operations, bounds);
         judgement.steps += result.steps;
         judgement.memory_bytes = judgement.memory_bytes.max(result.memory_bytes);
         match result.found {
             SearchResult::Linearizable if every && !result.order.is_empty() => {
-                orders.insert(key, result.order);
+                orders.insert(key.clone(), std::mem::take(&mut result.order));
             }
-            SearchResult::Linearizable => {}
-            SearchResult::Illegal if witnesses.len() == EXPLAINED_MAX => unexplained.push(key),
-            SearchResult::Illegal => {
-                witnesses.push(result.witness(model, key, &operations, bounds));
-                if !every {
-                    break;
-                }
+            SearchResult::Illegal if explained == EXPLAINED_MAX => {
+                unexplained.push(key);
+                return None;
             }
-            SearchResult::Unknown(bound) => {
-                let first = unknown.get_or_insert(UnknownReason {
-                    key,
-                    keys: 0,
-                    bound,
-                });
-                first.keys += 1;
-            }
+            SearchResult::Illegal => explained += 1,
+            SearchResult::Linearizable | SearchResult::Unknown(_) => {}
         }
-    }
-    let mut witnesses = witnesses.into_iter();
-    if let Some(witness) = witnesses.next() {
-        judgement.verdict = Verdict::Illegal(Box::new(witness));
-    } else if let Some(reason) = unknown {
-        judgement.verdict = Verdict::Unknown(reason);
+        Some(result.verdict(model, key, &operations, bounds))
+    });
+    judgement.verdict = overall_verdict(&mut verdicts);
+    let mut others = Vec::new();
+    while every && let Verdict::Illegal(witness) = overall_verdict(&mut verdicts) {
+        others.push(*witness);
     }
     EveryKey {
         judgement,
-        others: witnesses.collect(),
+        others,
         unexplained,
         orders,
     }
+}
+
+/// Combines the verdicts of keys, and consumes none after the first non-linearizable one.
+pub(crate) fn overall_verdict(verdicts: impl Iterator<Item = Verdict>) -> Verdict {
+    let mut unknown: Option<UnknownReason> = None;
+    for verdict in verdicts {
+        match (verdict, &mut unknown) {
+            (Verdict::Linearizable, _) => {}
+            (illegal @ Verdict::Illegal(_), _) => return illegal,
+            (Verdict::Unknown(reason), Some(first)) => first.keys += reason.keys,
+            (Verdict::Unknown(reason), None) => unknown = Some(reason),
+        }
+    }
+    unknown.map_or(Verdict::Linearizable, Verdict::Unknown)
 }
 
 /// Groups the operations of a history by their objects.
@@ -166,16 +169,26 @@ pub(crate) struct KeyResult {
 }
 
 impl KeyResult {
-    /// Explains why the operations are not linearizable, if that is the result.
-    pub(crate) fn witness<'a, M: Model>(
+    /// Returns the verdict, and computes its witness if the operations are not linearizable.
+    pub(crate) fn verdict<'a, M: Model>(
         &self,
         model: &'a M,
         key: Label,
         operations: &Operations<'a, M>,
         bounds: Bounds,
-    ) -> Witness {
-        let between = self.farthest..=self.illegal_at;
-        explain(model, key, operations, &between, bounds)
+    ) -> Verdict {
+        match self.found {
+            SearchResult::Linearizable => Verdict::Linearizable,
+            SearchResult::Illegal => {
+                let between = self.farthest..=self.illegal_at;
+                Verdict::Illegal(Box::new(explain(model, key, operations, &between, bounds)))
+            }
+            SearchResult::Unknown(bound) => Verdict::Unknown(UnknownReason {
+                key,
+                keys: 1,
+                bound,
+            }),
+        }
     }
 }
 

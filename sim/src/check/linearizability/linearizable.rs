@@ -9,8 +9,8 @@ use crate::check::framework::{Checker, Findings, invariants};
 use crate::trace::Record;
 
 invariants! {
-    pub(crate) LINEARIZABLE = "linearizable": "linearizable";
-    pub(crate) WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
+    LINEARIZABLE = "linearizable": "linearizable";
+    WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
 }
 
 /// Checks, at the end of a run, the history that the run
@@ -71,10 +71,18 @@ where
         let Some(history) = self.recorded.finish(findings) else {
             return;
         };
-        match check(&self.model, history, self.bounds).verdict {
-            Verdict::Linearizable => {}
-            Verdict::Illegal(witness) => findings.violated(LINEARIZABLE, witness.text("record")),
-            Verdict::Unknown(reason) => findings.violated(WITHIN_LIMITS, reason.to_string()),
+        let verdict = check(&self.model, history, self.bounds).verdict;
+        report(verdict, "", findings);
+    }
+}
+
+/// Reports a verdict unless it is linearizable. `caveat` precedes the text of a witness.
+pub(crate) fn report(verdict: Verdict, caveat: &str, findings: &mut Findings) {
+    match verdict {
+        Verdict::Linearizable => {}
+        Verdict::Illegal(witness) => {
+            findings.violated(LINEARIZABLE, format!("{caveat}{}", witness.text("record")));
         }
+        Verdict::Unknown(reason) => findings.violated(WITHIN_LIMITS, reason.to_string()),
     }
 }

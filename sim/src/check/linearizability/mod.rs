@@ -74,8 +74,8 @@ pub(crate) use witness::WitnessPositions;
 pub use witness::{Fact, Placement, Witness};
 #[cfg(not(steadfast_minimal))]
 pub(crate) use {
-    check::{KeyResult, check_key, check_key_briefly, objects},
-    linearizable::{LINEARIZABLE, WITHIN_LIMITS},
+    check::{check_key, check_key_briefly, objects, overall_verdict},
+    linearizable::report,
     search::SearchResult,
 };
 

@@ -8,8 +8,8 @@ use steadfast::Label;
 use super::handling_order::{Handled, HandlingOrder};
 use super::model::{ActorModel, Call};
 use crate::check::linearizability::{
-    Bounds, KeyResult, LINEARIZABLE, Recorded, SearchResult, UnknownReason, WITHIN_LIMITS,
-    check_key, check_key_briefly, objects,
+    Bounds, Recorded, SearchResult, Verdict, check_key, check_key_briefly, objects,
+    overall_verdict, report,
 };
 use crate::check::{Checker, Findings};
 use crate::history::Operation;
@@ -76,46 +76,35 @@ impl Checker for ActorChecker {
         let Some(history) = self.recorded.finish(findings) else {
             return;
         };
-        let mut unknown: Option<UnknownReason> = None;
-        for (key, operations) in objects(&self.model, history) {
+        let mut last_caveat = String::new();
+        let actors = objects(&self.model, history).into_iter();
+        let verdict = overall_verdict(actors.map(|(key, operations)| {
             let handled = self.handled.get(&key);
-            match check_actor(&self.model, key, &operations, handled, BRIEF_STEPS) {
-                Ok(()) => {}
-                Err(Failure::Illegal(witness)) => return findings.violated(LINEARIZABLE, witness),
-                Err(Failure::Unknown(reason)) => match &mut unknown {
-                    Some(first) => first.keys += 1,
-                    None => unknown = Some(reason),
-                },
-            }
-        }
-        if let Some(reason) = unknown {
-            findings.violated(WITHIN_LIMITS, reason.to_string());
-        }
+            let (verdict, caveat) =
+                check_actor(&self.model, key, &operations, handled, BRIEF_STEPS);
+            last_caveat = caveat;
+            verdict
+        }));
+        report(verdict, &last_caveat, findings);
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
-    /// Contains the text of the witness.
-    Illegal(String),
-    Unknown(UnknownReason),
-}
-
 /// Checks the calls of one actor. The handled order is validated like any other, so wrong evidence
-/// cannot make a history pass.
+/// cannot make a history pass. Also returns a caveat, which is empty unless the witness considers
+/// only that order.
 pub(super) fn check_actor(
     model: &ActorModel,
     key: Label,
     operations: &[&Operation<Call, String>],
     handled: Option<&Handled>,
     steps: u64,
-) -> Result<(), Failure> {
+) -> (Verdict, String) {
     let full = Bounds::default();
     let brief = Bounds { steps, ..full };
     let calls = operations.iter().map(|it| (it.call.digest, &it.outcome));
     let Some(order) = handled.and_then(|handled| HandlingOrder::new(handled, calls)) else {
         let result = check_key(model, operations, full);
-        return conclude(&result, model, key, operations, full);
+        return (result.verdict(model, key, operations, full), String::new());
     };
     let ordered_model = model.restricted_to(order);
     let ordered = Vec::from_iter(operations.iter().map(|operation| Operation {
@@ -125,42 +114,21 @@ pub(super) fn check_actor(
     let ordered = Vec::from_iter(&ordered);
     let in_order = check_key_briefly(&ordered_model, &ordered, brief);
     let (result, bounds) = match in_order.found {
-        SearchResult::Linearizable => return Ok(()),
+        SearchResult::Linearizable => return (Verdict::Linearizable, String::new()),
         // A lost change is no violation if another order explains all replies.
         SearchResult::Illegal => (check_key_briefly(model, operations, brief), brief),
         SearchResult::Unknown(_) => (check_key(model, operations, full), full),
     };
-    match conclude(&result, model, key, operations, bounds) {
+    match result.verdict(model, key, operations, bounds) {
         // This is the same failure as a proven one, so that shrinking can turn it into that.
-        Err(Failure::Unknown(reason)) if in_order.found == SearchResult::Illegal => {
-            let witness = in_order.witness(&ordered_model, reason.key.clone(), &ordered, brief);
-            Err(Failure::Illegal(format!(
+        Verdict::Unknown(reason) if in_order.found == SearchResult::Illegal => {
+            let caveat = format!(
                 "the replies contradict the order in which the actor handled the calls\n\
-                 only that order is considered below: in the search for another, {reason}\n{}",
-                witness.text("record")
-            )))
+                 only that order is considered below: in the search for another, {reason}\n"
+            );
+            let verdict = in_order.verdict(&ordered_model, reason.key, &ordered, brief);
+            (verdict, caveat)
         }
-        conclusion => conclusion,
-    }
-}
-
-fn conclude(
-    result: &KeyResult,
-    model: &ActorModel,
-    key: Label,
-    operations: &[&Operation<Call, String>],
-    bounds: Bounds,
-) -> Result<(), Failure> {
-    match result.found {
-        SearchResult::Linearizable => Ok(()),
-        SearchResult::Illegal => {
-            let witness = result.witness(model, key, operations, bounds);
-            Err(Failure::Illegal(witness.text("record")))
-        }
-        SearchResult::Unknown(bound) => Err(Failure::Unknown(UnknownReason {
-            key,
-            keys: 1,
-            bound,
-        })),
+        verdict => (verdict, String::new()),
     }
 }

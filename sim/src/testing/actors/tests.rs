@@ -8,10 +8,11 @@ use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::checker::{Failure, check_actor};
+use super::checker::check_actor;
 use super::handling_order::Handled;
 use super::model::ActorModel;
 use super::requests::{Calls, OPERATION};
+use crate::check::linearizability::Verdict;
 use crate::history::{Invocation, Moment, Operation, Outcome, Value, Vocabulary};
 
 /// Appends a digit, and replies with the earlier ones.
@@ -47,7 +48,7 @@ fn check(
     replies: &[Option<u64>],
     instances: &[&[i64]],
     steps: u64,
-) -> Result<(), Failure> {
+) -> (Verdict, String) {
     let model = ActorModel::new::<Digits>(Arc::new(Calls(Box::new(message))));
     let name = Label::from("x");
     let call = |digit| {
@@ -88,24 +89,24 @@ fn revealed(digits: u64) -> Vec<Option<u64>> {
     [vec![None; 6], vec![Some(digits)]].concat()
 }
 
-fn witness(result: Result<(), Failure>) -> String {
-    let Err(Failure::Illegal(witness)) = result else {
-        panic!("expected a witness, not {result:?}");
+fn witness((verdict, caveat): (Verdict, String)) -> String {
+    let Verdict::Illegal(witness) = verdict else {
+        panic!("expected a witness, not {verdict:?}");
     };
-    witness
+    format!("{caveat}{}", witness.text("record"))
 }
 
 #[test]
 fn handled_order_passes_without_the_messages_that_an_instance_has_lost() {
     let instances: [&[_]; 2] = [&[6, 5, 4], &[3, 2, 1, 7]];
     let result = check(Append::Visible, &revealed(65_321), &instances, FEW_STEPS);
-    assert_eq!(result, Ok(()));
+    assert_eq!(result.0, Verdict::Linearizable);
 }
 
 #[test]
 fn invalid_handled_order_passes_if_another_order_is_valid() {
     let result = check(Append::Visible, &[Some(2), Some(0)], &[&[1, 2]], MANY_STEPS);
-    assert_eq!(result, Ok(()));
+    assert_eq!(result.0, Verdict::Linearizable);
 }
 
 #[test]
@@ -131,7 +132,7 @@ fn handled_messages_that_do_not_match_the_calls_get_the_full_search() {
     let repeated: &[_] = &[1, 2, 3, 4, 5, 6, 7, 7];
     for handled in [missing, repeated] {
         let result = check(Append::Visible, &revealed(654_321), &[handled], FEW_STEPS);
-        assert_eq!(result, Ok(()), "{handled:?}");
+        assert_eq!(result.0, Verdict::Linearizable, "{handled:?}");
     }
 }
 
@@ -139,5 +140,5 @@ fn handled_messages_that_do_not_match_the_calls_get_the_full_search() {
 fn messages_that_differ_only_in_a_skipped_field_are_not_interchangeable() {
     let replies = [None, None, Some(2)];
     let result = check(Append::Skipped, &replies, &[&[2, 3]], MANY_STEPS);
-    assert_eq!(result, Ok(()));
+    assert_eq!(result.0, Verdict::Linearizable);
 }
