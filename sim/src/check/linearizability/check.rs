@@ -169,6 +169,12 @@ pub(crate) struct KeyResult {
 }
 
 impl KeyResult {
+    /// Returns whether no further search can change the result of this one.
+    fn is_conclusive(&self, is_exhaustive: bool) -> bool {
+        self.found == SearchResult::Linearizable
+            || (self.found == SearchResult::Illegal && is_exhaustive)
+    }
+
     /// Returns the verdict, and computes its witness if the operations are not linearizable.
     pub(crate) fn verdict<'a, M: Model>(
         &self,
@@ -202,11 +208,8 @@ pub(crate) fn check_key_briefly<'a, M: Model>(
 ) -> KeyResult {
     let items = all_items(model, operations);
     let steps = bounds.steps.min(FAST_STEPS_MIN);
-    let mut fast = Search::new(model, &items, Bounds { steps, ..bounds });
-    fast.set_greedy();
-    let result = run_search(&mut fast, &items);
-    drop(fast);
-    if result.found == SearchResult::Linearizable {
+    let (result, is_exhaustive) = run_fast_search(model, &items, Bounds { steps, ..bounds });
+    if result.is_conclusive(is_exhaustive) {
         return result;
     }
     run_search(&mut Search::new(model, &items, bounds), &items)
@@ -236,14 +239,8 @@ pub(crate) fn check_key<'a, M: Model>(
         memory_bytes: bounds.memory_bytes / FAST_MEMORY_SHARE,
         ..short_bounds
     };
-    let mut fast = Search::new(model, &items, fast_bounds);
-    fast.set_greedy();
-    let mut result = run_search(&mut fast, &items);
-    let is_exhaustive = fast.is_exhaustive();
-    drop(fast);
-    if result.found == SearchResult::Linearizable
-        || (result.found == SearchResult::Illegal && is_exhaustive)
-    {
+    let (mut result, is_exhaustive) = run_fast_search(model, &items, fast_bounds);
+    if result.is_conclusive(is_exhaustive) {
         return result;
     }
     let short_search = || run_search(&mut Search::new(model, &items, short_bounds), &items);
@@ -294,6 +291,17 @@ pub(crate) fn check_key<'a, M: Model>(
         result.found = SearchResult::Illegal;
     }
     result
+}
+
+/// Runs a greedy search. Also returns whether it is exhaustive.
+fn run_fast_search<'a, M: Model>(
+    model: &'a M,
+    items: &'a [Item<'a, M>],
+    bounds: Bounds,
+) -> (KeyResult, bool) {
+    let mut search = Search::new(model, items, bounds);
+    search.set_greedy();
+    (run_search(&mut search, items), search.is_exhaustive())
 }
 
 /// Runs a sweep with a low step limit.
