@@ -8,7 +8,7 @@
 //! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
 //! | `enqueue` | `steadfast-sim` | delivers a message without calling a waker under its lock |
 //! | `with_marker` | `steadfast-sim` | detects task handles that are dropped |
-//! | `message_digest`, `replay`, `replayed`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
+//! | `replay`, `replayed`, `values_of`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
 //! | `machine` | `steadfast-scenarios` | tests the store's state machine directly |
 //! | `recover`, `Recovery` | `steadfast-scenarios` | checks that a Raft store would recover from a power failure |
@@ -26,7 +26,9 @@ use std::task::Waker;
 use crate::runtime::{InboxSender, Message, Offer, TaskHandle};
 
 #[cfg(not(steadfast_minimal))]
-pub use crate::actor::model::{message_digest, replay, replayed, with_reply};
+pub use crate::actor::model::{replay, replayed, with_reply};
+#[cfg(not(steadfast_minimal))]
+pub use crate::cluster::encoding::values_of;
 pub use crate::collections;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 pub use crate::control;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tracing::Level;
 
 use super::error::ActorError;
-use crate::cluster::encoding::{Draft, SHIFTED, is_shifted, values_of};
+use crate::cluster::encoding::{Draft, SHIFTED, is_shifted};
 use crate::cluster::{MESSAGE_LEN_MAX, Message, ReceiverError, Rejection, decode, wire};
 use crate::label::Label;
 use crate::process::Context;
@@ -44,11 +44,6 @@ pub(super) fn attest_fact<A>(
             fact,
         })
     });
-}
-
-/// Returns a hash that is the same for equal messages, or `None` if serialization fails.
-pub fn message_digest(message: &impl Serialize) -> Option<u64> {
-    values_of(message)
 }
 
 /// Returns the fact that the error of a request to a cluster actor shows.

@@ -5,7 +5,6 @@ use std::task::{self, Poll, Waker};
 
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::ClusterActor;
-pub use super::evidence::message_digest;
 use super::format;
 use super::reply::{ReplyTo, downcast};
 use crate::label::Label;

@@ -18,7 +18,7 @@ use super::context::{ActorContext, Identity, Process, Resumed};
 use super::definition::ClusterActor;
 use super::envelope::Envelope;
 use super::error::{ActorResult, boxed};
-use super::evidence::{Step, attest_fact, check_encoding, message_digest};
+use super::evidence::{Step, attest_fact, check_encoding};
 use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
@@ -470,7 +470,7 @@ impl<A: ClusterActor> Instance<A> {
         let context = &self.runner.context;
         let instance = context.id();
         attest(context, ActorFact::Handles(instance));
-        if let Some(digest) = message_digest(message) {
+        if let Some(digest) = values_of(message) {
             attest(context, ActorFact::Message { instance, digest });
         }
         self.step()

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
-use steadfast::__private::{message_digest, replayed};
+use steadfast::__private::{replayed, values_of};
 use steadfast::Label;
 use steadfast::actor::ClusterActor;
 
@@ -35,7 +35,7 @@ impl ActorModel {
                 Call {
                     key,
                     // A message that cannot be serialized equals no other.
-                    digest: message_digest(&message).unwrap_or(number),
+                    digest: values_of(&message).unwrap_or(number),
                     text: json(&message),
                     identity: Some(number),
                     number: Uncompared(number),

@@ -103,7 +103,7 @@ impl Contents {
 }
 
 /// Returns a hash of a value's data in any order, or `None` if its serialization fails.
-pub(crate) fn values_of(value: &impl Serialize) -> Option<u64> {
+pub fn values_of(value: &impl Serialize) -> Option<u64> {
     Contents::of(value).ok().map(|contents| contents.values())
 }
 
