@@ -215,7 +215,7 @@ impl Directory {
         let runtime = self.runtime();
         let requests_max = runtime.tuned("cluster.directory.requests", REQUESTS_MAX, 2);
         if view.activations.len() < requests_max || view.activations.contains_key(key) {
-            view.activations.insert(key.clone(), task.clone());
+            view.request_activation(key, task);
         }
     }
 

@@ -146,6 +146,13 @@ impl View {
         is_news
     }
 
+    /// Requests an actor's activation unless it has a record. Replaces the waker of an earlier request.
+    pub(super) fn request_activation(&mut self, key: &Key, task: &Waker) {
+        if self.records.get(key).is_none() {
+            self.activations.insert(key.clone(), task.clone());
+        }
+    }
+
     /// Ends the request for an actor's activation, and wakes its senders.
     pub(super) fn settle_activation(&mut self, key: &Key) {
         self.settled.extend(self.activations.remove(key));

@@ -43,8 +43,9 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                     && view.hosts.responsible_for_alarm(actor) == Some(own)
             };
             for actor in view.alarms.turn(now, unix_time, waking_max, must_activate) {
-                if view.records.get(&actor).is_none() && !view.activations.contains_key(&actor) {
-                    view.activations.insert(actor, Waker::noop().clone());
+                // The waker of a waiting sender must stay.
+                if !view.activations.contains_key(&actor) {
+                    view.request_activation(&actor, Waker::noop());
                 }
             }
             view.alarms.pause(unix_time)
