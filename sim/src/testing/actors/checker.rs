@@ -107,12 +107,12 @@ pub(super) fn check_actor(
         return (result.verdict(model, key, operations, full), String::new());
     };
     let ordered_model = model.restricted_to(order);
-    let ordered = Vec::from_iter(operations.iter().map(|operation| Operation {
+    let interchangeable = Vec::from_iter(operations.iter().map(|operation| Operation {
         call: operation.call.interchangeable(),
         ..(*operation).clone()
     }));
-    let ordered = Vec::from_iter(&ordered);
-    let in_order = check_key_briefly(&ordered_model, &ordered, brief);
+    let interchangeable = Vec::from_iter(&interchangeable);
+    let in_order = check_key_briefly(&ordered_model, &interchangeable, brief);
     let (result, bounds) = match in_order.found {
         SearchResult::Linearizable => return (Verdict::Linearizable, String::new()),
         // A lost change is no violation if another order explains all replies.
@@ -126,7 +126,7 @@ pub(super) fn check_actor(
                 "the replies contradict the order in which the actor handled the calls\n\
                  only that order is considered below: in the search for another, {reason}\n"
             );
-            let verdict = in_order.verdict(&ordered_model, reason.key, &ordered, brief);
+            let verdict = in_order.verdict(&ordered_model, reason.key, &interchangeable, brief);
             (verdict, caveat)
         }
         verdict => (verdict, String::new()),

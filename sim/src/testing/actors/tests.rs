@@ -110,7 +110,7 @@ fn invalid_handled_order_passes_if_another_order_is_valid() {
 }
 
 #[test]
-fn lost_change_fails_without_a_reservation_if_no_order_is_valid() {
+fn lost_change_fails_with_a_proven_witness_if_no_order_is_valid() {
     let instances: [&[_]; 2] = [&[1], &[2]];
     let result = check(Append::Visible, &[Some(0), Some(0)], &instances, MANY_STEPS);
     let witness = witness(result);
