@@ -441,6 +441,19 @@ impl System {
     ///
     /// A worker may call this. It ends with the application, and the call returns before that only if
     /// the worker traps exits. [`run`](SystemBuilder::run) then takes the remaining steps.
+    ///
+    /// # Queued messages
+    ///
+    /// Messages to cluster children are delivered in rounds, before and after the spawned actors
+    /// stop. Both series share a limit of `stop_limit` plus the failover time, which is extended in
+    /// three ways:
+    ///
+    /// - Each of the two series may have eight rounds even if the limit has passed, because a
+    ///   single handler may take the whole `stop_limit`.
+    /// - The time in successful `start` hooks is added to the limit, which can thus grow to six
+    ///   times its value.
+    /// - The time for which a message waits for a handover on another node does not count, up to
+    ///   600 s.
     pub async fn stop(&self) -> bool {
         self.stop_within(self.0.config.stop_limit).await.1.is_ok()
     }

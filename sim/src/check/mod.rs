@@ -44,6 +44,30 @@
 //!
 //! A fact needs serde because real processes send it to the checkers as JSON. A checker that wraps
 //! another must pass on its own [`Findings`], or [attach](Findings::attach) the fact again.
+//!
+//! # Census runs
+//!
+//! To find leaks, a test repeats the seed that ended with the most live tasks, or up to 8 seeds
+//! under `check_tasks`. The first census run has no faults, and the others have those of their
+//! seed. Each proceeds as follows:
+//!
+//! 1. It repeats the clients and the test's body while a count grows, up to 256 times. The count
+//!    must grow at least two thirds as much in the second half as in the first. A count that slows
+//!    down more is taken to be approaching a bound.
+//! 2. It waits for up to 48 simulated hours, in case the tasks end by a timeout.
+//! 3. If it has found no leak, it alternates the clients with pauses, because a pool may leak when
+//!    it evicts idle members.
+//!
+//! A server may ignore repeated requests. On a simulated node, the check therefore also considers
+//! the original work. Tasks whose handles were dropped leak if they have accumulated over three
+//! rounds of work, serve no connection or peer of their own, and are never used again.
+//!
+//! With process hosts, further runs repeat faults together with the clients. They omit the faults
+//! that would restart the examined host, because a restart resets its counts. These seeds are used:
+//!
+//! - The seed whose faults raised a count the most, or up to 3 such seeds under `check_tasks`.
+//! - One seed with disk errors, if a count rose between two of its errors. Under `check_tasks`,
+//!   such a seed is used even without a rise.
 
 // Each domain has a directory with its checkers and their tests. All of them build on
 // `framework`, and `standard` lists the checkers that every scenario uses.
