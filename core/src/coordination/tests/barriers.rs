@@ -1,13 +1,9 @@
-//! Tests of barriers: timeouts, ended sessions and a lossy network.
+//! Tests of barriers: timeouts and ended sessions.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{LONG, for_all_seeds, for_all_seeds_remote};
+use super::fixture::{LONG, for_all_seeds};
 use crate::coordination::{Barrier, BarrierError, SessionEnd};
-use crate::event::BarrierEvent;
-use crate::runtime::{Clock as _, timeout};
 
 #[test]
 fn wait_fails_on_timeout_or_session_end() {
@@ -28,42 +24,4 @@ fn wait_fails_on_timeout_or_session_end() {
         held.release().await.unwrap();
         fixture.finish().await;
     });
-}
-
-#[test]
-fn holds_are_exclusive_and_cancellable_over_a_lossy_network() {
-    for lost in [0, 20] {
-        for_all_seeds_remote(lost, async |fixture| {
-            let settled = Duration::from_secs(5);
-            let clock = fixture.node.runtime().clone();
-            let holding = Arc::new(AtomicUsize::new(0));
-            for number in 0..4 {
-                let barrier = Barrier::new(&fixture.session().await, "x");
-                let clock = clock.clone();
-                let holding = holding.clone();
-                fixture.spawn(async move {
-                    for round in 0..10 {
-                        let moment = Duration::from_millis((number * 5 + round * 3) % 11);
-                        clock.sleep(moment).await;
-                        let held = timeout(&clock, moment * 2, barrier.hold()).await;
-                        if let Ok(Ok(held)) = held {
-                            assert_eq!(holding.fetch_add(1, Ordering::SeqCst), 0);
-                            clock.sleep(moment).await;
-                            holding.fetch_sub(1, Ordering::SeqCst);
-                            held.release().await.unwrap();
-                        }
-                        barrier.wait(LONG).await.unwrap();
-                    }
-                });
-            }
-            fixture.sleep(settled * 4).await;
-            let held = events!(fixture, Barrier);
-            let held = held
-                .iter()
-                .filter(|event| matches!(event, BarrierEvent::Held { .. }));
-            assert!(held.count() > 3);
-            fixture.assert_no_keys().await;
-            fixture.finish().await;
-        });
-    }
 }

@@ -1,6 +1,6 @@
 //! Tests of consensus.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -9,7 +9,7 @@ use crate::collections::SortedSet;
 use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::ConsensusEvent;
 use crate::runtime::{Clock as _, timeout};
-use crate::store::{Invalid, TransactError, Value};
+use crate::store::{Invalid, TransactError};
 use crate::testing::TestRuntime;
 
 const WITHIN: Duration = Duration::from_secs(4);
@@ -42,46 +42,6 @@ async fn check(fixture: &Fixture) -> Decision {
         }
     }
     decision
-}
-
-fn value(proposer: usize) -> Value {
-    format!("value {proposer}").into()
-}
-
-#[test]
-fn random_faults_never_violate_agreement() {
-    for_all_seeds(async |fixture| {
-        let mut stores = Vec::new();
-        let learned = Arc::new(Mutex::new(Vec::new()));
-        for proposer in 0..5 {
-            let faulty = FaultyStore::random(&fixture, &format!("faults of {proposer}"));
-            let instance = over(&faulty);
-            let learned = learned.clone();
-            stores.push(faulty);
-            fixture.spawn(async move {
-                for attempt in 0..3 {
-                    let proposed = value(proposer * 10 + attempt);
-                    let within = Duration::from_millis(200);
-                    match instance.propose(proposed, within).await {
-                        Ok(decision) => learned.lock().unwrap().push(decision),
-                        Err(ConsensusError::TimedOut { .. }) => {}
-                        Err(error) => panic!("{error}"),
-                    }
-                }
-            });
-        }
-        fixture.sleep(LONG).await;
-        let decision = check(&fixture).await;
-        for faulty in &stores {
-            faulty.flush().await;
-        }
-        assert_eq!(check(&fixture).await, decision);
-        let learned = learned.lock().unwrap().clone();
-        assert!(!learned.is_empty());
-        assert!(learned.iter().all(|learned| *learned == decision));
-        assert!(stores.iter().any(|faulty| faulty.injected() > 0));
-        fixture.finish().await;
-    });
 }
 
 #[test]

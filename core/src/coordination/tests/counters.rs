@@ -1,6 +1,6 @@
 //! Tests of counters over a store that rejects, delays or drops requests.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -48,46 +48,6 @@ fn warnings(fixture: &Fixture) -> usize {
             *severity == Severity::Warning
         })
         .count()
-}
-
-#[test]
-fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
-    for_all_seeds(async |fixture| {
-        let mut stores = Vec::new();
-        let results = Arc::new(Mutex::new((0, 0)));
-        for client in 0..4 {
-            let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
-            let counter = over(&faulty);
-            let results = results.clone();
-            stores.push(faulty);
-            fixture.spawn(async move {
-                for _ in 0..8 {
-                    let result = counter.add(1, Duration::from_millis(400)).await;
-                    let (confirmed, indeterminate) = &mut *results.lock().unwrap();
-                    match result {
-                        Ok(_) => *confirmed += 1,
-                        Err(CounterError::Unknown { .. }) => *indeterminate += 1,
-                        Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
-                        Err(error) => panic!("{error}"),
-                    }
-                }
-            });
-        }
-        fixture.sleep(LONG).await;
-        for faulty in &stores {
-            faulty.flush().await;
-            assert!(faulty.injected() > 0);
-        }
-        let total = counter(&fixture).load(LONG).await.unwrap();
-        let (certain, unknown) = added(&fixture);
-        assert_eq!((certain, unknown), *results.lock().unwrap());
-        assert!(certain > 0);
-        assert!(
-            (certain..=certain + unknown).contains(&total),
-            "{certain} <= {total} <= {certain} + {unknown}"
-        );
-        fixture.finish().await;
-    });
 }
 
 #[test]

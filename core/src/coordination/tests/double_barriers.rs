@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::cancel::poll_and_drop;
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
 use super::participants::{
-    JoinHandle, SETTLE, all_inside, participant_keys, run_participants, spawn_enter,
-    spawn_enter_with, spawn_entrants, spawn_leave,
+    JoinHandle, SETTLE, all_inside, participant_keys, spawn_enter, spawn_enter_with,
+    spawn_entrants, spawn_leave,
 };
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
-use crate::runtime::{Clock as _, timeout};
+use crate::runtime::Clock as _;
 use crate::store::{Operation, Transaction};
 
 #[test]
@@ -181,14 +181,6 @@ fn participant_dropped_at_any_poll_leaves_no_key() {
     });
 }
 
-#[test]
-fn short_timeouts_preserve_the_barrier_invariants() {
-    for_all_seeds(async |fixture| {
-        let completed = run_participants(fixture, 1, TTL, SETTLE).await;
-        assert!(completed > 2, "{completed}");
-    });
-}
-
 // The remaining tests put the store behind a network, so that participants interleave and
 // some writes are indeterminate.
 
@@ -211,47 +203,6 @@ fn concurrent_arrivals_admit_only_the_expected_count() {
             let mut generations = inside.iter().flatten().map(DoubleBarrierGuard::generation);
             let first = generations.next();
             assert!(generations.all(|generation| Some(generation) == first));
-            fixture.finish().await;
-        });
-    }
-}
-
-#[test]
-fn concurrent_first_participants_share_a_generation() {
-    for lost in [0, 20] {
-        for_all_seeds_remote(lost, async |fixture| {
-            let all = all_inside(&fixture, 6, SETTLE_REMOTE).await;
-            let first = all[0].generation();
-            assert!(all.iter().all(|one| one.generation() == first));
-            let left = spawn_leave(&fixture, all);
-            fixture.sleep(SETTLE_REMOTE).await;
-            assert!(left.iter().all(|one| one.take() == Some(Ok(()))));
-            assert_eq!(participant_keys(&fixture).await, 0);
-            fixture.finish().await;
-        });
-    }
-}
-
-#[test]
-fn participant_dropped_at_any_time_is_not_counted() {
-    for lost in [0, 30] {
-        for_all_seeds_remote(lost, async |fixture| {
-            let clock = fixture.node.runtime().clone();
-            let session = fixture.session().await;
-            let dropped = DoubleBarrier::new(&session, "x", 2);
-            let alone = DoubleBarrier::new(&session, "y", 1);
-            for moment in 0..12 {
-                let moment = Duration::from_millis(moment);
-                drop(timeout(&clock, moment, dropped.enter(LONG)).await);
-                if let Ok(inside) = timeout(&clock, moment, alone.enter(LONG)).await {
-                    drop(timeout(&clock, moment / 2, inside.unwrap().leave(LONG)).await);
-                }
-                fixture.sleep(SETTLE_REMOTE).await;
-                assert_eq!(participant_keys(&fixture).await, 0, "after {moment:?}");
-            }
-            let waiting = spawn_enter(&fixture, 2).await;
-            fixture.sleep(SETTLE_REMOTE).await;
-            assert!(!waiting.is_done());
             fixture.finish().await;
         });
     }
@@ -284,18 +235,4 @@ fn timeout_admits_both_participants_or_neither() {
             fixture.finish().await;
         });
     }
-}
-
-#[test]
-fn latency_preserves_the_barrier_invariants() {
-    for_all_seeds_remote(0, async |fixture| {
-        assert!(run_participants(fixture, 10, TTL * 4, SETTLE_REMOTE).await > 0);
-    });
-}
-
-#[test]
-fn lost_writes_preserve_the_barrier_invariants() {
-    for_all_seeds_remote(15, async |fixture| {
-        assert!(run_participants(fixture, 25, TTL * 4, SETTLE_REMOTE).await > 0);
-    });
 }

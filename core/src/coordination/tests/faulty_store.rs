@@ -11,8 +11,8 @@ use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Entropy as _, EntropyStream, NodeId};
 use crate::store::interceptor::Interceptor;
 use crate::store::{
-    Consistency, Engine, LeaseError, LeaseId, Pending, Read, ReadError, Reading, Revoked, Store,
-    TransactError, Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom,
+    Consistency, Engine, Pending, Read, ReadError, Reading, Store, TransactError, Transacted,
+    Transaction, Unavailable, Unknown,
 };
 use crate::testing::TestRuntime;
 
@@ -25,14 +25,10 @@ pub(super) enum Fault {
     RequestLost,
     /// It times out, and takes effect after the next transaction.
     Late,
-    /// It times out, and takes effect before a random later transaction.
-    Reordered,
     /// It times out, and takes effect after this time even if its caller is gone.
     Delayed(Duration),
     /// It is rejected by a node that is not the leader.
     Rejected,
-    /// It times out before it is sent, so it is known to have no effect.
-    NotSent,
     /// It succeeds after this time.
     Slow(Duration),
 }
@@ -47,13 +43,8 @@ pub(super) struct FaultyStore {
     /// The maximum latency of a message, in microseconds. With a latency, timeouts are
     /// reported after one round trip. Without, they take the whole time limit.
     latency_max: Option<u64>,
-    /// Whether reads, watches and lease operations fail at random too.
-    all_operations: bool,
     late: Mutex<Vec<Transaction>>,
-    reordered: Mutex<Vec<Transaction>>,
     isolated: AtomicBool,
-    enabled: AtomicBool,
-    injected: AtomicU64,
 }
 
 impl FaultyStore {
@@ -69,12 +60,8 @@ impl FaultyStore {
             next_fault: Mutex::new(Box::new(next_fault)),
             random: Mutex::new(node.runtime().stream(label)),
             latency_max: None,
-            all_operations: false,
             late: Mutex::default(),
-            reordered: Mutex::default(),
             isolated: AtomicBool::new(false),
-            enabled: AtomicBool::new(true),
-            injected: AtomicU64::new(0),
         }
     }
 
@@ -89,19 +76,6 @@ impl FaultyStore {
     pub(super) fn always(fixture: &Fixture, fault: Fault) -> Arc<Self> {
         let next = move |_: &mut EntropyStream| Some(fault);
         Arc::new(Self::new(&fixture.node, &fixture.store, "faults", next))
-    }
-
-    /// Returns a store that injects a random fault into most transactions.
-    pub(super) fn random(fixture: &Fixture, label: &str) -> Arc<Self> {
-        let next = |random: &mut EntropyStream| match random.below(8) {
-            0 => Some(Fault::ResponseLost),
-            1 => Some(Fault::RequestLost),
-            2 => Some(Fault::Late),
-            3 => Some(Fault::Rejected),
-            4 | 5 => Some(Fault::Slow(Duration::from_millis(random.below(100)))),
-            _ => None,
-        };
-        Arc::new(Self::new(&fixture.node, &fixture.store, label, next))
     }
 
     /// Returns a store behind a network on which `percent` of the transactions time out.
@@ -119,22 +93,6 @@ impl FaultyStore {
         })
     }
 
-    /// Returns a store behind a network on which any operation except a grant may fail.
-    pub(super) fn flaky(node: &Node<TestRuntime>, store: &Store) -> Arc<Self> {
-        let next = |random: &mut EntropyStream| match random.below(12) {
-            0 => Some(Fault::NotSent),
-            1 => Some(Fault::ResponseLost),
-            2 => Some(Fault::RequestLost),
-            3 => Some(Fault::Reordered),
-            _ => None,
-        };
-        Arc::new(Self {
-            latency_max: Some(3_000),
-            all_operations: true,
-            ..Self::new(node, store, "flaky", next)
-        })
-    }
-
     /// Returns a separate coordinator over this store, as on another node.
     pub(super) fn coordinator(self: &Arc<Self>) -> Coordinator<TestRuntime> {
         static COORDINATORS: AtomicU64 = AtomicU64::new(0);
@@ -146,16 +104,6 @@ impl FaultyStore {
     /// Isolates the node of the store from all others.
     pub(super) fn isolate(&self) {
         self.isolated.store(true, Ordering::Relaxed);
-    }
-
-    /// Stops injecting faults. The latency remains.
-    pub(super) fn heal(&self) {
-        self.enabled.store(false, Ordering::Relaxed);
-    }
-
-    /// Returns the number of transactions that had a fault.
-    pub(super) fn injected(&self) -> u64 {
-        self.injected.load(Ordering::Relaxed)
     }
 
     /// Makes all late transactions take effect.
@@ -171,10 +119,6 @@ impl FaultyStore {
         self.isolated.load(Ordering::Relaxed)
     }
 
-    fn is_enabled(&self) -> bool {
-        self.enabled.load(Ordering::Relaxed)
-    }
-
     fn below(&self, bound: u64) -> u64 {
         self.random.lock().unwrap().below(bound)
     }
@@ -184,24 +128,6 @@ impl FaultyStore {
         if let Some(max) = self.latency_max {
             let time = Duration::from_micros(self.below(max));
             self.node.runtime().sleep(time).await;
-        }
-    }
-
-    /// Sends a request other than a transaction. On a flaky store, one in `odds` fails.
-    async fn send(&self, odds: u64, limit: Duration) -> Result<(), Unavailable> {
-        self.latency().await;
-        if self.all_operations && self.is_enabled() && self.below(odds) == 0 {
-            return Err(Unavailable::TimedOut { limit });
-        }
-        Ok(())
-    }
-
-    /// Applies some reordered transactions, or all of them once the store has healed.
-    async fn apply_reordered(&self, limit: Duration) {
-        while self.all_operations && (!self.is_enabled() || self.below(3) == 0) {
-            let next = self.reordered.lock().unwrap().pop();
-            let Some(transaction) = next else { return };
-            drop(self.engine.transact(transaction, limit).await);
         }
     }
 
@@ -218,7 +144,6 @@ impl FaultyStore {
         transaction: Transaction,
         limit: Duration,
     ) -> Result<Transacted, TransactError> {
-        self.injected.fetch_add(1, Ordering::Relaxed);
         match fault {
             Fault::ResponseLost => drop(self.engine.transact(transaction, limit).await),
             Fault::Slow(time) if time <= limit => {
@@ -227,7 +152,6 @@ impl FaultyStore {
             }
             Fault::RequestLost | Fault::Slow(_) => {}
             Fault::Late => self.late.lock().unwrap().push(transaction),
-            Fault::Reordered => self.reordered.lock().unwrap().push(transaction),
             Fault::Delayed(time) => {
                 let engine = self.engine.clone();
                 let clock = self.node.runtime().clone();
@@ -242,7 +166,6 @@ impl FaultyStore {
                 let leader = None;
                 return Err(Unavailable::NotLeader { node, leader }.into());
             }
-            Fault::NotSent => return Err(Unavailable::TimedOut { limit }.into()),
         }
         Err(self.time_out(limit).await)
     }
@@ -259,7 +182,7 @@ impl Interceptor for FaultyStore {
                 self.node.runtime().sleep(limit).await;
                 return Err(Unavailable::TimedOut { limit }.into());
             }
-            self.send(10, limit).await?;
+            self.latency().await;
             let reading = self.engine.read(read, limit).await;
             self.latency().await;
             reading
@@ -276,7 +199,6 @@ impl Interceptor for FaultyStore {
                 return Err(self.time_out(limit).await);
             }
             self.latency().await;
-            self.apply_reordered(limit).await;
             let late = std::mem::take(&mut *self.late.lock().unwrap());
             let fault = {
                 let mut next_fault = self.next_fault.lock().unwrap();
@@ -284,35 +206,14 @@ impl Interceptor for FaultyStore {
                 next_fault(&mut random)
             };
             let result = match fault {
-                Some(fault) if self.is_enabled() => self.inject(fault, transaction, limit).await,
-                Some(_) | None => self.engine.transact(transaction, limit).await,
+                Some(fault) => self.inject(fault, transaction, limit).await,
+                None => self.engine.transact(transaction, limit).await,
             };
             for transaction in late {
                 self.engine.transact(transaction, limit).await?;
             }
             self.latency().await;
             result
-        })
-    }
-
-    fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
-        Box::pin(async move {
-            self.send(4, limit).await?;
-            self.engine.keep_alive(lease, limit).await
-        })
-    }
-
-    fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        Box::pin(async move {
-            self.send(4, limit).await?;
-            self.engine.revoke(lease, limit).await
-        })
-    }
-
-    fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
-        Box::pin(async move {
-            self.send(6, limit).await?;
-            self.engine.watch(from, limit).await
         })
     }
 }

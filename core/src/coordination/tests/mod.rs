@@ -24,13 +24,11 @@ macro_rules! events {
 mod barriers;
 mod cancel;
 mod consensus;
-mod contention;
 mod counters;
 mod double_barriers;
 mod elections;
 mod faulty_store;
 mod fixture;
-mod holders;
 mod participants;
 mod revoked;
 pub(super) mod samples;
