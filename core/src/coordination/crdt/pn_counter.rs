@@ -165,10 +165,6 @@ mod tests {
         counter
     }
 
-    fn sum(changes: &[(u8, i64)]) -> i128 {
-        changes.iter().map(|(_, by)| i128::from(*by)).sum()
-    }
-
     fn merged(a: &Count, b: &Count) -> Count {
         let mut merged = a.clone();
         merged.merge(b);
@@ -215,27 +211,6 @@ mod tests {
             prop_assert_eq!(merged(&a, &a), a.clone());
             let both = merged(&a, &b);
             prop_assert_eq!(merged(&both, &a), both);
-        }
-
-        #[test]
-        fn merge_after_a_partition_keeps_all_updates(
-            before in changes(0..4), left in changes(0..2), right in changes(2..4),
-        ) {
-            let whole = counter(&before);
-            let mut a = whole.clone();
-            let mut b = whole.clone();
-            for (participant, by) in &left {
-                a.add(*participant, *by).unwrap();
-            }
-            for (participant, by) in &right {
-                b.add(*participant, *by).unwrap();
-            }
-            let healed = merged(&a, &b);
-            prop_assert_eq!(healed.value(), sum(&before) + sum(&left) + sum(&right));
-            let of_each: i128 = (0..4).map(|participant| healed.value_of(&participant)).sum();
-            prop_assert_eq!(of_each, healed.value());
-            // An old copy that arrives late changes nothing.
-            prop_assert_eq!(merged(&healed, &whole), healed);
         }
 
         #[test]

@@ -1,12 +1,11 @@
-//! Tests of double barriers: capacity, resets, timeouts and cancellation.
+//! Tests of double barriers: capacity, timeouts and cancellation.
 
 use std::time::Duration;
 
 use super::cancel::poll_and_drop;
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
 use super::participants::{
-    JoinHandle, SETTLE, all_inside, participant_keys, spawn_enter, spawn_enter_with,
-    spawn_entrants, spawn_leave,
+    JoinHandle, participant_keys, spawn_enter, spawn_enter_with, spawn_entrants,
 };
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 use crate::runtime::Clock as _;
@@ -57,43 +56,6 @@ fn unrelated_writes_do_not_release_waiters() {
         let rest = spawn_entrants(&fixture, 2, 3).await;
         fixture.settle().await;
         assert!(waiting.is_done() && rest.iter().all(JoinHandle::is_done));
-        fixture.finish().await;
-    });
-}
-
-fn was_reset<T: Send + 'static>(call: &JoinHandle<Result<T, BarrierError>>) -> bool {
-    let barrier = "x".into();
-    call.take().unwrap().err() == Some(BarrierError::Reset { barrier })
-}
-
-#[test]
-fn reset_fails_entering_and_leaving_participants() {
-    for_all_seeds(async |fixture| {
-        let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
-        assert_eq!(operator.reset().await, Ok(None));
-        let waiting = spawn_entrants(&fixture, 2, 3).await;
-        fixture.settle().await;
-        let first = operator.reset().await.unwrap();
-        assert!(first.is_some());
-        let third = spawn_enter(&fixture, 3).await;
-        fixture.settle().await;
-        assert!(waiting.iter().all(was_reset));
-        assert!(!third.is_done());
-        assert_eq!(participant_keys(&fixture).await, 1);
-        assert!(operator.reset().await.unwrap() > first);
-        fixture.settle().await;
-        assert!(was_reset(&third));
-        // The participants inside wait for each other until they time out.
-        let mut all = all_inside(&fixture, 3, SETTLE).await;
-        let stays = all.pop().unwrap();
-        let waiting = spawn_leave(&fixture, all);
-        fixture.settle().await;
-        assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
-        fixture.settle().await;
-        assert!(waiting.iter().all(was_reset));
-        drop(stays);
-        fixture.settle().await;
-        fixture.assert_no_keys().await;
         fixture.finish().await;
     });
 }

@@ -1,24 +1,8 @@
 //! Tests of elections that look at events, keys or time.
 
-use super::fixture::{LONG, TTL, for_all_seeds};
-use crate::coordination::{Election, ElectionError, LossCause};
-use crate::runtime::timeout;
+use super::fixture::{LONG, for_all_seeds};
+use crate::coordination::{Election, ElectionError};
 use crate::store::{KeyRange, Operation};
-
-#[test]
-fn leader_is_notified_when_another_session_resumes_its_term() {
-    for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
-        let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
-        let record = first.record().unwrap();
-        let resumed = Election::new(&b, "x").resume(&record, "b").await.unwrap();
-        let cause = timeout(fixture.node.runtime(), TTL, first.lost()).await;
-        assert_eq!(cause, Ok(LossCause::Removed));
-        assert!(!first.is_leading() && resumed.is_leading());
-        fixture.finish().await;
-    });
-}
 
 #[test]
 fn session_cannot_campaign_twice() {

@@ -61,14 +61,6 @@ pub(super) async fn spawn_entrants(
     all
 }
 
-pub(super) fn spawn_leave(
-    fixture: &Fixture,
-    guards: Vec<DoubleBarrierGuard<TestRuntime>>,
-) -> Vec<JoinHandle<Result<(), BarrierError>>> {
-    let leave = |guard: DoubleBarrierGuard<_>| JoinHandle::spawn(fixture, guard.leave(LONG));
-    guards.into_iter().map(leave).collect()
-}
-
 /// Enters the barrier with `expected` participants and returns their guards.
 pub(super) async fn all_inside(
     fixture: &Fixture,

@@ -172,7 +172,22 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
     assert!(!next.iter().any(JoinHandle::is_done));
     let last = spawn_enter(&fixture, 3).await;
     let entered = fixture.join_all(next.into_iter().chain([last])).await;
-    assert!(entered.iter().all(Result::is_ok));
+    let mut inside: Vec<_> = entered.into_iter().map(Result::unwrap).collect();
+    // A reset also fails the participants that wait to leave.
+    let stays = inside.pop().unwrap();
+    assert!(Some(stays.generation()) > ended);
+    let leaving: Vec<_> = inside
+        .into_iter()
+        .map(|guard| spawn_leave(&fixture, guard))
+        .collect();
+    fixture.settle().await;
+    assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
+    for result in fixture.join_all(leaving).await {
+        let barrier = "x".into();
+        assert_eq!(result, Err(BarrierError::Reset { barrier }));
+    }
+    drop(stays);
+    fixture.assert_no_keys().await;
 }
 
 async fn timed_out_participant_is_not_counted(fixture: Fixture) {
