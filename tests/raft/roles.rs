@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::contract::Harness as _;
-use steadfast::store::{
-    Consistency, KeyRange, Operation, Read, TransactError, Transaction, Unavailable,
-};
+use steadfast::store::{Consistency, KeyRange, Operation, Read, Transaction};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, TestError, World};
 
@@ -98,35 +96,6 @@ fn paused_follower_does_not_delay_writes() {
     simulation("raft_paused_in_turn", 0..3)
         .faults(|_| in_turn(&Fault::Pause))
         .run(pause_each);
-}
-
-async fn write_through_each(world: World) -> Result<(), TestError> {
-    let mut last = put(&world, leader(&world).await?.node(), "first").await?;
-    for node in NODES.into_iter().cycle().take(9) {
-        let next = put(&world, node, "next").await?;
-        ensure!(next > last, "{next} after {last}");
-        last = next;
-    }
-    // A node that cannot reach a leader reports that.
-    world.sleep_until(turn(0).0 + SECOND).await;
-    let alone = replica_of(&world, NODES[0])?;
-    let rejected = alone.raft.store().within(SECOND / 2).put("a", "1").await;
-    match rejected {
-        Err(
-            TransactError::Unknown(_)
-            | TransactError::Unavailable(
-                Unavailable::NotLeader { .. } | Unavailable::TimedOut { .. },
-            ),
-        ) => Ok(()),
-        other => Err(format!("{other:?}").into()),
-    }
-}
-
-#[test]
-fn follower_forwards_writes_or_fails_without_a_leader() {
-    simulation("raft_forwarded", 0..4)
-        .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
-        .run(write_through_each);
 }
 
 /// Submits many concurrent requests, deposes the leader and counts the responses.

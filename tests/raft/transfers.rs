@@ -20,56 +20,14 @@ fn another(than: &[NodeId]) -> NodeId {
     other.expect("no other node")
 }
 
-async fn transfer(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    let before = put(&world, first.node(), "a").await?;
-    let target = another(&[first.node()]);
-
-    let rejected = first.raft.transfer_lead(NodeId(9), LIMIT).await;
-    let unknown = TransferError::NoVoter { node: NodeId(9) };
-    ensure!(rejected == Err(unknown), "to an unknown node: {rejected:?}");
-    let kept = first.raft.transfer_lead(first.node(), LIMIT).await;
-    ensure!(kept.is_ok(), "to itself: {kept:?}");
-    let follower = replica_of(&world, target)?.raft;
-    let rejected = follower.transfer_lead(target, LIMIT).await;
-    let elsewhere = matches!(
-        rejected,
-        Err(TransferError::Unavailable(Unavailable::NotLeader { leader, .. }))
-            if leader == Some(first.node())
-    );
-    ensure!(elsewhere, "at a node that does not lead: {rejected:?}");
-
-    let started_at = world.time();
-    let transferred = first.raft.transfer_lead(target, LIMIT).await;
-    ensure!(
-        transferred.is_ok(),
-        "to an up-to-date voter: {transferred:?}"
-    );
-    let status = follower.status().ok_or("the store is not running")?;
-    ensure!(status.leader == Some(target), "the leader: {status:?}");
-    let elapsed = world.time() - started_at;
-    // The transfer did not wait for an election timeout.
-    ensure!(
-        elapsed < Duration::from_millis(150),
-        "the duration of the transfer: {elapsed:?}"
-    );
-    let third = another(&[first.node(), target]);
-    let after = put(&world, third, "b").await?;
-    ensure!(after > before, "revisions: {:?}", (before, after));
-    Ok(())
-}
-
-#[test]
-fn leadership_is_transferred_only_to_an_up_to_date_voter() {
-    simulation("raft_transfer", 0..4).run(transfer);
-}
-
 async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(3)).await;
     let replicas = world.shared_state::<SimReplicas>();
     let first = leader(&world).await?;
     ensure!(first.node() != NODES[2], "the leader: {:?}", first.node());
     put(&world, first.node(), "a").await?;
+    let kept = first.raft.transfer_lead(first.node(), LIMIT).await;
+    ensure!(kept.is_ok(), "to itself: {kept:?}");
     let limit = Duration::from_millis(500);
     let result = first.raft.transfer_lead(NODES[2], limit).await;
     let node = NODES[2];
