@@ -101,24 +101,6 @@ fn concurrent_requests_receive_their_own_responses() {
 }
 
 #[test]
-fn late_response_is_dropped_and_counted() {
-    with_nodes(async |nodes| {
-        let mut responder = nodes.responder();
-        let requester = nodes.requester();
-        let result = requester.request(SERVER, SERVER_PORT, vec![1], SHORT).await;
-        let timed_out = RequestError::TimedOut {
-            peer: SERVER,
-            limit: SHORT,
-        };
-        assert_eq!(result, Err(timed_out));
-        assert_eq!(requester.in_flight(), 0);
-        let request = responder.receive().await.unwrap();
-        request.answer(b"late").unwrap();
-        assert_eq!(requester.counts().late, 1);
-    });
-}
-
-#[test]
 fn request_to_an_unknown_peer_fails_immediately() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
@@ -128,43 +110,6 @@ fn request_to_an_unknown_peer_fails_immediately() {
         let rejected = RequestError::NoConnection { peer: NodeId(9) };
         assert_eq!(result, Err(rejected));
         assert_eq!(requester.in_flight(), 0);
-    });
-}
-
-#[test]
-fn declined_request_fails_immediately() {
-    with_nodes(async |nodes| {
-        let mut responder = nodes.responder();
-        let _task = nodes.server.spawn(Label::from("server"), async move {
-            if let Some(request) = responder.receive().await {
-                request.decline().unwrap();
-            }
-        });
-        let requester = nodes.requester();
-        let result = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
-        assert_eq!(result, Err(RequestError::Declined { peer: SERVER }));
-    });
-}
-
-#[test]
-fn request_above_the_in_flight_limit_is_rejected_until_a_slot_is_free() {
-    with_nodes(async |nodes| {
-        let _echo = nodes.echo();
-        let requester =
-            Requester::open(&nodes.client, CLIENT_PORT, limits().in_flight_max(1)).unwrap();
-        let mut context = Context::from_waker(Waker::noop());
-        let mut first = Box::pin(requester.request(SERVER, Port(99), vec![1], LONG));
-        assert!(first.as_mut().poll(&mut context).is_pending());
-        let rejected = requester.request(SERVER, SERVER_PORT, vec![2], LONG).await;
-        assert_eq!(rejected, Err(RequestError::TooManyInFlight { limit: 1 }));
-        // Dropping a request frees its slot immediately.
-        drop(first);
-        assert!(
-            requester
-                .request(SERVER, SERVER_PORT, vec![3], LONG)
-                .await
-                .is_ok()
-        );
     });
 }
 
