@@ -124,6 +124,7 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
             .await
             .unwrap();
         assert_eq!(boot.plan().order(), ORDER);
+        assert_eq!(boot.plan().phases(), ["base", "front"]);
         let started = "+mail +disk +store +clock +orders +search +web";
         assert_eq!(boot_log(&bench, mark), words(started));
         assert_eq!(boot.status().state, BootState::Running);

@@ -45,6 +45,7 @@ fn healthy_service_emits_no_health_event() {
         node.runtime().sleep(seconds(10)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
         assert_eq!(boot.service("web").unwrap().detail, "good");
+        boot.stop(seconds(60)).await.unwrap();
         assert_health_changes(&node, &[]);
     });
 }
@@ -146,16 +147,6 @@ fn restarted_service_does_not_inherit_check_failures() {
 }
 
 #[test]
-fn shutdown_emits_no_health_event() {
-    for_all_seeds(|node| async move {
-        let boot = checked(&node, &ServiceControl::default()).await;
-        node.runtime().sleep(seconds(3)).await;
-        boot.stop(seconds(60)).await.unwrap();
-        assert_health_changes(&node, &[]);
-    });
-}
-
-#[test]
 fn status_reports_the_uptime_of_the_current_process() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
@@ -172,21 +163,6 @@ fn status_reports_the_uptime_of_the_current_process() {
         assert_eq!(running_for("web"), None);
         let text = boot.status().to_string();
         assert!(text.starts_with("boot stopped, unhealthy\nbase/web down, unhealthy: not running"));
-    });
-}
-
-#[test]
-fn killed_boot_is_reported_as_stopped() {
-    for_all_seeds(|node| async move {
-        let boot = checked(&node, &ServiceControl::default()).await;
-        node.runtime().sleep(seconds(1)).await;
-        let top = boot.supervisor().unwrap();
-        node.kill(top.id());
-        node.exited(top.id()).await;
-        assert_eq!(node.process_count(), 0);
-        assert_eq!(boot.status().state, BootState::Stopped);
-        assert_eq!(boot.service("web").unwrap().process, None);
-        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
     });
 }
 

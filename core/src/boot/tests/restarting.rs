@@ -104,6 +104,7 @@ fn unknown_service_is_rejected() {
         assert_eq!(error.to_string(), "unknown service `lamp`");
         let unknown = boot.service("lamp").unwrap_err();
         assert_eq!(unknown.service, "lamp");
+        assert!(boot.plan().dependents("lamp").is_empty());
         assert_eq!(lifecycle(&node.runtime().events()[before..]), []);
     });
 }

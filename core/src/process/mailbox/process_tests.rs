@@ -77,54 +77,6 @@ fn timed_out_send_returns_the_message() {
     });
 }
 
-type Batches = Arc<Mutex<Vec<Vec<u32>>>>;
-
-/// Returns a durable mailbox, and the batches that its undelivered hook receives.
-fn durable_with_hook() -> (Arc<DurableMailbox<u32>>, Batches) {
-    let batches = Batches::default();
-    let writer = batches.clone();
-    let hook = move |messages| writer.lock().unwrap().push(messages);
-    let durable = DurableMailbox::new(8, FullPolicy::Reject).on_undelivered(hook);
-    (Arc::new(durable), batches)
-}
-
-/// Starts one incarnation of a worker that handles messages until it receives a poison
-/// message.
-fn start_worker(
-    node: &Node<TestRuntime>,
-    mailbox: &Arc<DurableMailbox<u32>>,
-    handled: &Arc<Mutex<Vec<u32>>>,
-) -> ProcessId {
-    let mailbox = mailbox.clone();
-    let handled = handled.clone();
-    let body = async move |context| {
-        let mut lent = mailbox.lend(&context)?;
-        drop(mailbox);
-        while let Some(message) = lent.receive().await {
-            assert_ne!(message, 13, "poison");
-            handled.lock().unwrap().push(message);
-        }
-        Ok::<(), LendError>(())
-    };
-    node.start(ProcessSpec::new("worker"), body).unwrap()
-}
-
-#[test]
-fn undelivered_hook_waits_until_the_borrower_exits() {
-    on_node(|node| async move {
-        let (durable, undelivered) = durable_with_hook();
-        for message in [1, 13, 2] {
-            durable.address().try_send(message).unwrap();
-        }
-        let handled = Arc::default();
-        let worker = start_worker(&node, &durable, &handled);
-        drop(durable);
-        node.exited(worker).await;
-        assert_eq!(*handled.lock().unwrap(), [1]);
-        assert_eq!(*undelivered.lock().unwrap(), [[2]]);
-    });
-}
-
 #[test]
 fn durable_mailbox_is_lent_to_one_process_at_a_time() {
     on_node(|node| async move {

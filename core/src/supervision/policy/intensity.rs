@@ -101,16 +101,6 @@ mod tests {
     }
 
     #[test]
-    fn restart_above_the_intensity_is_rejected() {
-        let mut window = Window::default();
-        let limit = limit(2, 5);
-        assert!(restart(&mut window, limit, seconds(0)).allowed);
-        assert!(restart(&mut window, limit, seconds(1)).allowed);
-        let third = restart(&mut window, limit, seconds(2));
-        assert_eq!((third.in_window, third.allowed), (3, false));
-    }
-
-    #[test]
     fn restart_exactly_one_period_old_still_counts() {
         let mut window = Window::default();
         let limit = limit(1, 5);

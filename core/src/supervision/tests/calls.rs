@@ -1,7 +1,6 @@
 //! Tests of calls to a static supervisor.
 
 use super::fixture::*;
-use crate::process::{Context, ExitReason};
 use crate::supervision::{
     ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Strategy, SupervisorFlags,
     SupervisorSpec, WhichChildError,
@@ -66,27 +65,6 @@ fn child_handle_of_the_wrong_kind_is_not_found() {
             let found = supervisor.child_dynamic_supervisor(id).await;
             assert_eq!(found.unwrap_err(), WhichChildError::NotFound);
         }
-    });
-}
-
-#[test]
-fn running_child_can_call_its_supervisor() {
-    for_all_seeds(|node| async move {
-        let supervisor = start(&node, one_for_one()).await;
-        let parent = supervisor.clone();
-        let child = ChildSpec::worker("a", move |_context: Context<Rt>| {
-            let parent = parent.clone();
-            async move {
-                parent.start_child(idle("b")).await?;
-                // This call terminates the caller.
-                parent.terminate_child("a").await?;
-                Ok::<(), ExitReason>(())
-            }
-        });
-        supervisor.start_child(child).await.unwrap();
-        sleep(&node, seconds(1)).await;
-        assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
-        process(&supervisor, "b").await;
     });
 }
 

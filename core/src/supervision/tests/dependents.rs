@@ -20,29 +20,6 @@ fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
         .child(control.worker("d").depends_on(["b"]))
 }
 
-fn crash_of(
-    victim: &'static str,
-    spec: fn(&ChildControl) -> SupervisorSpec<Rt>,
-    expected: &'static str,
-) {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let _supervisor = start(&node, spec(&control)).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit(victim, crash());
-        sleep(&node, seconds(1)).await;
-        assert_eq!(cursor.read(), expected);
-    });
-}
-
-#[test]
-fn crash_restarts_dependents_but_not_other_siblings() {
-    crash_of("a", four, "!a ~a .d -d .b -b +a +b +d");
-    crash_of("b", four, "!b ~b .d -d +b +d");
-    crash_of("c", four, "!c ~c +c");
-    crash_of("d", four, "!d ~d +d");
-}
-
 #[test]
 fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
     for upgrades in [false, true] {

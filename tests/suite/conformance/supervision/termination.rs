@@ -279,7 +279,8 @@ async fn stop_cancels_a_start_in_progress(bench: Bench) {
 }
 
 async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
-    let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
+    let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(2 * SECOND));
+    let tasks = TaskSupervisor::start(bench.node(), "tasks", options);
     let tasks = tasks.unwrap();
     let supervisor = tasks.id().unwrap();
     let observer = bench.clone();
@@ -292,7 +293,15 @@ async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
                 reason
             });
             slow.unwrap();
+            for _ in 0..10 {
+                let stubborn = tasks.start_child(&context, "stubborn", |ctx| async move {
+                    ctx.trap_exit(true);
+                    std::future::pending::<()>().await;
+                });
+                stubborn.unwrap();
+            }
             observer.settle().await;
+            let started_at = observer.now();
             context.exit(supervisor, &ExitReason::SHUTDOWN);
             wait_until_stopping(&observer, supervisor).await;
             let mark = observer.mark();
@@ -301,6 +310,8 @@ async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
             let rejected = tasks.spawn_async(&context, "new", |_| async {});
             assert_eq!(rejected.err(), Some(StartTaskError::Stopping));
             observer.exit_of(supervisor).await;
+            // Tasks stop concurrently, so ten take as long as one.
+            observer.assert_elapsed(started_at, 2 * SECOND);
             let rejected = tasks.spawn_async_nolink(&context, "new", |_| async {});
             assert_eq!(rejected.err(), Some(StartTaskError::NotRunning));
             assert_eq!(spawns(&observer, mark), 0);

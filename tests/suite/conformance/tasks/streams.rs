@@ -246,6 +246,7 @@ async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
     let killed = bench.exits(mark).into_iter();
     let killed = killed.filter(|(_, reason)| *reason == ExitReason::Killed);
     assert_eq!(killed.count(), 4);
+    assert_eq!(peak_concurrency(&bench, mark), 2);
     assert_eq!(bench.incidents(mark), []);
     assert_eq!(bench.settlements(mark), [Settlement::Returned; 4]);
 }

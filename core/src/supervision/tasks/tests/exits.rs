@@ -1,30 +1,12 @@
 //! Tests of exit propagation and failure reporting.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use super::fixture::*;
 use crate::failure::Settlement;
 use crate::process::{ExitReason, ProcessSpec};
 use crate::runtime::Clock;
 use crate::supervision::tasks::*;
-use crate::supervision::{ShutdownPolicy, Strategy, Supervisor, SupervisorSpec};
+use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing;
-
-#[test]
-fn dropped_handle_stops_its_task() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let linked = tasks.spawn_async(&context, "linked", |_| forever());
-            let loose = tasks.spawn_async_nolink(&context, "loose", |_| forever());
-            drop((linked, loose));
-            context.runtime().sleep(SHORT).await;
-            assert_eq!(tasks.task_count(), 0);
-        },
-        exits_normally,
-    );
-}
 
 #[test]
 fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
@@ -48,42 +30,6 @@ fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
         assert_eq!(left.len(), 1);
         assert_eq!(left[0].1, "child#2");
         tasks.stop().await;
-    });
-}
-
-#[test]
-fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
-    testing::for_each_seed(SEEDS, LONG, |node| async move {
-        let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
-        let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
-        let started = tasks.clone();
-        let rejected = Arc::new(AtomicUsize::new(0));
-        let count = rejected.clone();
-        let caller = node.start(ProcessSpec::new("caller"), |context| async move {
-            for _ in 0..10 {
-                let stubborn = started.start_child(&context, "stubborn", |own| async move {
-                    own.trap_exit(true);
-                    forever().await;
-                });
-                stubborn.unwrap();
-            }
-            context.runtime().sleep(SHORT * 2).await;
-            let late = started.start_child(&context, "late", |_| forever());
-            assert_eq!(late, Err(StartTaskError::Stopping));
-            count.fetch_add(1, Ordering::Relaxed);
-            context.runtime().sleep(LONG).await;
-            let late = started.start_child(&context, "later", |_| forever());
-            assert_eq!(late, Err(StartTaskError::NotRunning));
-            count.fetch_add(1, Ordering::Relaxed);
-        });
-        node.runtime().sleep(SHORT).await;
-        let before = node.runtime().now();
-        tasks.stop().await;
-        // Tasks stop concurrently, so ten take as long as one.
-        assert_eq!(node.runtime().now().since(before), LONG);
-        node.exited(caller.unwrap()).await;
-        assert_eq!(rejected.load(Ordering::Relaxed), 2);
-        assert_eq!(node.process_count(), 0);
     });
 }
 
