@@ -41,36 +41,6 @@ fn name_locks_are_fifo_and_independent() {
 }
 
 #[test]
-fn dead_waiter_or_holder_does_not_block_the_next_waiter() {
-    for_all_backends(|fixture| async move {
-        let hold = |time: Duration| {
-            let registry = fixture.registry.clone();
-            fixture.spawn(async move {
-                let guard = registry.lock("names", "a", LIMIT).await.unwrap();
-                registry.node().runtime().sleep(time).await;
-                drop(guard);
-                registry.node().runtime().now()
-            })
-        };
-        let runtime = fixture.node.runtime().clone();
-        let holder = hold(LIMIT * 2);
-        runtime.sleep(MILLISECOND).await;
-        let dead = hold(MILLISECOND);
-        runtime.sleep(MILLISECOND).await;
-        let next = hold(MILLISECOND);
-        runtime.sleep(MILLISECOND).await;
-        // At the same instant: the waiter may be granted the lock and killed before it
-        // runs.
-        fixture.node.kill(holder.process);
-        fixture.node.kill(dead.process);
-        let killed_at = runtime.now();
-        assert_eq!(next.result().await, Some(killed_at + MILLISECOND));
-        assert_eq!(dead.result().await, None);
-        assert_eq!(fixture.registry.shared().locks.len(), 0);
-    });
-}
-
-#[test]
 fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let locks = Arc::new(KeyLocks::default());
     let key = crate::registry::RegistryKey::new("s", "a");

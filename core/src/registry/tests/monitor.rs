@@ -112,25 +112,6 @@ fn failing_writes_mark_a_backend_unhealthy() {
 }
 
 #[test]
-fn failover_keeps_all_entries() {
-    on_faulty_backend(|fixture| async move {
-        let fail_over = FailOver::to(BackendConfig::partitioned(2));
-        let monitor = MonitorConfig::new().fail_over(fail_over);
-        let (faults, registry) = monitored(&fixture, monitor).await;
-        let process = fixture.idle_process();
-        let registration = Registration::new("names", "a", process);
-        registry.register(registration).await.unwrap();
-        faults.report(Unhealthy);
-        fixture.sleep(SECOND * 4).await;
-        assert_eq!(registry.backend_kind(), "partitioned");
-        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-        fixture.kill(process).await;
-        assert_eq!(registry.whereis("names", "a"), Ok(None));
-        assert_eq!(incidents(&fixture), Vec::<String>::new());
-    });
-}
-
-#[test]
 fn drain_suspends_the_failover_until_a_switch() {
     on_faulty_backend(|fixture| async move {
         let monitor = MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory()));
@@ -178,7 +159,7 @@ fn failover_that_has_begun_does_not_undo_a_drain() {
 #[test]
 fn lossy_failover_is_rejected_with_an_incident() {
     on_faulty_backend(|fixture| async move {
-        let fail_over = FailOver::to(BackendConfig::memory());
+        let fail_over = FailOver::to(BackendConfig::partitioned(2));
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;
         let process = fixture.idle_process();
@@ -194,7 +175,10 @@ fn lossy_failover_is_rejected_with_an_incident() {
         assert!(incidents[0].contains("export refused"), "{incidents:?}");
         faults.no_export.store(false, Ordering::SeqCst);
         fixture.sleep(SECOND).await;
-        assert_eq!(registry.backend_kind(), "memory");
+        assert_eq!(registry.backend_kind(), "partitioned");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+        fixture.kill(process).await;
+        assert_eq!(registry.whereis("names", "a"), Ok(None));
+        assert_eq!(self::incidents(&fixture), incidents);
     });
 }

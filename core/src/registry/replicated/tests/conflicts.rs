@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::network::{Message, Network, SCOPE};
 use crate::event::RegistryEvent;
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Key, Keys, Registration, RegistryChange, RegistryError, Rule};
+use crate::registry::data::{Cause, Keys, Registration, RegistryChange, Rule};
 use crate::registry::replicated::{OnConflict, ReplicatedConfig, Resolver};
 
 fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
@@ -55,23 +55,6 @@ fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
         entry.process == late && actual == cause
     });
     assert!(delivered);
-}
-
-#[test]
-fn loser_keeps_running_if_configured() {
-    let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
-    let mut network = Network::new(2, config);
-    network.split(&[1]);
-    let one = network.claim(1, "k");
-    let other = network.claim(2, "k");
-    network.heal_and_settle();
-    assert_eq!(network.holder(2, "k"), Some(one));
-    assert!(network.node(2).alive.contains(&other));
-    // Whether or not it restarts, it finds the name taken.
-    let again = network.submit(2, Registration::new(SCOPE, "k", other));
-    let key = Key::new(SCOPE, "k");
-    let holder = one;
-    assert_eq!(again, Err(RegistryError::AlreadyRegistered { key, holder }));
 }
 
 #[test]

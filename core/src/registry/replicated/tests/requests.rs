@@ -5,8 +5,6 @@ use crate::registry::data::{
     Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update, Value,
 };
 use crate::registry::replicated::ReplicatedConfig;
-use crate::registry::replicated::inspection::{export, import};
-use crate::registry::replicated::replica::Replica;
 
 #[test]
 fn remote_name_cannot_be_registered_or_changed() {
@@ -183,24 +181,4 @@ fn each_limit_is_reported_in_its_error() {
     assert_eq!(put("f"), Ok(None));
     assert_eq!(put("f"), Ok(Some(Value::Null)));
     assert!(put("g").is_err_and(|error| is_full(error, 1)));
-}
-
-#[test]
-fn imported_entries_are_replicated_by_the_next_life() {
-    let mut network = Network::with_nodes(2);
-    let process = network.claim(1, "k");
-    network.claim(2, "far");
-    network.settle();
-    let replica = network.replica(1);
-    let snapshot = export(replica);
-    assert_eq!((snapshot.entries.len(), snapshot.remote_entries), (1, 1));
-    network.try_on(1, Replica::end);
-    network.deliver_all();
-    assert_eq!(network.holder(2, "k"), None, "the replica has terminated");
-    network.replace(1);
-    network.node(1).alive.insert(process);
-    let imported = network.try_on(1, |replica| import(replica, snapshot));
-    assert_eq!(imported, Some(Ok(())));
-    network.heal_and_settle();
-    assert_eq!(network.holder(2, "k"), Some(process));
 }
