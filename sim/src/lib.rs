@@ -86,7 +86,8 @@
 //! - **Drive it** with [`Test::run`]. A test without a body ends with [`Test::run_programs`] or
 //!   [`Test::run_clients`], and [`Test::run_actor`] is a ready-made test of a cluster actor.
 //! - **Inject faults** with [`Test::swarm`]. For one fault at a known time, use a method such as
-//!   [`Test::crash`]. [`Test::faults`] and [`Test::plan`] are advanced.
+//!   [`Test::crash`], and at a step of the test, a call such as [`fault::partition`].
+//!   [`Test::faults`] and [`Test::plan`] are advanced.
 //! - **Add a checker** with [`Test::checker`]. [`Test::checkers`] replaces the standard ones.
 //! - **Take a snapshot** with [`assert_behavior!`]. [`assert_trace_snapshot!`] also shows the
 //!   library's internals.
@@ -158,7 +159,7 @@ mod testing;
 pub use crate::released::root::*;
 pub use diagnose::explain::{Explanation, explain};
 pub use diagnose::{report, view};
-pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology, fault};
+pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
 #[cfg(not(steadfast_minimal))]
 pub use run::etcd;
@@ -188,6 +189,53 @@ pub mod explain {
     #[doc(hidden)]
     pub use crate::released::explain::*;
     pub use crate::search::{Nearest, nearest_passing};
+}
+
+pub mod fault {
+    //! Fault injection: faults, their targets and triggers, and random fault generation.
+    //!
+    //! Prefer [`Test::swarm`](crate::Test::swarm) for random faults, and methods such as
+    //! [`Test::crash`](crate::Test::crash) for a fault at a fixed time. Build an [`Episode`] only for
+    //! another target, or to start a fault at an event.
+    //!
+    //! | | With parameters, for one episode | Without, for a [`Swarm`] |
+    //! |---|---|---|
+    //! | The original faults | [`Fault`] | [`FaultKind`] |
+    //! | The faults that were added later | [`ExtendedFault`] | [`ExtendedFaultKind`] |
+    //!
+    //! A *partition* is [`Fault::Cut`], and a graceful *restart* is [`ExtendedFault::Stop`]. Episodes
+    //! with the same start begin in the order of the plan.
+    //!
+    //! # Faults as calls
+    //!
+    //! A test's body, a client or a host can call [`partition`], [`hold`], [`crash`] or [`pause`]. The
+    //! fault is in effect when the call returns. It is an episode in the trace, or one per direction
+    //! of a link, but not in the plan, so shrinking keeps it.
+    //!
+    //! - An argument is the name of a host or client, a node such as `"n1"` or `NodeId(1)`, or an IP
+    //!   address. The body and all clients share the machine `"workload"`, so a partition of one
+    //!   client applies to all of them.
+    //! - [`repair`], [`release`], [`restart`] and [`resume`] end only the faults of calls. A fault
+    //!   that no call ends is [permanent](Episode::duration).
+    //! - Calls do not nest. One that changes nothing, such as a second `partition`, leaves a note in
+    //!   the trace. So does one that would start a fault after [`settle`](crate::Test::settle).
+    //! - `settle` must end the faults that start during it, and wait for the nodes to converge.
+    //! - A call in a destructor takes effect, even if its host has crashed.
+    //!
+    //! A call panics if a name is unknown, if both ends of a link are on one machine, or if it would
+    //! crash or pause a client. It also panics outside a simulation, and in a real process.
+
+    pub(crate) use crate::plan::fault::{
+        Aim, AnyFault, Choice, Placeholders, describe_node, names, split_event, swarm,
+    };
+    pub use crate::plan::fault::{
+        Corruption, Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start,
+        Swarm, Target, Trigger,
+    };
+    pub use crate::run::runtime::calls::{
+        crash, hold, partition, partition_oneway, pause, release, repair, repair_oneway, restart,
+        resume,
+    };
 }
 
 /// Path-based access to the files of a simulated node, for programs that do not use

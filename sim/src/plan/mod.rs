@@ -13,7 +13,7 @@
 mod behaviors;
 mod definition;
 pub(crate) mod event;
-pub mod fault;
+pub(crate) mod fault;
 mod key;
 mod premises;
 mod topology;

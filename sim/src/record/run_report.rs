@@ -34,7 +34,8 @@ pub struct RunReport {
     pub messages: u64,
     /// The number of tasks spawned.
     pub tasks: u64,
-    /// The status of each episode, in plan order.
+    /// The status of each episode, in plan order, followed by those that
+    /// [calls](crate::fault#faults-as-calls) have started.
     pub episodes: Vec<EpisodeReport>,
     /// All violations reported by the checkers, oldest first.
     pub violations: Vec<Violation>,
@@ -73,7 +74,7 @@ impl RunReport {
 pub struct EpisodeReport {
     /// The one-word name of the fault.
     pub fault: String,
-    /// Whether the episode was armed, that is, waiting for its start.
+    /// Whether the episode was armed, that is, waiting for its start. That of a call never is.
     pub armed: bool,
     /// Whether the episode started.
     pub fired: bool,
@@ -81,6 +82,13 @@ pub struct EpisodeReport {
     pub effective: bool,
     /// Whether the episode ended before the run did.
     pub healed: bool,
+}
+
+impl EpisodeReport {
+    /// Returns whether a call has started the episode, so that the plan does not contain it.
+    pub(crate) const fn is_from_call(&self) -> bool {
+        self.fired && !self.armed
+    }
 }
 
 /// A run and its plan.

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join;
-use steadfast::runtime::Identity as _;
+use steadfast::runtime::{Identity as _, NodeId};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::test::Test;
+use crate::fault::Target;
+use crate::run::runtime::calls::ProgramMachines;
 use crate::run::runtime::ownership::track_program;
 use crate::run::runtime::tokio_support::{Interest, panic_is_seen, spawn};
 use crate::run::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
@@ -85,7 +87,15 @@ impl Programs {
         &self,
     ) -> impl Fn(&SimRuntime) -> Box<dyn FnOnce() + Send> + Send + Sync + use<> {
         let hosts = self.hosts.clone();
+        let nodes = self.host_names().into_iter().zip((1..).map(NodeId));
+        let clients = self
+            .clients
+            .iter()
+            .map(|client| (client.name, Target::CLIENTS));
+        let machines: Vec<_> = nodes.chain(clients).collect();
         move |runtime| {
+            let known = runtime.shared_state::<ProgramMachines>();
+            known.0.get_or_init(|| machines.clone());
             let Some(Program { name, main }) = hosts.get(runtime.node().0 as usize - 1).cloned()
             else {
                 return Box::new(|| {});

@@ -27,9 +27,11 @@ pub(super) struct Summary {
     messages: u64,
     /// The number of fault episodes in the plans.
     planned: u64,
-    /// The names of their faults.
+    /// The names of their faults, and of those of calls.
     planned_faults: SortedSet<String>,
-    /// The number of effective episodes, by fault name.
+    /// The number of episodes that calls have started.
+    called: u64,
+    /// The number of effective episodes of the plans, by fault name.
     effective: SortedMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
     pub(super) scheduled: SortedSet<String>,
@@ -66,11 +68,16 @@ impl Summary {
     pub(super) fn add(&mut self, report: &RunReport) {
         self.runs += 1;
         self.messages += report.messages;
-        self.planned += report.episodes.len() as u64;
-        self.planned_faults
-            .extend(report.episodes.iter().map(|episode| episode.fault.clone()));
-        for episode in report.episodes.iter().filter(|episode| episode.effective) {
-            *self.effective.entry(episode.fault.clone()).or_default() += 1;
+        for episode in &report.episodes {
+            self.planned_faults.insert(episode.fault.clone());
+            if episode.is_from_call() {
+                self.called += 1;
+                continue;
+            }
+            self.planned += 1;
+            if episode.effective {
+                *self.effective.entry(episode.fault.clone()).or_default() += 1;
+            }
         }
     }
 
@@ -256,6 +263,9 @@ impl fmt::Display for Summary {
             if effective > 0 {
                 f.write_str(")")?;
             }
+        }
+        if self.called > 0 {
+            write!(f, ", faults from calls: {}", self.called)?;
         }
         let OperationCounts { invoked, ok, .. } = self.total_counts();
         if invoked > 0 {

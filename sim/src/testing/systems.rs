@@ -44,6 +44,7 @@ pub(super) async fn start(
 ) -> Result<(), TestError> {
     let runtime = node.runtime();
     let nodes = plan.topology.nodes;
+    let has_faults = || runtime.0.shared.lock().injector.has_episodes();
     loop {
         let mut builder = System::builder().id(runtime.node().0);
         if nodes > 1 {
@@ -61,7 +62,7 @@ pub(super) async fn start(
                 manage(runtime, managed);
                 return Ok(());
             }
-            Err(error @ SystemError::Start { .. }) if !plan.episodes.is_empty() => {
+            Err(error @ SystemError::Start { .. }) if has_faults() => {
                 runtime.note(format!("{} is started again: {error}", runtime.node()));
                 // The debug format includes the causes.
                 let error = Some(format!("{error:?}"));

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::description::description;
 use super::difference::difference;
 use super::plan::{describe_named_episode, describe_run};
+use crate::fault::{Episode, Fault};
 use crate::plan::Plan;
 use crate::record::{
     EpisodeReport, Outcome, PlannedRun, RunReport, StallBound, Subject, TaskLine, Violation,
@@ -156,6 +157,17 @@ fn plan_lines(plan: &Plan, report: &RunReport, names: &ProgramNames) -> Vec<Stri
         "  plan: {}",
         describe_run(plan, names, shows_duration)
     )];
+    let called = report
+        .episodes
+        .iter()
+        .filter(|status| status.is_from_call());
+    let started = called.clone().count();
+    if started > 0 {
+        let effective = called.filter(|status| status.effective).count();
+        lines.push(format!(
+            "  faults from calls: {started} started, {effective} effective"
+        ));
+    }
     if plan.episodes.is_empty() {
         return lines;
     }
@@ -300,14 +312,16 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
 
 /// Describes the faults that may have kept the workload from finishing.
 fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
-    let episodes = plan.episodes.iter().zip(&report.episodes).enumerate();
+    let episodes = report.episodes.iter().enumerate();
     let mut permanent = Vec::new();
     let mut active = Vec::new();
     let mut has_crash = false;
-    for (index, (episode, status)) in episodes.filter(|(_, (_, status))| status.effective) {
-        has_crash |= episode.fault.ends_program();
+    for (index, status) in episodes.filter(|(_, status)| status.effective) {
+        let planned = plan.episodes.get(index);
+        has_crash |= status.fault == Fault::Crash { wipe_disk: false }.word()
+            || planned.is_some_and(|episode| episode.fault.ends_program());
         let name = format!("{index} ({})", status.fault);
-        if episode.is_permanent() {
+        if planned.is_some_and(Episode::is_permanent) {
             permanent.push(name);
         } else if !status.healed {
             active.push(name);

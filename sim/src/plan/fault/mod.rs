@@ -1,16 +1,4 @@
-//! Fault injection: faults, their targets and triggers, and random fault generation.
-//!
-//! Prefer [`Test::swarm`](crate::Test::swarm) for random faults, and methods such as
-//! [`Test::crash`](crate::Test::crash) for a fault at a fixed time. Build an [`Episode`] only for
-//! another target, or to start a fault at an event.
-//!
-//! | | With parameters, for one episode | Without, for a [`Swarm`] |
-//! |---|---|---|
-//! | The original faults | [`Fault`] | [`FaultKind`] |
-//! | The faults that were added later | [`ExtendedFault`] | [`ExtendedFaultKind`] |
-//!
-//! A *partition* is [`Fault::Cut`], and a graceful *restart* is [`ExtendedFault::Stop`]. Episodes
-//! with the same start begin in the order of the plan.
+//! Faults, their targets and triggers, and random fault generation.
 
 mod aim;
 mod decoded;

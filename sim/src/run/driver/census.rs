@@ -202,6 +202,7 @@ impl Director<'_> {
     async fn run_workload_again(&self) -> Result<(), Aborted> {
         let now = self.shared.now();
         *self.shared.census.client_tasks.lock() = Some(Vec::new());
+        self.shared.lock().injector.accepts_calls = true;
         // The clients' assertions need not hold for the state that their first run has left.
         let workload = self.start_workload(|world| -> BoxFuture<'static, _> {
             let driving = catch(|| self.scenario.drive(world.restarted()));
@@ -223,6 +224,12 @@ impl Director<'_> {
         self.wait_until(deadline, |state| state.workload.is_some())
             .await?;
         workload.abort();
+        self.apply(|state, now, commands| {
+            state.injector.accepts_calls = false;
+            if state.injector.has_active_call() {
+                heal_all(state, now, commands);
+            }
+        });
         let result = self.shared.lock().workload.take();
         let timeout = self
             .scenario

@@ -19,11 +19,12 @@ use crate::plan::Key;
 use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
+use crate::run::runtime::calls::is_crashed_by_call;
 use crate::run::runtime::ownership::{describe_waits, inspect};
 use crate::run::runtime::{
     NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
     begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core,
-    heal_rest, nanoseconds, pauses_at_start, recovering, request_exit, run_on,
+    heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering, request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -153,6 +154,7 @@ impl<'a> Director<'a> {
         self.boot().await?;
         self.safety().await?;
         self.liveness().await?;
+        self.shared.lock().injector.accepts_calls = false;
         self.recovery().await?;
         let Some(policy) = &self.shared.policy else {
             return self.stop().await;
@@ -528,11 +530,7 @@ impl<'a> Director<'a> {
     }
 
     fn kill(&self, node: NodeId) {
-        let id = self.madsim_id(node);
-        // Resume first: the tasks of a paused node would be dropped inside `kill`, under
-        // madsim's locks. Those of a running node are dropped when they are next scheduled.
-        self.madsim.resume(id);
-        self.madsim.kill(id);
+        kill_tasks(&self.madsim, self.madsim_id(node));
     }
 
     fn start(&self, node: NodeId) {
@@ -540,7 +538,8 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let (incarnation, retired) = {
             let mut state = self.shared.lock();
-            if state.journal.is_closed() {
+            // The boot function of an earlier node may have crashed this one.
+            if state.journal.is_closed() || is_crashed_by_call(&state, node) {
                 return;
             }
             let incarnation = state.begin_incarnation(now, node);
@@ -573,6 +572,8 @@ impl<'a> Director<'a> {
         }
         let plan = self.shared.plan.clone();
         match run_on(&instance, || catch(|| self.scenario.boot(processes, plan))) {
+            // The function has crashed its own node.
+            _ if !instance.is_alive() => {}
             Ok(future) => {
                 let handle = instance.handle.clone();
                 // Dropping madsim's handle detaches the task.
@@ -603,10 +604,10 @@ async fn stop_node(
         return;
     }
     // After faults, a correct system may need longer than its own limit.
-    let limit = if shared.plan.episodes.is_empty() {
-        stop_limit(&instance)
-    } else {
+    let limit = if shared.lock().injector.has_episodes() {
         limit
+    } else {
+        stop_limit(&instance)
     };
     let orderly = stop_processes(&instance, &processes, limit).await && has_exited;
     let now = shared.now();

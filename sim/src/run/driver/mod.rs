@@ -15,8 +15,8 @@ mod systems;
 mod tests;
 
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
+use super::runtime::calls::direct_calls_to;
 use super::runtime::ownership::census_run::{
     is_census, protected_host, records_max, without_census,
 };
@@ -93,6 +94,7 @@ pub(crate) fn run_plan_reseeded(
         .map(|caught| panic_outcome(caught, shared.as_deref()));
     let run = report(shared.as_deref(), failure);
     observer::withdraw();
+    direct_calls_to(Weak::new());
     let moments = shared.map(|shared| std::mem::take(&mut shared.lock().injector.moments));
     (run, moments.unwrap_or_default())
 }
@@ -147,6 +149,7 @@ fn simulate(
         madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
         slot.replace(Some(shared.clone()));
         observer::publish(&shared);
+        direct_calls_to(Arc::downgrade(&shared));
         let director = Director::new(scenario, shared.clone(), Handle::current())
             .expect("the workload's host was created in madsim");
         director.run().await;

@@ -4,8 +4,9 @@
 //! each apply its results. `pattern` and `event_subject` match events against triggers,
 //! `moments` chooses the system calls at which aimed episodes start, `selection` delays those whose
 //! target a workload chooses, `traffic` finds the links in use, and `node_faults` combines
-//! the active episodes of one node.
+//! the active episodes of one node. `calls` adds episodes during the run.
 
+mod calls;
 mod event_subject;
 mod moments;
 mod node_faults;
@@ -122,10 +123,17 @@ pub(crate) enum Transition {
 
 /// The state of all episodes. It has no side effects; callers apply the faults.
 pub(crate) struct Injector {
+    /// The episodes of the plan, followed by those of calls, which the limit of records bounds.
     episodes: Vec<EpisodeState>,
+    /// The number of episodes in the plan.
+    planned: usize,
+    /// The active episodes of calls, which spares a scan of those that have ended.
+    active_calls: Vec<u32>,
+    /// Whether a call can start an episode. The checks at the end of a run assume that none starts.
+    pub(crate) accepts_calls: bool,
     /// The event kinds that any episode is waiting for.
     awaited: KindSet,
-    /// The healed nodes. No faults apply to them or to the links between them.
+    /// The healed nodes. No planned faults apply to them or to the links between them.
     healed: BTreeSet<NodeId>,
     /// Whether times and triggers have stopped starting and ending episodes.
     frozen: bool,
@@ -168,6 +176,9 @@ impl Injector {
         });
         Self {
             episodes: episodes.collect(),
+            planned: plan.episodes.len(),
+            active_calls: Vec::new(),
+            accepts_calls: true,
             awaited: KindSet::default(),
             healed: BTreeSet::new(),
             frozen: false,
@@ -185,7 +196,7 @@ impl Injector {
     /// Arms all episodes and returns each one with its start time, if it has one.
     pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
         let mut starts = Vec::new();
-        for (index, state) in (0..).zip(&mut self.episodes) {
+        for (index, state) in (0..).zip(&mut self.episodes[..self.planned]) {
             if state.stage == Stage::Planned {
                 state.stage = Stage::Armed;
             }
@@ -206,7 +217,9 @@ impl Injector {
     /// Recomputes the set of awaited event kinds, so that all other events are skipped
     /// cheaply.
     fn update_awaited_kinds(&mut self) {
-        let awaited = self.episodes.iter().filter_map(EpisodeState::awaited);
+        let awaited = self.episodes[..self.planned]
+            .iter()
+            .filter_map(EpisodeState::awaited);
         self.awaited = if self.frozen {
             KindSet::default()
         } else {
@@ -230,7 +243,7 @@ impl Injector {
         let is_leader = node.is_some() && node == self.leader;
         let mut transitions = Vec::new();
         let mut has_advanced = false;
-        for (index, state) in (0..).zip(&mut self.episodes) {
+        for (index, state) in (0..).zip(&mut self.episodes[..self.planned]) {
             let Some(awaited) = state.awaited() else {
                 continue;
             };
@@ -339,14 +352,22 @@ impl Injector {
         self.finish_all(now, (0..self.episodes.len() as u32).collect())
     }
 
-    /// Returns all episodes, which must have healed, to their state before they were armed.
+    /// Returns the planned episodes, which must have healed, to their state before they were armed.
     pub(crate) fn reset(&mut self, plan: &Plan) {
+        let called = self.episodes.split_off(self.planned);
         *self = Self {
+            active_calls: std::mem::take(&mut self.active_calls),
             generation: self.generation + 1,
             leader: self.leader,
             protected: self.protected,
             ..Self::new(plan)
         };
+        self.episodes.extend(called);
+    }
+
+    /// Returns whether the plan has an episode, or a call has started one.
+    pub(crate) const fn has_episodes(&self) -> bool {
+        !self.episodes.is_empty()
     }
 
     /// Returns whether any episode has started.
@@ -381,15 +402,22 @@ impl Injector {
         self.episodes[index as usize].key
     }
 
+    /// Returns the active episodes that can apply to a node or link. Those of calls also apply to a
+    /// healed one, because they must have started after its healing.
+    fn active(&self, is_healed: bool) -> impl Iterator<Item = (u32, &EpisodeState)> {
+        let planned = if is_healed { 0 } else { self.planned as u32 };
+        (0..planned)
+            .chain(self.active_calls.iter().copied())
+            .map(|index| (index, &self.episodes[index as usize]))
+            .filter(|(_, state)| state.is_active())
+    }
+
     /// Returns the active faults of a node.
     pub(crate) fn node_faults(&self, node: NodeId) -> NodeFaults {
         let mut faults = NodeFaults::default();
-        if self.healed.contains(&node) {
-            return faults;
-        }
-        for (index, state) in (0..).zip(&self.episodes) {
+        for (index, state) in self.active(self.healed.contains(&node)) {
             let Episode { fault, target, .. } = &state.episode;
-            if !state.is_active() || !target.covers_node(node) {
+            if !target.covers_node(node) {
                 continue;
             }
             if target.is_disk() {
@@ -405,19 +433,15 @@ impl Injector {
     pub(crate) fn link_faults(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
         // The workload's host, whose id follows the last node's, is healed with the quorum.
         let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
-        if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
-            return Vec::new();
-        }
+        let is_link_healed = !self.healed.is_empty() && is_healed(from) && is_healed(to);
         let applies = |Episode { fault, target, .. }: &Episode| {
             if let AnyFault::Extended(ExtendedFault::UplinkBandwidth { .. }) = fault.decode() {
                 return target.covers_node(from) && !is_healed(from);
             }
             fault.is_on_links() && self.traffic.links_of(target)(from, to)
         };
-        let active = (0..)
-            .zip(&self.episodes)
-            .filter(|(_, state)| state.is_active() && applies(&state.episode));
-        active
+        self.active(is_link_healed)
+            .filter(|(_, state)| applies(&state.episode))
             .map(|(episode, state)| LinkFault {
                 episode,
                 key: state.key,
@@ -453,9 +477,11 @@ impl Injector {
     }
 
     fn episodes_since(&self, time: u64) -> impl Iterator<Item = &EpisodeState> {
+        // Start with the latest calls, so that a search ends early.
         let fired = self
             .episodes
             .iter()
+            .rev()
             .filter(|state| state.stage.fired().is_some());
         fired.filter(move |state| {
             let fault = state.episode.fault;
@@ -472,15 +498,17 @@ impl Injector {
     }
 
     pub(crate) fn reports(&self) -> Vec<EpisodeReport> {
-        let reports = self.episodes.iter().map(|state| EpisodeReport {
-            fault: (state.episode.fault)
-                .word_on(&state.episode.target)
-                .to_owned(),
-            armed: state.stage != Stage::Planned,
-            fired: state.stage.fired().is_some(),
-            effective: state.is_effective(),
-            healed: state.stage.ended().is_some(),
-        });
+        let reports = (0..)
+            .zip(&self.episodes)
+            .map(|(index, state)| EpisodeReport {
+                fault: (state.episode.fault)
+                    .word_on(&state.episode.target)
+                    .to_owned(),
+                armed: index < self.planned && state.stage != Stage::Planned,
+                fired: state.stage.fired().is_some(),
+                effective: state.is_effective(),
+                healed: state.stage.ended().is_some(),
+            });
         reports.collect()
     }
 
@@ -496,6 +524,7 @@ impl Injector {
             return None;
         };
         state.stage = Stage::Healed { fired, ended: now };
+        self.active_calls.retain(|active| *active != index);
         self.generation += 1;
         let after = Duration::from_nanos(now.saturating_sub(fired));
         Some(Healed {

@@ -52,7 +52,8 @@ pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
 pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
 pub(crate) use event_queue::QueuedEvent;
 pub(crate) use faults::{
-    NodeCommand, arm_episodes, crash, heal_all, heal_core, heal_rest, pauses_at_start,
+    NodeCommand, arm_episodes, calls, crash, heal_all, heal_core, heal_rest, kill_tasks,
+    pauses_at_start,
 };
 pub use faults::{has_moments, is_fault_due, reach_moment};
 pub(crate) use journal::Journal;

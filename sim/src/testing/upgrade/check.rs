@@ -16,7 +16,6 @@ use super::actors::ActorCheck;
 use super::handlers::{find_failing_type, find_hung_handler};
 use super::{RETRY_DELAY, Releases, deployed_release, is_allowed, with_log};
 use crate::fault::{ExtendedFault, Fault, Start};
-use crate::plan::Plan;
 use crate::run::runtime::{Failures, Release, SimRuntime};
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
@@ -29,7 +28,7 @@ const STATES_END: &str = "steadfast-actors0";
 pub(super) async fn run(world: World) -> Result<(), TestError> {
     let nodes = world.core();
     let release = world.release(nodes[0]);
-    let healed = if may_lose_the_store(world.plan()) {
+    let healed = if may_lose_the_store(&world) {
         nodes.clone()
     } else {
         Vec::from_iter(world.plan().topology.ids())
@@ -54,7 +53,7 @@ pub(super) async fn run(world: World) -> Result<(), TestError> {
     if let Some(problem) = find_failing_type(&world) {
         return Err(problem.into());
     }
-    if !may_lose_the_store(world.plan())
+    if !may_lose_the_store(&world)
         && let Some(problem) = find_hung_handler(&world).await
     {
         return Err(problem.into());
@@ -89,7 +88,7 @@ async fn check_release(world: &World, nodes: &[NodeId], release: Release) -> Opt
     }
     let cause = match surveyed {
         Some(Some(problem)) => return Some(problem),
-        None if may_lose_the_store(world.plan()) => return None,
+        None if may_lose_the_store(world) => return None,
         None => survey.last_error,
         Some(None) => {
             let probe = world.shared_state::<Mutex<Releases>>().lock().probe.clone();
@@ -107,7 +106,7 @@ async fn check_release(world: &World, nodes: &[NodeId], release: Release) -> Opt
             };
             let remaining = deadline.saturating_sub(world.time());
             if world.within(remaining, check.run()).await.is_some()
-                || may_lose_the_store(world.plan()) && !has_quorum(world, nodes, limit / 3).await
+                || may_lose_the_store(world) && !has_quorum(world, nodes, limit / 3).await
             {
                 return None;
             }
@@ -299,7 +298,11 @@ async fn has_quorum(world: &World, nodes: &[NodeId], limit: Duration) -> bool {
 }
 
 /// Returns whether the faults may leave the healed nodes without a quorum of voters that have data.
-fn may_lose_the_store(plan: &Plan) -> bool {
+fn may_lose_the_store(world: &World) -> bool {
+    if world.shared().lock().injector.has_active_call() {
+        return true;
+    }
+    let plan = world.plan();
     plan.episodes.iter().any(|episode| {
         let outlasts_the_test = match (&episode.start, episode.duration) {
             (Start::At(at), Some(duration)) => *at + duration > plan.limits.safety,

@@ -18,6 +18,7 @@ mod datagrams;
 mod default_faults;
 mod determinism;
 mod expected;
+mod fault_calls;
 mod faults;
 mod files;
 mod hosts;

@@ -1,6 +1,6 @@
 //! Rows for fault episodes: their target, duration and effectiveness.
 
-use steadfast::__private::collections::SortedMap;
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
@@ -14,7 +14,7 @@ const NO_EFFECT: &str = "no effect";
 
 pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: &mut Rows) {
     let mut open: OpenBars<u32> = OpenBars::new();
-    let mut effective = vec![false; plan.episodes.len()];
+    let mut effective = SortedSet::new();
     let mut unfired: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
     for record in records {
         let TraceEvent::Fault(event) = &record.event else {
@@ -39,18 +39,17 @@ pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: 
                 open.begin(rows, *episode, row, bar);
             }
             FaultEvent::Effective { episode } => {
-                if let Some(effective) = effective.get_mut(*episode as usize) {
-                    *effective = true;
-                }
+                effective.insert(*episode);
                 if let Some(bar) = open.get(episode) {
                     bar.style = Style::Normal;
                     bar.end.clear();
                 }
             }
             FaultEvent::Healed { episode, .. } => {
-                let (end, style) = match effective.get(*episode as usize) {
-                    Some(true) => ("", Style::Normal),
-                    Some(false) | None => (NO_EFFECT, Style::Faint),
+                let (end, style) = if effective.contains(episode) {
+                    ("", Style::Normal)
+                } else {
+                    (NO_EFFECT, Style::Faint)
                 };
                 open.end(rows, episode, at, end, style);
             }

@@ -1,10 +1,11 @@
 //! Applies the injector's decisions to the simulated world.
 //!
-//! A plan's [`Episode`](crate::fault::Episode) becomes an entry of the event queue when it is armed or triggered. When
+//! A plan's [`Episode`] becomes an entry of the event queue when it is armed or triggered. When
 //! that entry is due, the injector marks the episode as active, and [`update_nodes`] brings each
 //! node in line with its active faults. Anything that needs a call into madsim, such as killing
 //! the tasks of a crashed node, is returned to the director as a [`NodeCommand`].
 
+pub(crate) mod calls;
 mod moments;
 mod points;
 #[cfg(test)]
@@ -21,7 +22,7 @@ use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::{begin_stop, terminate_program};
 use super::state::{DeadIncarnation, State, nanoseconds};
-use crate::fault::{AnyFault, ExtendedFault};
+use crate::fault::{AnyFault, Episode, ExtendedFault};
 use crate::plan::Key;
 use crate::run::disk::LossReport;
 use crate::run::injector::Healed;
@@ -50,6 +51,14 @@ pub(crate) enum NodeCommand {
     Resume(NodeId),
 }
 
+/// Makes madsim drop the tasks of a node. The world's lock must not be held.
+pub(crate) fn kill_tasks(madsim: &madsim::runtime::Handle, id: madsim::task::NodeId) {
+    // Resume first: the tasks of a paused node would be dropped inside `kill`, under
+    // madsim's locks. Those of a running node are dropped when they are next scheduled.
+    madsim.resume(id);
+    madsim.kill(id);
+}
+
 /// Arms all episodes. Their start times count from `origin`.
 pub(crate) fn arm_episodes(state: &mut State, now: u64, origin: u64) {
     state.injector.moments.arm(origin);
@@ -71,9 +80,19 @@ pub(crate) fn begin_episode(
     index: u32,
     commands: &mut Vec<NodeCommand>,
 ) {
-    let Some(episode) = state.injector.begin(now, index) else {
-        return;
-    };
+    if let Some(episode) = state.injector.begin(now, index) {
+        apply_episode(state, now, index, &episode, commands);
+    }
+}
+
+/// Records the start of an episode, and applies its immediate effects.
+fn apply_episode(
+    state: &mut State,
+    now: u64,
+    index: u32,
+    episode: &Episode,
+    commands: &mut Vec<NodeCommand>,
+) {
     let fired = FaultEvent::Fired {
         episode: index,
         fault: episode.fault,

@@ -189,10 +189,12 @@ impl Links {
         message.map_or(0, |message| message.packet.payload_len())
     }
 
-    /// Marks the message in this slot as held by `episode`.
+    /// Marks the message in this slot as held by `episode`, and cancels its arrival.
     pub(crate) fn hold(&mut self, slot: u32, episode: u32) {
         if let Some(message) = self.messages.get_mut(slot as usize) {
             message.held = Some(episode);
+            message.sequence = 0;
+            message.is_throttled = false;
         }
     }
 

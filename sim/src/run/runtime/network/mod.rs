@@ -387,6 +387,20 @@ impl State {
         !lost.is_empty()
     }
 
+    /// Holds the messages in flight on the links of a new episode.
+    pub(crate) fn hold_in_flight(
+        &mut self,
+        now: u64,
+        episode: u32,
+        covers: impl Fn(NodeId, NodeId) -> bool,
+    ) {
+        let is_covered = |message: &InFlight| covers(message.id.from, message.id.to);
+        for (_, slot) in self.links.select(is_covered) {
+            self.links.hold(slot, episode);
+            self.mark_effective(now, episode);
+        }
+    }
+
     /// Delivers held messages that no episode holds any more, in send order.
     pub(crate) fn release_held(&mut self, now: u64) {
         for (id, slot) in self.links.select(|message| message.held.is_some()) {

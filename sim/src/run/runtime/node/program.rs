@@ -128,8 +128,8 @@ pub(crate) fn run_program(
             Ok(result) => {
                 let service = state.node(instance.node).program.service.as_ref();
                 let fails_early = service.is_some_and(|service| service.fails_early);
-                let is_fatal = instance.shared.plan.episodes.is_empty()
-                    || fails_early && !state.injector.has_fired();
+                let is_fatal =
+                    !state.injector.has_episodes() || fails_early && !state.injector.has_fired();
                 let fails = if is_fatal {
                     FailsRun::Immediately
                 } else {

@@ -88,7 +88,9 @@ fn on_panic(caught: &Caught) {
 
 /// Notes that a panic is dropping a connection.
 pub(crate) fn on_unwind() {
-    if let Some(caught) = latest_panic() {
+    // A host that has crashed itself unwinds without a panic, so the latest one is unrelated.
+    let is_dead = super::current().is_some_and(|runtime| !runtime.0.is_alive());
+    if !is_dead && let Some(caught) = latest_panic() {
         on_panic(&caught);
     }
 }

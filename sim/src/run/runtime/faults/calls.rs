@@ -1,0 +1,285 @@
+//! The functions that start and end a fault at the point of their call.
+
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::sync::{OnceLock, Weak};
+
+use madsim::runtime::Handle;
+use steadfast::runtime::NodeId;
+
+use super::{NodeCommand, apply_episode, kill_tasks, on_healed};
+use crate::fault::{Fault, Target};
+use crate::run::runtime::{QueuedEvent, Shared, SimRuntime, State};
+use crate::trace::{RunEvent, TraceEvent};
+
+const CUT: Fault = Fault::Cut { in_flight: true };
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// The name of the machine that runs the test's body and the clients.
+const WORKLOAD: &str = "workload";
+
+thread_local! {
+    /// The run on this thread. Unlike the current node, it is also known in all destructors.
+    static WORLD: RefCell<Weak<Shared>> = const { RefCell::new(Weak::new()) };
+}
+
+/// The hosts and clients of a test with their machines. A call may name one that has yet to start.
+#[derive(Default)]
+pub(crate) struct ProgramMachines(pub(crate) OnceLock<Vec<(&'static str, NodeId)>>);
+
+/// Drops all messages between two hosts, including those in flight, until [`repair`].
+///
+/// A TCP connection stalls, and continues at its next retransmission after the repair. See
+/// [Faults as calls](crate::fault#faults-as-calls) for the names of hosts, and for panics.
+#[track_caller]
+pub fn partition(one: impl Display, other: impl Display) {
+    call("partition", Scope::Both(&one, &other), &[Step::Begin(CUT)]);
+}
+
+/// Like [`partition`], for one direction. TCP's acknowledgements in that direction are dropped too.
+#[track_caller]
+pub fn partition_oneway(from: impl Display, to: impl Display) {
+    let scope = Scope::OneWay(&from, &to);
+    call("partition_oneway", scope, &[Step::Begin(CUT)]);
+}
+
+/// Ends a [`partition`] or [`partition_oneway`] of two hosts, in both directions.
+#[track_caller]
+pub fn repair(one: impl Display, other: impl Display) {
+    call("repair", Scope::Both(&one, &other), &[Step::End(CUT)]);
+}
+
+/// Like [`repair`], for one direction. A partition of the other direction remains.
+#[track_caller]
+pub fn repair_oneway(from: impl Display, to: impl Display) {
+    let scope = Scope::OneWay(&from, &to);
+    call("repair_oneway", scope, &[Step::End(CUT)]);
+}
+
+/// Holds all messages between two hosts until [`release`]. Unlike a planned [`Fault::Hold`], it also
+/// holds those in flight. A link holds at most 4,096 packets, and drops further ones.
+#[track_caller]
+pub fn hold(one: impl Display, other: impl Display) {
+    let scope = Scope::Both(&one, &other);
+    call("hold", scope, &[Step::Begin(Fault::Hold)]);
+}
+
+/// Ends a [`hold`], and delivers its messages in the order in which each host has sent them.
+#[track_caller]
+pub fn release(one: impl Display, other: impl Display) {
+    let scope = Scope::Both(&one, &other);
+    call("release", scope, &[Step::End(Fault::Hold)]);
+}
+
+/// Crashes a host, which loses its memory and unsynced data, and stays down until [`restart`].
+///
+/// If a host crashes itself, the call does not return. The task unwinds, which does not fail the
+/// run, but poisons any `std::sync::Mutex` that it holds.
+#[track_caller]
+pub fn crash(host: impl Display) {
+    call("crash", Scope::Host(&host), &[Step::Begin(CRASH)]);
+}
+
+/// Ends a [`crash`] and a [`pause`] of a host, and starts its program once the caller has yielded.
+///
+/// A running host crashes first, so the call does not return to that host. For a graceful stop, use
+/// [`Test::restart`](crate::Test::restart).
+#[track_caller]
+pub fn restart(host: impl Display) {
+    let steps = [
+        Step::Begin(CRASH),
+        Step::End(Fault::Pause),
+        Step::End(CRASH),
+    ];
+    call("restart", Scope::Host(&host), &steps);
+}
+
+/// Stops running the tasks of a host until [`resume`]. Its clock and its sockets continue.
+///
+/// If a host pauses itself, the task runs until it yields. If that task is a library's, on the real
+/// tokio, so do the other ready tasks of that runtime.
+#[track_caller]
+pub fn pause(host: impl Display) {
+    call("pause", Scope::Host(&host), &[Step::Begin(Fault::Pause)]);
+}
+
+/// Ends a [`pause`] of a host.
+#[track_caller]
+pub fn resume(host: impl Display) {
+    call("resume", Scope::Host(&host), &[Step::End(Fault::Pause)]);
+}
+
+/// Sets the run to which the calls on this thread apply.
+pub(crate) fn direct_calls_to(world: Weak<Shared>) {
+    WORLD.set(world);
+}
+
+pub(crate) fn is_crashed_by_call(state: &State, node: NodeId) -> bool {
+    let episode = state.injector.find_call(CRASH, &Target::Node(node));
+    episode.is_some()
+}
+
+/// The arguments of a call.
+#[derive(Clone, Copy)]
+enum Scope<'a> {
+    Host(&'a dyn Display),
+    OneWay(&'a dyn Display, &'a dyn Display),
+    Both(&'a dyn Display, &'a dyn Display),
+}
+
+#[derive(Clone, Copy)]
+enum Step {
+    Begin(Fault),
+    End(Fault),
+}
+
+#[track_caller]
+fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
+    let call = match scope {
+        Scope::Host(host) => format!("`{function}({host})`"),
+        Scope::OneWay(from, to) | Scope::Both(from, to) => format!("`{function}({from}, {to})`"),
+    };
+    let Some(shared) = WORLD.with_borrow(Weak::upgrade) else {
+        panic!(
+            "{call} failed: the caller is not in a simulation; call it from the body, a client or a \
+             host of a simulated test, and schedule the faults of real processes instead"
+        );
+    };
+    if shared.lock().journal.is_closed() {
+        return;
+    }
+    let targets = match targets(&shared, scope) {
+        Ok(targets) => targets,
+        Err(cause) => panic!("{call} failed: {cause}"),
+    };
+    let caller = SimRuntime::current().filter(|caller| caller.0.is_alive());
+    let now = shared.now();
+    let mut commands = Vec::new();
+    let mut state = shared.lock();
+    if let Err(cause) = apply(&mut state, now, steps, &targets, &mut commands) {
+        let text = format!("{call} has no effect: {cause}").into();
+        state.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
+    }
+    drop(state);
+    for command in commands {
+        execute(&shared, now, command);
+    }
+    // The sockets of a dead host fail at once, so a loop that retries would never yield.
+    if caller.is_some_and(|caller| !caller.0.is_alive()) && !std::thread::panicking() {
+        std::panic::resume_unwind(Box::new("the host has crashed itself"));
+    }
+}
+
+/// Returns the targets of a call. Each direction of a link is one, so that it can end alone.
+fn targets(shared: &Shared, scope: Scope<'_>) -> Result<Vec<Target>, String> {
+    let link = |from, to| {
+        let (from, to) = (machine(shared, from)?, machine(shared, to)?);
+        if from == to {
+            let cause =
+                "both are on one machine; all clients share one, so make one of them a host";
+            return Err(cause.to_owned());
+        }
+        Ok(Target::Link { from, to })
+    };
+    match scope {
+        Scope::Host(host) => match machine(shared, host)? {
+            Target::CLIENTS => Err("a client cannot crash or pause; make it a host".to_owned()),
+            node => Ok(vec![Target::Node(node)]),
+        },
+        Scope::OneWay(from, to) => Ok(vec![link(from, to)?]),
+        Scope::Both(one, other) => Ok(vec![link(one, other)?, link(other, one)?]),
+    }
+}
+
+/// Returns the node with this name or address, or [`Target::CLIENTS`].
+fn machine(shared: &Shared, name: &dyn Display) -> Result<NodeId, String> {
+    let name = name.to_string();
+    let programs = shared.shared_state.get::<ProgramMachines>();
+    let programs = programs.0.get().into_iter().flatten().copied();
+    let programs = programs.chain([(WORKLOAD, Target::CLIENTS)]);
+    if let Some((_, node)) = programs.clone().find(|(program, _)| *program == name) {
+        return Ok(node);
+    }
+    let state = shared.lock();
+    let addresses = state.sockets.lookup(&name).unwrap_or_default();
+    let host = addresses
+        .first()
+        .and_then(|address| state.sockets.owner_of(address.to_canonical()));
+    if host == Some(state.workload_host()) {
+        return Ok(Target::CLIENTS);
+    }
+    host.ok_or_else(|| {
+        let mut names = state.sockets.host_names();
+        names.retain(|known| programs.clone().all(|(program, _)| program != known));
+        names.extend(programs.map(|(program, _)| program.to_owned()));
+        let names = names.join(", ");
+        format!("no host or client is named {name}; the names are {names}")
+    })
+}
+
+/// Starts and ends the episodes of a call. The error is the reason why there were none.
+fn apply(
+    state: &mut State,
+    now: u64,
+    steps: &[Step],
+    targets: &[Target],
+    commands: &mut Vec<NodeCommand>,
+) -> Result<(), &'static str> {
+    let mut result = Err("no call has started such a fault, or it has ended");
+    for target in targets {
+        for step in steps {
+            match *step {
+                Step::Begin(fault) => {
+                    result = result.or(begin(state, now, fault, target, commands))
+                }
+                Step::End(fault) => {
+                    if let Some(healed) = state.injector.end_call(now, fault, target) {
+                        on_healed(state, now, &[healed], commands);
+                        result = Ok(());
+                    }
+                }
+            }
+        }
+    }
+    result
+}
+
+fn begin(
+    state: &mut State,
+    now: u64,
+    fault: Fault,
+    target: &Target,
+    commands: &mut Vec<NodeCommand>,
+) -> Result<(), &'static str> {
+    if !state.injector.accepts_calls {
+        return Err("the test has ended");
+    }
+    let begun = state.injector.begin_call(now, fault, target);
+    let (index, episode) = begun.ok_or("the fault is already active")?;
+    apply_episode(state, now, index, &episode, commands);
+    if fault == Fault::Hold {
+        let covers = state.injector.traffic.links_of(target);
+        state.hold_in_flight(now, index, covers);
+    }
+    Ok(())
+}
+
+/// Executes a command in the caller's task, because the node could run before the director does.
+fn execute(shared: &Shared, now: u64, command: NodeCommand) {
+    let madsim_id = |node| shared.lock().madsim(node);
+    match command {
+        NodeCommand::Kill { node, dead } => {
+            kill_tasks(&Handle::current(), madsim_id(node));
+            drop(dead);
+        }
+        NodeCommand::Pause(node) => Handle::current().pause(madsim_id(node)),
+        NodeCommand::Resume(node) => Handle::current().resume(madsim_id(node)),
+        // Only the director has the scenario, which boots the node.
+        NodeCommand::Start(node) => {
+            let mut state = shared.lock();
+            state.node_mut(node).program.restart_at = Some(now);
+            state.event_queue.push(now, now, QueuedEvent::PollPhases);
+        }
+        NodeCommand::Stop(_) => unreachable!("no call stops a node gracefully"),
+    }
+}
