@@ -537,6 +537,7 @@ const BANS: &[Ban] = &[
             "sim/src/run/runtime/clock/libc_clocks.rs",
             "sim/src/run/runtime/ownership/process.rs",
             "sim/src/run/runtime/ownership/wait.rs",
+            "sim/tokio/src/unsafe_api.rs",
             SELF,
         ],
         reason: "unsafe code is limited to the listed files",

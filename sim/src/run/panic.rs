@@ -173,7 +173,7 @@ pub(crate) fn payload_text(payload: &(dyn Any + Send)) -> String {
 
 /// Returns the machine-independent part of a source path: a relative path unchanged, or an
 /// absolute path starting from its package directory.
-pub(crate) fn portable_path(path: &str) -> &str {
+pub fn portable_path(path: &str) -> &str {
     if !path.starts_with('/') && !path.contains(":\\") {
         return path;
     }

@@ -61,8 +61,10 @@ pub mod task;
 pub mod time;
 #[cfg(feature = "tonic")]
 pub mod tonic;
+#[cfg(all(madsim, unix))]
+mod unsafe_api;
 
 #[cfg(madsim)]
 pub use task::spawn;
 #[cfg(madsim)]
-pub use tokio::{join, main, pin, select, sync, task_local, test, try_join};
+pub use tokio::{join, main, pin, select, stream, sync, task_local, test, try_join};

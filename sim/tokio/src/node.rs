@@ -1,8 +1,9 @@
 //! Queries about the simulated node that the caller runs on.
 
 use std::io;
+use std::panic::Location;
 
-use steadfast_sim::__private::tokio::behaviors;
+use steadfast_sim::__private::tokio::{behaviors, portable_path};
 use steadfast_sim::SimRuntime;
 
 /// Returns `true` on a simulated node, unless the run replays a capsule of
@@ -11,13 +12,49 @@ pub(crate) fn is_v2() -> bool {
     SimRuntime::current().is_some_and(|node| behaviors(&node).follows_tokio)
 }
 
+/// A call of an operation that the simulator does not implement. An `async fn` cannot track its
+/// caller, so an asynchronous operation creates this value before its future.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UnsupportedCall<'a> {
+    operation: &'a str,
+    /// The cause and the remedy.
+    reason: &'a str,
+    caller: &'static Location<'static>,
+}
+
+impl<'a> UnsupportedCall<'a> {
+    #[track_caller]
+    pub(crate) const fn new(operation: &'a str, reason: &'a str) -> Self {
+        Self {
+            operation,
+            reason,
+            caller: Location::caller(),
+        }
+    }
+
+    pub(crate) fn error(self) -> io::Error {
+        let (file, line) = (portable_path(self.caller.file()), self.caller.line());
+        let text = format!(
+            "`{}` is not supported on a simulated node: {} (called at {file}:{line})",
+            self.operation, self.reason
+        );
+        io::Error::new(io::ErrorKind::Unsupported, text)
+    }
+
+    /// Fails on a simulated node.
+    pub(crate) fn refuse(self) -> io::Result<()> {
+        SimRuntime::current().map_or(Ok(()), |_| Err(self.error()))
+    }
+}
+
 /// Returns the error of an operation that the simulator does not implement.
+#[track_caller]
 pub(crate) fn unsupported(operation: &str, reason: &str) -> io::Error {
-    let text = format!("`{operation}` is not supported on a simulated node: {reason}");
-    io::Error::new(io::ErrorKind::Unsupported, text)
+    UnsupportedCall::new(operation, reason).error()
 }
 
 /// Fails with [`unsupported`] on a simulated node.
+#[track_caller]
 pub(crate) fn refuse(operation: &str, reason: &str) -> io::Result<()> {
-    SimRuntime::current().map_or(Ok(()), |_| Err(unsupported(operation, reason)))
+    UnsupportedCall::new(operation, reason).refuse()
 }

@@ -8,6 +8,10 @@ use std::process::{ExitStatus, Output, Stdio};
 
 pub use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
 
+use crate::node::refuse;
+
+const NO_PROCESSES: &str = "it cannot run operating-system processes; run the program as a `host`";
+
 /// A process builder; see [`tokio::process::Command`].
 #[derive(Debug)]
 pub struct Command(tokio::process::Command);
@@ -82,8 +86,9 @@ impl Command {
     /// # Errors
     ///
     /// See [`tokio::process::Command::spawn`]. Always fails on a simulated node.
+    #[track_caller]
     pub fn spawn(&mut self) -> io::Result<Child> {
-        refuse("Command::spawn")?;
+        refuse("Command::spawn", NO_PROCESSES)?;
         self.0.spawn()
     }
 
@@ -92,8 +97,9 @@ impl Command {
     /// # Errors
     ///
     /// See [`spawn`](Self::spawn).
+    #[track_caller]
     pub fn status(&mut self) -> impl Future<Output = io::Result<ExitStatus>> + use<> {
-        let started = refuse("Command::status").map(|()| self.0.status());
+        let started = refuse("Command::status", NO_PROCESSES).map(|()| self.0.status());
         async { started?.await }
     }
 
@@ -102,8 +108,9 @@ impl Command {
     /// # Errors
     ///
     /// See [`spawn`](Self::spawn).
+    #[track_caller]
     pub fn output(&mut self) -> impl Future<Output = io::Result<Output>> + use<> {
-        let started = refuse("Command::output").map(|()| self.0.output());
+        let started = refuse("Command::output", NO_PROCESSES).map(|()| self.0.output());
         async { started?.await }
     }
 }
@@ -112,8 +119,4 @@ impl From<std::process::Command> for Command {
     fn from(command: std::process::Command) -> Self {
         Self(command.into())
     }
-}
-
-fn refuse(operation: &str) -> io::Result<()> {
-    crate::node::refuse(operation, "it cannot run operating-system processes")
 }

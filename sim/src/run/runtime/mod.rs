@@ -82,4 +82,5 @@ pub mod tokio_support {
         TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, own_waker, timed_out, track,
     };
     pub use super::task::{Interest, SimulatedFuture, behaviors, model, panic_is_seen, spawn};
+    pub use crate::run::panic::portable_path;
 }

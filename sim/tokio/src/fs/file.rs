@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::Permissions;
 use std::future::Future;
 use std::io::{self, IoSlice, SeekFrom};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
@@ -12,10 +13,15 @@ use std::task::{Context, Poll, ready};
 use steadfast_sim::files::SimFile;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use super::{CHUNK, Metadata, OpenOptions};
-use crate::node::{is_v2, refuse, unsupported};
+use super::metadata::NOT_STORED;
+use super::{CHUNK, FileTimes, Metadata, OpenOptions};
+use crate::node::{UnsupportedCall, is_v2, refuse, unsupported};
 
-const NO_DESCRIPTOR: &str = "its files have no file descriptors";
+const NO_DESCRIPTOR: &str =
+    "its files have no file descriptors; use a process host (`steadfast-host`)";
+
+/// tokio's default for [`File::max_buf_size`].
+const DEFAULT_MAX_BUF_SIZE: usize = 2 << 20;
 
 /// An open file; see [`tokio::fs::File`].
 #[derive(Debug)]
@@ -53,7 +59,7 @@ impl File {
     /// # Errors
     ///
     /// See [`tokio::fs::File::create_new`].
-    pub async fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
+    pub async fn create_new<P: AsRef<Path>>(path: P) -> io::Result<Self> {
         let mut options = Self::options();
         options.read(true).write(true).create_new(true);
         options.open(path).await
@@ -85,11 +91,33 @@ impl File {
     /// # Panics
     ///
     /// Panics for a simulated file.
-    pub async fn into_std(self) -> std::fs::File {
-        let Inner::Real(file) = self.0 else {
-            panic!("{}", unsupported("File::into_std", NO_DESCRIPTOR));
-        };
-        file.into_std().await
+    #[track_caller]
+    pub fn into_std(self) -> impl Future<Output = std::fs::File> {
+        let call = UnsupportedCall::new("File::into_std", NO_DESCRIPTOR);
+        async move {
+            match self.0 {
+                Inner::Real(file) => file.into_std().await,
+                Inner::Simulated(_) => panic!("{}", call.error()),
+            }
+        }
+    }
+
+    /// Converts to a file of the standard library without waiting.
+    ///
+    /// # Errors
+    ///
+    /// Returns the file if an operation is pending.
+    ///
+    /// # Panics
+    ///
+    /// Panics for a simulated file.
+    #[track_caller]
+    #[expect(clippy::result_large_err, reason = "the signature is that of tokio")]
+    pub fn try_into_std(self) -> Result<std::fs::File, Self> {
+        match self.0 {
+            Inner::Real(file) => file.try_into_std().map_err(Self::real),
+            Inner::Simulated(_) => panic!("{}", unsupported("File::try_into_std", NO_DESCRIPTOR)),
+        }
     }
 
     /// Returns another handle that shares the file's cursor.
@@ -97,10 +125,65 @@ impl File {
     /// # Errors
     ///
     /// See [`tokio::fs::File::try_clone`]. Always fails for a simulated file.
-    pub async fn try_clone(&self) -> io::Result<Self> {
+    #[track_caller]
+    pub fn try_clone(&self) -> impl Future<Output = io::Result<Self>> {
+        let file = self.as_real("File::try_clone", NO_DESCRIPTOR);
+        async { file?.try_clone().await.map(Self::real) }
+    }
+
+    /// Sets the file's timestamps.
+    ///
+    /// # Errors
+    ///
+    /// See [`tokio::fs::File::set_times`]. Always fails for a simulated file.
+    #[track_caller]
+    pub fn set_times(&self, times: FileTimes) -> impl Future<Output = io::Result<()>> {
+        let file = self.as_real("File::set_times", NOT_STORED);
+        async { file?.set_times(times).await }
+    }
+
+    /// Sets the file's modification time.
+    ///
+    /// # Errors
+    ///
+    /// See [`set_times`](Self::set_times).
+    #[track_caller]
+    #[expect(clippy::disallowed_types, reason = "the signature is that of tokio")]
+    pub fn set_modified(
+        &self,
+        time: std::time::SystemTime,
+    ) -> impl Future<Output = io::Result<()>> {
+        self.set_times(FileTimes::new().set_modified(time))
+    }
+
+    /// Returns the limit on one read or write, in bytes. A simulated file transfers at most 64 KiB.
+    #[must_use]
+    pub fn max_buf_size(&self) -> usize {
         match &self.0 {
-            Inner::Real(file) => file.try_clone().await.map(Self::real),
-            Inner::Simulated(_) => Err(unsupported("File::try_clone", NO_DESCRIPTOR)),
+            Inner::Real(file) => file.max_buf_size(),
+            Inner::Simulated(file) => file.max_buf_size,
+        }
+    }
+
+    /// Sets the limit on one read or write, in bytes.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `size` is zero.
+    #[track_caller]
+    pub fn set_max_buf_size(&mut self, size: usize) {
+        assert!(size > 0, "`max_buf_size` must be greater than 0");
+        match &mut self.0 {
+            Inner::Real(file) => file.set_max_buf_size(size),
+            Inner::Simulated(file) => file.max_buf_size = size,
+        }
+    }
+
+    #[track_caller]
+    fn as_real(&self, operation: &str, reason: &str) -> io::Result<&tokio::fs::File> {
+        match &self.0 {
+            Inner::Real(file) => Ok(file),
+            Inner::Simulated(_) => Err(unsupported(operation, reason)),
         }
     }
 
@@ -125,6 +208,7 @@ impl File {
         Self(Inner::Simulated(Simulated {
             file,
             position: 0,
+            max_buf_size: DEFAULT_MAX_BUF_SIZE,
             work: Mutex::new(None),
         }))
     }
@@ -188,6 +272,30 @@ impl From<std::fs::File> for File {
     }
 }
 
+impl From<OwnedFd> for File {
+    #[track_caller]
+    fn from(descriptor: OwnedFd) -> Self {
+        Self::from_std(descriptor.into())
+    }
+}
+
+impl AsFd for File {
+    #[track_caller]
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self.as_real("File::as_fd", NO_DESCRIPTOR) {
+            Ok(file) => file.as_fd(),
+            Err(error) => panic!("{error}"),
+        }
+    }
+}
+
+impl AsRawFd for File {
+    #[track_caller]
+    fn as_raw_fd(&self) -> RawFd {
+        self.as_fd().as_raw_fd()
+    }
+}
+
 type Work<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
 /// The operation in progress on a file.
@@ -204,6 +312,7 @@ enum Busy {
 struct Simulated {
     file: SimFile,
     position: u64,
+    max_buf_size: usize,
     /// The mutex only serves to make the file `Sync`.
     work: Mutex<Option<Busy>>,
 }
@@ -236,7 +345,7 @@ impl Simulated {
             ready!(self.poll_idle(context))?;
             let file = self.file.clone();
             let position = self.position;
-            let len = buffer.remaining().min(CHUNK);
+            let len = buffer.remaining().min(CHUNK).min(self.max_buf_size);
             let read = async move { file.read_at(position, len).await };
             *self.work() = Some(Busy::Reading(Box::pin(read)));
         }
@@ -255,7 +364,7 @@ impl Simulated {
 
     fn poll_write(&mut self, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_idle(context))?;
-        let data = data[..data.len().min(CHUNK)].to_vec();
+        let data = data[..data.len().min(CHUNK).min(self.max_buf_size)].to_vec();
         let file = self.file.clone();
         let position = self.position;
         let len = data.len();

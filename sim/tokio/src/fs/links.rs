@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use steadfast_sim::SimRuntime;
 
 use super::{Metadata, metadata};
-use crate::node::refuse;
+use crate::node::UnsupportedCall;
 
-const NO_LINKS: &str = "its disk has no links";
+const NO_LINKS: &str = "its disk has no links; copy or rename the file, or use a process host";
 
 /// Returns the absolute form of an existing path, with links, `.` and `..` resolved.
 ///
@@ -52,9 +52,16 @@ pub async fn read_link(path: impl AsRef<Path>) -> io::Result<PathBuf> {
 /// # Errors
 ///
 /// See [`tokio::fs::hard_link`]. Always fails on a simulated node.
-pub async fn hard_link(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
-    refuse("fs::hard_link", NO_LINKS)?;
-    tokio::fs::hard_link(original, link).await
+#[track_caller]
+pub fn hard_link(
+    original: impl AsRef<Path>,
+    link: impl AsRef<Path>,
+) -> impl Future<Output = io::Result<()>> {
+    let call = UnsupportedCall::new("fs::hard_link", NO_LINKS);
+    async move {
+        call.refuse()?;
+        tokio::fs::hard_link(original, link).await
+    }
 }
 
 /// Creates a symbolic link.
@@ -63,7 +70,14 @@ pub async fn hard_link(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io
 ///
 /// See [`tokio::fs::symlink`]. Always fails on a simulated node.
 #[cfg(unix)]
-pub async fn symlink(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
-    refuse("fs::symlink", NO_LINKS)?;
-    tokio::fs::symlink(original, link).await
+#[track_caller]
+pub fn symlink(
+    original: impl AsRef<Path>,
+    link: impl AsRef<Path>,
+) -> impl Future<Output = io::Result<()>> {
+    let call = UnsupportedCall::new("fs::symlink", NO_LINKS);
+    async move {
+        call.refuse()?;
+        tokio::fs::symlink(original, link).await
+    }
 }

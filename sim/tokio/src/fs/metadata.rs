@@ -7,10 +7,15 @@
 
 use std::fs::Permissions;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt as _};
 use std::time::SystemTime;
 
 use steadfast_sim::files::FileStatus;
+
+use crate::node::unsupported;
+
+pub(super) const NOT_STORED: &str =
+    "its disk does not store this attribute; use a process host (`steadfast-host`)";
 
 /// Metadata of a file; see [`std::fs::Metadata`].
 #[derive(Debug, Clone)]
@@ -50,6 +55,7 @@ impl Metadata {
                 is_dir: status.is_folder,
                 is_file: !status.is_folder,
                 is_symlink: false,
+                real: None,
             },
         }
     }
@@ -88,8 +94,9 @@ impl Metadata {
     /// # Errors
     ///
     /// Always fails on a simulated node, whose disk stores no timestamps.
+    #[track_caller]
     pub fn modified(&self) -> io::Result<SystemTime> {
-        self.with_timestamps("modified")?.modified()
+        self.as_real("Metadata::modified")?.modified()
     }
 
     /// Returns the last access time.
@@ -97,8 +104,9 @@ impl Metadata {
     /// # Errors
     ///
     /// See [`modified`](Self::modified).
+    #[track_caller]
     pub fn accessed(&self) -> io::Result<SystemTime> {
-        self.with_timestamps("accessed")?.accessed()
+        self.as_real("Metadata::accessed")?.accessed()
     }
 
     /// Returns the creation time.
@@ -106,19 +114,52 @@ impl Metadata {
     /// # Errors
     ///
     /// See [`modified`](Self::modified).
+    #[track_caller]
     pub fn created(&self) -> io::Result<SystemTime> {
-        self.with_timestamps("created")?.created()
+        self.as_real("Metadata::created")?.created()
     }
 
-    fn with_timestamps(&self, method: &str) -> io::Result<&std::fs::Metadata> {
+    #[track_caller]
+    fn as_real(&self, method: &str) -> io::Result<&std::fs::Metadata> {
         match &self.0 {
             Known::Real(metadata) => Ok(metadata),
-            Known::Simulated(_) => Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                format!("Metadata::{method}: simulated disks do not store timestamps"),
-            )),
+            Known::Simulated(_) => Err(unsupported(method, NOT_STORED)),
         }
     }
+}
+
+/// Defines methods that panic for a simulated file.
+macro_rules! real_attributes {
+    ($type:ty: $($name:ident)+) => {$(
+        #[track_caller]
+        fn $name(&self) -> $type {
+            match self.as_real(concat!("Metadata::", stringify!($name))) {
+                Ok(metadata) => metadata.$name(),
+                Err(error) => panic!("{error}"),
+            }
+        }
+    )+};
+}
+
+/// For a simulated file, all methods but `size` and `mode` panic.
+impl MetadataExt for Metadata {
+    fn size(&self) -> u64 {
+        self.len()
+    }
+
+    fn mode(&self) -> u32 {
+        const S_IFDIR: u32 = 0o040_000;
+        const S_IFREG: u32 = 0o100_000;
+        match &self.0 {
+            Known::Real(metadata) => metadata.mode(),
+            Known::Simulated(status) if status.is_folder => S_IFDIR | self.permissions().mode(),
+            Known::Simulated(_) => S_IFREG | self.permissions().mode(),
+        }
+    }
+
+    real_attributes!(u32: uid gid);
+    real_attributes!(u64: dev ino nlink rdev blksize blocks);
+    real_attributes!(i64: atime atime_nsec mtime mtime_nsec ctime ctime_nsec);
 }
 
 /// The type of a file; see [`std::fs::FileType`].
@@ -127,6 +168,7 @@ pub struct FileType {
     is_dir: bool,
     is_file: bool,
     is_symlink: bool,
+    real: Option<std::fs::FileType>,
 }
 
 impl FileType {
@@ -135,6 +177,7 @@ impl FileType {
             is_dir: real.is_dir(),
             is_file: real.is_file(),
             is_symlink: real.is_symlink(),
+            real: Some(real),
         }
     }
 
@@ -154,5 +197,23 @@ impl FileType {
     #[must_use]
     pub const fn is_file(&self) -> bool {
         self.is_file
+    }
+}
+
+impl FileTypeExt for FileType {
+    fn is_block_device(&self) -> bool {
+        self.real.is_some_and(|real| real.is_block_device())
+    }
+
+    fn is_char_device(&self) -> bool {
+        self.real.is_some_and(|real| real.is_char_device())
+    }
+
+    fn is_fifo(&self) -> bool {
+        self.real.is_some_and(|real| real.is_fifo())
+    }
+
+    fn is_socket(&self) -> bool {
+        self.real.is_some_and(|real| real.is_socket())
     }
 }

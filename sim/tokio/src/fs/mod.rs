@@ -14,8 +14,9 @@
 //!   configuration files. Write those with this module when the host starts, and recreate a
 //!   temporary directory with `create_dir_all`.
 //! - There are no links, timestamps or file descriptors. `hard_link`, `symlink`,
-//!   `Metadata::modified`, `File::try_clone` and `OpenOptions::custom_flags` fail with
-//!   `ErrorKind::Unsupported`. `File::from_std` and `into_std` panic.
+//!   `Metadata::modified`, `File::set_times` and `File::try_clone` fail with
+//!   `ErrorKind::Unsupported`, as does opening with `custom_flags` or with options converted from
+//!   those of `std::fs`. Conversions between a `File` and a standard file or a descriptor panic.
 
 mod dir_builder;
 mod file;
@@ -39,6 +40,7 @@ pub use links::{canonicalize, hard_link, read_link, symlink_metadata};
 pub use metadata::{FileType, Metadata};
 pub use open_options::OpenOptions;
 pub use read_dir::{DirEntry, ReadDir};
+pub use tokio::fs::FileTimes;
 
 /// Maximum size of a single read or write, in bytes.
 const CHUNK: usize = 1 << 16;
@@ -215,7 +217,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     match SimRuntime::current() {
         Some(runtime) => {
             let names = runtime.files().list_unordered(path).await?;
-            Ok(ReadDir::simulated(path, names))
+            Ok(ReadDir::simulated(&runtime.files(), path, names))
         }
         None => tokio::fs::read_dir(path).await.map(ReadDir::real),
     }

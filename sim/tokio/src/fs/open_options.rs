@@ -7,14 +7,21 @@ use steadfast_sim::SimRuntime;
 use steadfast_sim::files::OpenFlags;
 
 use super::{File, explain_missing_parent};
-use crate::node::refuse;
+use crate::node::UnsupportedCall;
 
 /// Options for opening a file; see [`tokio::fs::OpenOptions`].
 #[derive(Debug, Clone, Default)]
 pub struct OpenOptions {
-    flags: OpenFlags,
+    /// Options of the standard library, which the other fields override.
+    converted: Option<std::fs::OpenOptions>,
+    read: Option<bool>,
+    write: Option<bool>,
+    append: Option<bool>,
+    truncate: Option<bool>,
+    create: Option<bool>,
+    create_new: Option<bool>,
     mode: Option<u32>,
-    custom_flags: i32,
+    custom_flags: Option<i32>,
 }
 
 impl OpenOptions {
@@ -26,37 +33,37 @@ impl OpenOptions {
 
     /// Sets the option for read access.
     pub const fn read(&mut self, read: bool) -> &mut Self {
-        self.flags.read = read;
+        self.read = Some(read);
         self
     }
 
     /// Sets the option for write access.
     pub const fn write(&mut self, write: bool) -> &mut Self {
-        self.flags.write = write;
+        self.write = Some(write);
         self
     }
 
     /// Sets the option for append mode.
     pub const fn append(&mut self, append: bool) -> &mut Self {
-        self.flags.append = append;
+        self.append = Some(append);
         self
     }
 
     /// Sets the option to truncate an existing file.
     pub const fn truncate(&mut self, truncate: bool) -> &mut Self {
-        self.flags.truncate = truncate;
+        self.truncate = Some(truncate);
         self
     }
 
     /// Sets the option to create the file if it does not exist.
     pub const fn create(&mut self, create: bool) -> &mut Self {
-        self.flags.create = create;
+        self.create = Some(create);
         self
     }
 
     /// Sets the option to create the file and fail if it already exists.
     pub const fn create_new(&mut self, create_new: bool) -> &mut Self {
-        self.flags.create_new = create_new;
+        self.create_new = Some(create_new);
         self
     }
 
@@ -69,7 +76,7 @@ impl OpenOptions {
     /// Sets additional flags for `open(2)`. With any of them, opening fails on a simulated
     /// node.
     pub const fn custom_flags(&mut self, flags: i32) -> &mut Self {
-        self.custom_flags = flags;
+        self.custom_flags = Some(flags);
         self
     }
 
@@ -78,33 +85,59 @@ impl OpenOptions {
     /// # Errors
     ///
     /// See [`tokio::fs::OpenOptions::open`].
-    pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        let flags = self.flags;
-        if self.custom_flags != 0 {
-            let reason = "its disk does not implement flags such as `O_SYNC`";
-            refuse("OpenOptions::custom_flags", reason)?;
-        }
-        if let Some(runtime) = SimRuntime::current() {
-            return match runtime.files().open(path.as_ref(), flags).await {
+    #[track_caller]
+    pub fn open(&self, path: impl AsRef<Path>) -> impl Future<Output = io::Result<File>> {
+        let reason = "its disk does not implement flags such as `O_SYNC`; call `sync_all` instead";
+        let custom_flags = UnsupportedCall::new("OpenOptions::custom_flags", reason);
+        let reason = "the options of `std::fs` cannot be read; use `tokio::fs::OpenOptions::new`";
+        let conversion = UnsupportedCall::new("OpenOptions::from", reason);
+        async move {
+            let Some(runtime) = SimRuntime::current() else {
+                return self.to_tokio().open(path).await.map(File::real);
+            };
+            if self.custom_flags.is_some_and(|flags| flags != 0) {
+                return Err(custom_flags.error());
+            }
+            if self.converted.is_some() {
+                return Err(conversion.error());
+            }
+            let mut flags = OpenFlags::default();
+            flags.read = self.read == Some(true);
+            flags.write = self.write == Some(true);
+            flags.append = self.append == Some(true);
+            flags.truncate = self.truncate == Some(true);
+            flags.create = self.create == Some(true);
+            flags.create_new = self.create_new == Some(true);
+            match runtime.files().open(path.as_ref(), flags).await {
                 Ok(file) => Ok(File::simulated(file)),
                 Err(error) if flags.create || flags.create_new => {
                     Err(explain_missing_parent(error))
                 }
                 Err(error) => Err(error),
-            };
+            }
         }
-        let mut options = tokio::fs::OpenOptions::new();
+    }
+
+    fn to_tokio(&self) -> tokio::fs::OpenOptions {
+        let converted = self.converted.clone().map(tokio::fs::OpenOptions::from);
+        let mut options = converted.unwrap_or_default();
+        macro_rules! apply {
+            ($($name:ident)+) => {$(
+                if let Some(value) = self.$name {
+                    options.$name(value);
+                }
+            )+};
+        }
+        apply!(read write append truncate create create_new mode custom_flags);
         options
-            .read(flags.read)
-            .write(flags.write)
-            .append(flags.append)
-            .truncate(flags.truncate)
-            .create(flags.create)
-            .create_new(flags.create_new)
-            .custom_flags(self.custom_flags);
-        if let Some(mode) = self.mode {
-            options.mode(mode);
+    }
+}
+
+impl From<std::fs::OpenOptions> for OpenOptions {
+    fn from(options: std::fs::OpenOptions) -> Self {
+        Self {
+            converted: Some(options),
+            ..Self::default()
         }
-        options.open(path).await.map(File::real)
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::task::{Context, Poll, ready};
 
-use steadfast_sim::files::FileStatus;
+use steadfast_sim::files::{FileStatus, SimFiles};
 
 use super::{FileType, Metadata};
 
@@ -18,10 +18,7 @@ pub struct ReadDir(Names);
 #[derive(Debug)]
 enum Names {
     Real(tokio::fs::ReadDir),
-    Simulated {
-        folder: PathBuf,
-        names: VecDeque<(OsString, FileStatus)>,
-    },
+    Simulated(VecDeque<Entry>),
 }
 
 impl ReadDir {
@@ -29,11 +26,18 @@ impl ReadDir {
         Self(Names::Real(names))
     }
 
-    pub(super) fn simulated(folder: &Path, names: Vec<(OsString, FileStatus)>) -> Self {
-        Self(Names::Simulated {
-            folder: folder.to_owned(),
-            names: names.into(),
-        })
+    pub(super) fn simulated(
+        files: &SimFiles,
+        folder: &Path,
+        names: Vec<(OsString, FileStatus)>,
+    ) -> Self {
+        let entries = names.into_iter().map(|(name, status)| {
+            let path = folder.join(name);
+            // As in `readdir`, zero marks an entry that has been removed meanwhile.
+            let ino = files.peek(&path).map_or(0, |(ino, _)| ino);
+            Entry::Simulated { path, status, ino }
+        });
+        Self(Names::Simulated(entries.collect()))
     }
 
     /// Returns the next entry, or `None` after the last one.
@@ -55,10 +59,7 @@ impl ReadDir {
                 let entry = ready!(names.poll_next_entry(context))?;
                 Ok(entry.map(|entry| DirEntry(Entry::Real(entry))))
             }
-            Names::Simulated { folder, names } => Ok(names.pop_front().map(|(name, status)| {
-                let path = folder.join(name);
-                DirEntry(Entry::Simulated { path, status })
-            })),
+            Names::Simulated(entries) => Ok(entries.pop_front().map(DirEntry)),
         })
     }
 }
@@ -70,7 +71,11 @@ pub struct DirEntry(Entry);
 #[derive(Debug)]
 enum Entry {
     Real(tokio::fs::DirEntry),
-    Simulated { path: PathBuf, status: FileStatus },
+    Simulated {
+        path: PathBuf,
+        status: FileStatus,
+        ino: u64,
+    },
 }
 
 impl DirEntry {
@@ -89,6 +94,15 @@ impl DirEntry {
         match &self.0 {
             Entry::Real(entry) => entry.file_name(),
             Entry::Simulated { path, .. } => path.file_name().unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// Returns the inode number.
+    #[must_use]
+    pub fn ino(&self) -> u64 {
+        match &self.0 {
+            Entry::Real(entry) => entry.ino(),
+            Entry::Simulated { ino, .. } => *ino,
         }
     }
 

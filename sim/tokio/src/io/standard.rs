@@ -1,9 +1,10 @@
 //! Standard input, output and error.
 //!
 //! On a simulated node, output is written synchronously to the real stream, and standard
-//! input is empty.
+//! input is empty. The file descriptors are those of the real streams.
 
 use std::io::{self, Write};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -90,3 +91,22 @@ impl AsyncRead for Stdin {
         Pin::new(&mut self.0).poll_read(context, bytes)
     }
 }
+
+/// Implements the file descriptor traits.
+macro_rules! descriptors {
+    ($($stream:ident)+) => {$(
+        impl AsFd for $stream {
+            fn as_fd(&self) -> BorrowedFd<'_> {
+                self.0.as_fd()
+            }
+        }
+
+        impl AsRawFd for $stream {
+            fn as_raw_fd(&self) -> RawFd {
+                self.0.as_raw_fd()
+            }
+        }
+    )+};
+}
+
+descriptors!(Stdin Stdout Stderr);

@@ -46,13 +46,15 @@ mod socket;
 mod split;
 mod stream;
 mod udp;
+#[cfg(unix)]
+pub mod unix;
 
 pub use address::{ToSocketAddrs, lookup_host};
 pub use listener::TcpListener;
 pub use socket::TcpSocket;
 pub use stream::TcpStream;
 #[cfg(unix)]
-pub use tokio::net::{UnixDatagram, UnixListener, UnixSocket, UnixStream, unix};
+pub use tokio::net::{UnixDatagram, UnixListener, UnixSocket, UnixStream};
 pub use udp::UdpSocket;
 
 /// The read and write halves of a TCP stream.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use steadfast_sim::__private::tokio::RuntimeTasks;
-use steadfast_sim::SimRuntime;
 
-use super::Runtime;
+use super::{LocalOptions, LocalRuntime, Runtime};
+use crate::node::refuse;
 
 /// Builds a tokio runtime.
 pub struct Builder(tokio::runtime::Builder, Option<ParkCallback>);
@@ -22,12 +22,12 @@ impl fmt::Debug for Builder {
 
 /// Defines methods that forward to tokio's builder.
 macro_rules! settings {
-    ($($(#[$attribute:meta])* $name:ident ( $($argument:ident : $type:ty)? );)*) => {
+    ($($(#[$attribute:meta])* $name:ident $([$($generics:tt)*])? ( $($argument:ident : $type:ty)? );)*) => {
         impl Builder {
             $(
                 $(#[$attribute])*
                 #[track_caller]
-                pub fn $name(&mut self, $($argument: $type)?) -> &mut Self {
+                pub fn $name $(<$($generics)*>)? (&mut self, $($argument: $type)?) -> &mut Self {
                     self.0.$name($($argument)?);
                     self
                 }
@@ -58,15 +58,15 @@ settings! {
     /// Sets the name of the runtime's threads.
     thread_name(name: impl Into<String>);
     /// Sets a function that generates thread names.
-    thread_name_fn(name: impl Fn() -> String + Send + Sync + 'static);
+    thread_name_fn[F: Fn() -> String + Send + Sync + 'static](name: F);
     /// Sets the stack size of the threads, in bytes.
     thread_stack_size(bytes: usize);
     /// Sets a callback that runs after each thread starts.
-    on_thread_start(work: impl Fn() + Send + Sync + 'static);
+    on_thread_start[F: Fn() + Send + Sync + 'static](work: F);
     /// Sets a callback that runs before each thread stops.
-    on_thread_stop(work: impl Fn() + Send + Sync + 'static);
+    on_thread_stop[F: Fn() + Send + Sync + 'static](work: F);
     /// Sets a callback that runs after a thread unparks.
-    on_thread_unpark(work: impl Fn() + Send + Sync + 'static);
+    on_thread_unpark[F: Fn() + Send + Sync + 'static](work: F);
     /// Sets the number of scheduler ticks between polls of the global task queue.
     global_queue_interval(tasks: u32);
     /// Sets the number of scheduler ticks between polls for timer and I/O events.
@@ -90,7 +90,7 @@ impl Builder {
     }
 
     /// Sets a callback that runs before a thread parks.
-    pub fn on_thread_park(&mut self, work: impl Fn() + Send + Sync + 'static) -> &mut Self {
+    pub fn on_thread_park<F: Fn() + Send + Sync + 'static>(&mut self, work: F) -> &mut Self {
         self.1 = Some(Arc::new(work));
         self
     }
@@ -107,20 +107,33 @@ impl Builder {
         deprecated = "this release build links the simulator: build for production with \
                       `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
     )]
+    #[track_caller]
     pub fn build(&mut self) -> io::Result<Runtime> {
-        self.finish()
+        self.prepare()?.build().map(Runtime::from_tokio)
     }
 
-    /// Implements [`build`](Self::build) without its warning; see `build.rs`.
-    pub(super) fn finish(&mut self) -> io::Result<Runtime> {
-        if SimRuntime::current().is_some() {
-            return Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                "cannot build a runtime on a simulated node, which already has one (with \
-                 `Builder::build`, `Runtime::new` or `#[tokio::main]`): call the async function \
-                 directly instead",
-            ));
-        }
+    /// Builds a runtime whose tasks need not be `Send`.
+    ///
+    /// # Errors
+    ///
+    /// See [`build`](Self::build).
+    #[cfg_attr(
+        simulator_in_release,
+        deprecated = "this release build links the simulator: build for production with \
+                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
+    )]
+    #[track_caller]
+    pub fn build_local(&mut self, options: LocalOptions) -> io::Result<LocalRuntime> {
+        let runtime = self.prepare()?.build_local(options);
+        runtime.map(LocalRuntime::from_tokio)
+    }
+
+    /// Returns tokio's builder, without the warning of [`build`](Self::build); see `build.rs`.
+    #[track_caller]
+    pub(super) fn prepare(&mut self) -> io::Result<&mut tokio::runtime::Builder> {
+        let reason = "it cannot build a runtime (also with `Runtime::new` or `#[tokio::main]`), \
+                      because it already has one; call the async function directly instead";
+        refuse("Builder::build", reason)?;
         // tokio has no stable hook for the tasks of libraries, so a process host gets only their number.
         let (tasks, callback) = (RuntimeTasks::default(), self.1.clone());
         self.0.on_thread_park(move || {
@@ -131,6 +144,6 @@ impl Builder {
                 callback();
             }
         });
-        self.0.build().map(Runtime::from_tokio)
+        Ok(&mut self.0)
     }
 }

@@ -1,13 +1,15 @@
 //! Handles to a runtime.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
+use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::SimRuntime;
-use tokio::runtime::{RuntimeFlavor, RuntimeMetrics, TryCurrentError};
+use tokio::runtime::{Id, RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
 use crate::node::unsupported;
 use crate::task::{
@@ -23,6 +25,10 @@ pub(crate) enum Kind {
     Simulated(SimRuntime),
     Tokio(tokio::runtime::Handle),
 }
+
+/// The runtime IDs of the incarnations in a run.
+#[derive(Default)]
+struct Ids(Mutex<BTreeMap<(NodeId, Incarnation), Id>>);
 
 /// A guard that keeps the current thread in a runtime's context until it is dropped. On a
 /// simulated node, the context is always the node.
@@ -107,6 +113,30 @@ impl Handle {
         }
     }
 
+    /// Returns the runtime's ID. Each incarnation of a node has its own. Like a task's ID, its
+    /// value does not depend on the seed alone.
+    #[must_use]
+    pub fn id(&self) -> Id {
+        let node = match &self.0 {
+            Kind::Simulated(node) => node,
+            Kind::Tokio(handle) => return handle.id(),
+        };
+        let ids = node.shared_state::<Ids>();
+        let mut ids = ids.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let id = ids.entry((node.node(), node.incarnation()));
+        // `Id` has no constructor, but local sets and runtimes draw from the same counter.
+        *id.or_insert_with(|| tokio::task::LocalSet::new().id())
+    }
+
+    /// Returns the runtime's name. A simulated node's runtime has none.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        match &self.0 {
+            Kind::Simulated(_) => None,
+            Kind::Tokio(handle) => handle.name(),
+        }
+    }
+
     /// Returns the runtime's metrics.
     ///
     /// # Panics
@@ -116,7 +146,8 @@ impl Handle {
     #[track_caller]
     pub fn metrics(&self) -> RuntimeMetrics {
         let Kind::Tokio(handle) = &self.0 else {
-            let reason = "its tasks are not scheduled by tokio";
+            let reason =
+                "its tasks are not scheduled by tokio; omit the call with `cfg(not(madsim))`";
             panic!("{}", unsupported("Handle::metrics", reason));
         };
         handle.metrics()

@@ -10,9 +10,69 @@ use std::time::Duration;
 pub use builder::Builder;
 pub(crate) use handle::Kind;
 pub use handle::{EnterGuard, Handle};
-pub use tokio::runtime::{RuntimeFlavor, RuntimeMetrics, TryCurrentError};
+pub use tokio::runtime::{
+    Id, LocalOptions, RuntimeFlavor, RuntimeMetrics, TryCurrentError, is_rt_shutdown_err,
+    worker_index,
+};
 
-use crate::task::JoinHandle;
+use crate::task::{JoinHandle, track};
+
+/// Defines the methods that both kinds of runtime have.
+macro_rules! shared_methods {
+    ($runtime:ident) => {
+        fn from_tokio(runtime: tokio::runtime::$runtime) -> Self {
+            let handle = Handle(Kind::Tokio(runtime.handle().clone()));
+            Self { runtime, handle }
+        }
+
+        /// Returns a handle to the runtime.
+        #[must_use]
+        pub const fn handle(&self) -> &Handle {
+            &self.handle
+        }
+
+        /// Runs a function on the blocking thread pool.
+        #[track_caller]
+        pub fn spawn_blocking<F, T>(&self, work: F) -> JoinHandle<T>
+        where
+            F: FnOnce() -> T + Send + 'static,
+            T: Send + 'static,
+        {
+            self.handle.spawn_blocking(work)
+        }
+
+        /// Runs a future to completion, blocking the current thread.
+        ///
+        /// # Panics
+        ///
+        /// Panics if called on a thread that must not block.
+        #[track_caller]
+        pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+            self.runtime.block_on(future)
+        }
+
+        /// Enters the runtime context on the current thread.
+        pub fn enter(&self) -> EnterGuard<'_> {
+            self.handle.enter()
+        }
+
+        /// Returns the runtime's metrics.
+        #[must_use]
+        pub fn metrics(&self) -> RuntimeMetrics {
+            self.runtime.metrics()
+        }
+
+        /// Shuts down the runtime, waiting at most `duration` for blocking tasks.
+        pub fn shutdown_timeout(self, duration: Duration) {
+            self.runtime.shutdown_timeout(duration);
+        }
+
+        /// Shuts down the runtime without waiting for blocking tasks.
+        pub fn shutdown_background(self) {
+            self.runtime.shutdown_background();
+        }
+    };
+}
 
 /// A tokio runtime. It cannot be built on a simulated node; see [`Builder::build`].
 #[derive(Debug)]
@@ -32,19 +92,10 @@ impl Runtime {
         deprecated = "this release build links the simulator: build for production with \
                       `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
     )]
+    #[track_caller]
     pub fn new() -> std::io::Result<Self> {
-        Builder::new_multi_thread().enable_all().finish()
-    }
-
-    fn from_tokio(runtime: tokio::runtime::Runtime) -> Self {
-        let handle = Handle(Kind::Tokio(runtime.handle().clone()));
-        Self { runtime, handle }
-    }
-
-    /// Returns a handle to the runtime.
-    #[must_use]
-    pub const fn handle(&self) -> &Handle {
-        &self.handle
+        let runtime = Builder::new_multi_thread().enable_all().prepare()?.build();
+        runtime.map(Self::from_tokio)
     }
 
     /// Spawns a task.
@@ -56,44 +107,42 @@ impl Runtime {
         self.handle.spawn(future)
     }
 
-    /// Runs a function on the blocking thread pool.
-    #[track_caller]
-    pub fn spawn_blocking<F, T>(&self, work: F) -> JoinHandle<T>
-    where
-        F: FnOnce() -> T + Send + 'static,
-        T: Send + 'static,
-    {
-        self.handle.spawn_blocking(work)
-    }
+    shared_methods!(Runtime);
+}
 
-    /// Runs a future to completion, blocking the current thread.
+/// A tokio runtime whose tasks need not be `Send`. It cannot be built on a simulated node, where a
+/// [`LocalSet`](crate::task::LocalSet) runs such tasks.
+#[derive(Debug)]
+pub struct LocalRuntime {
+    runtime: tokio::runtime::LocalRuntime,
+    handle: Handle,
+}
+
+impl LocalRuntime {
+    /// Creates a runtime with all drivers enabled.
     ///
-    /// # Panics
+    /// # Errors
     ///
-    /// Panics if called on a thread that must not block.
+    /// See [`Builder::build`].
+    #[cfg_attr(
+        simulator_in_release,
+        deprecated = "this release build links the simulator: build for production with \
+                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
+    )]
     #[track_caller]
-    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
-        self.runtime.block_on(future)
+    pub fn new() -> std::io::Result<Self> {
+        let mut builder = Builder::new_current_thread();
+        let builder = builder.enable_all().prepare()?;
+        let runtime = builder.build_local(LocalOptions::default());
+        runtime.map(Self::from_tokio)
     }
 
-    /// Enters the runtime context on the current thread.
-    pub fn enter(&self) -> EnterGuard<'_> {
-        self.handle.enter()
+    /// Spawns a task.
+    #[track_caller]
+    pub fn spawn_local<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
+        let (future, owner) = track::<F, _>(None, Box::pin(future));
+        JoinHandle::tracked(self.runtime.spawn_local(future), None, owner)
     }
 
-    /// Returns the runtime's metrics.
-    #[must_use]
-    pub fn metrics(&self) -> RuntimeMetrics {
-        self.runtime.metrics()
-    }
-
-    /// Shuts down the runtime, waiting at most `duration` for blocking tasks.
-    pub fn shutdown_timeout(self, duration: Duration) {
-        self.runtime.shutdown_timeout(duration);
-    }
-
-    /// Shuts down the runtime without waiting for blocking tasks.
-    pub fn shutdown_background(self) {
-        self.runtime.shutdown_background();
-    }
+    shared_methods!(LocalRuntime);
 }

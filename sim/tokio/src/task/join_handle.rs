@@ -17,7 +17,7 @@ pub struct JoinHandle<T> {
 }
 
 impl<T> JoinHandle<T> {
-    pub(super) const fn tracked(
+    pub(crate) const fn tracked(
         task: tokio::task::JoinHandle<T>,
         interest: Option<Interest>,
         owner: TaskOwner,

@@ -121,11 +121,22 @@ impl<T: 'static> JoinSet<T> {
         F: FnOnce() -> T + Send + 'static,
         T: Send,
     {
-        if let Some(node) = SimRuntime::current() {
-            return self.spawn_simulated::<F, _>(&node, async move { work() });
-        }
+        self.spawn_blocking_on(work, &Handle::current())
+    }
+
+    /// Runs a blocking function on the given runtime.
+    #[track_caller]
+    pub fn spawn_blocking_on<F>(&mut self, work: F, handle: &Handle) -> AbortHandle
+    where
+        F: FnOnce() -> T + Send + 'static,
+        T: Send,
+    {
+        let runtime = match &handle.0 {
+            Kind::Simulated(node) => return self.spawn_simulated::<F, _>(node, async { work() }),
+            Kind::Tokio(runtime) => runtime,
+        };
         let (work, owner) = collected(track_blocking(work));
-        let handle = self.tasks.spawn_blocking(work);
+        let handle = self.tasks.spawn_blocking_on(work, runtime);
         self.adopt(handle, owner)
     }
 

@@ -11,7 +11,7 @@ use steadfast_sim::SimRuntime;
 use super::JoinHandle;
 use super::local_context::{Scope, check_spawn_local};
 use super::spawn::track;
-use crate::runtime::Runtime;
+use crate::runtime::{Id, Runtime};
 
 /// A set of tasks that run on the thread that polls the set.
 #[derive(Default)]
@@ -69,6 +69,12 @@ impl LocalSet {
             running.as_mut().poll(context)
         })
         .await
+    }
+
+    /// Returns the set's ID.
+    #[must_use]
+    pub fn id(&self) -> Id {
+        self.set.id()
     }
 
     pub(super) const fn inner(&self) -> &tokio::task::LocalSet {

@@ -54,7 +54,7 @@ where
 /// Panics if called inside a [`LocalSet`](super::LocalSet) or on a current-thread runtime. A
 /// simulated node counts as a multi-thread runtime.
 #[track_caller]
-pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
+pub fn block_in_place<F: FnOnce() -> T, T>(work: F) -> T {
     if SimRuntime::current().is_some() {
         check_block_in_place();
         work()
@@ -73,7 +73,7 @@ where
 
 /// Lets the simulator follow the owner and the result of a future that the caller spawns.
 #[track_caller]
-pub(super) fn track<Code, F>(node: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
+pub(crate) fn track<Code, F>(node: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
     simulated::track::<Code, F>(node, future, inner_error_in::<Elapsed>)
 }
 

@@ -1,12 +1,17 @@
 //! Behaviours that the oldest supported tokio lacks, so that `on_tokio.rs` cannot include them.
 
-use std::io;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
 use steadfast_sim::test;
-use tokio::fs::{self, File};
-use tokio::io::AsyncWriteExt;
+use tokio::fs::{self, File, FileTimes, OpenOptions};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::net::unix::pipe;
+use tokio::process::Command;
+use tokio::runtime::{Handle, LocalRuntime};
+use tokio::task::{JoinSet, LocalSet};
 
 crate::behaviours! {
     Real:
@@ -39,5 +44,75 @@ fn metadata_and_set_permissions_complete_the_last_write() {
         file.flush().await
     };
     let test = test("last_write").seeds(0..2).client("client", client);
+    test.run_programs();
+}
+
+async fn use_ids_and_buffer_limits(folder: std::path::PathBuf) -> io::Result<()> {
+    let mut tasks = JoinSet::new();
+    tasks.spawn_blocking_on(|| Handle::current().id(), &Handle::current());
+    assert_eq!(tasks.join_all().await, [Handle::current().id()]);
+    assert_ne!(LocalSet::new().id(), Handle::current().id());
+
+    fs::write(folder.join("a"), "abcde").await?;
+    let mut reader = File::open(folder.join("a")).await?;
+    let mut writer = File::create(folder.join("b")).await?;
+    assert_eq!(reader.max_buf_size(), 2 << 20);
+    reader.set_max_buf_size(2);
+    writer.set_max_buf_size(3);
+    assert_eq!(reader.read(&mut [0; 5]).await?, 2);
+    assert_eq!(writer.write(b"abcde").await?, 3);
+    let metadata = reader.metadata().await?;
+    assert_eq!((metadata.size(), metadata.mode() >> 12), (5, 0o10));
+    let mut entries = fs::read_dir(folder).await?;
+    let first = entries.next_entry().await?.unwrap();
+    assert_ne!(first.ino(), entries.next_entry().await?.unwrap().ino());
+    writer.flush().await
+}
+
+#[test]
+fn ids_and_buffer_limits_match_those_of_a_local_runtime() {
+    let client = || use_ids_and_buffer_limits("/".into());
+    let test = test("ids").seeds(0..1).client("client", client);
+    test.run_programs();
+    let folder = tempfile::tempdir().unwrap();
+    let runtime = LocalRuntime::new().unwrap();
+    let task = runtime.spawn_local(use_ids_and_buffer_limits(folder.path().into()));
+    runtime.block_on(task).unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "local")]
+async fn converted_open_options_apply_until_overridden() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("file");
+    let mut options = OpenOptions::from(std::fs::File::options().create_new(true).clone());
+    options.write(true).open(&path).await.unwrap();
+    options.open(&path).await.unwrap_err();
+    options.create_new(false).open(&path).await.unwrap();
+}
+
+#[track_caller]
+fn assert_refused_here<T: std::fmt::Debug>(result: io::Result<T>) {
+    let error = result.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unsupported);
+    let place = format!("newest.rs:{})", std::panic::Location::caller().line());
+    assert!(error.to_string().ends_with(&place), "{error}");
+}
+
+#[test]
+fn unsupported_call_returns_an_error_with_its_line() {
+    let client = || async {
+        let file = File::create("a").await.unwrap();
+        assert_refused_here(file.try_clone().await);
+        assert_refused_here(file.set_times(FileTimes::new()).await);
+        assert_refused_here(file.metadata().await.unwrap().modified());
+        assert_refused_here(fs::hard_link("a", "b").await);
+        assert_refused_here(File::options().custom_flags(1).open("a").await);
+        assert_refused_here(OpenOptions::from(std::fs::File::options()).open("a").await);
+        assert_refused_here(Command::new("true").status().await);
+        assert_refused_here(LocalRuntime::new());
+        assert_refused_here(pipe::pipe());
+        assert_refused_here(pipe::OpenOptions::new().open_receiver("a"));
+    };
+    let test = test("unsupported").seeds(0..1).client("client", client);
     test.run_programs();
 }
