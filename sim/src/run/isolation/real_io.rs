@@ -234,6 +234,23 @@ pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
         .unwrap_or(true)
 }
 
+/// Returns `true` on a node, unless the test allows real I/O. An error number cannot carry the call
+/// site or the remedy, so a warning has them.
+pub(super) fn refuses_unix_socket() -> bool {
+    let is_refused = with_monitor(|monitor| monitor.policy != RealIo::Allow) == Some(true)
+        && SimRuntime::current().is_some();
+    if is_refused {
+        warn_once("unix socket", || {
+            let site = call_site(&Backtrace::force_capture().to_string());
+            format!(
+                "Unix sockets are not supported on a simulated node\n{site}\nuse loopback TCP or \
+                 `tokio::io::duplex`, or run the program on a process host (`steadfast-host`)"
+            )
+        });
+    }
+    is_refused
+}
+
 /// Adds a warning to the summary of the running test, unless one of its runs has already
 /// warned about `topic`.
 pub fn warn_once(topic: &str, text: impl FnOnce() -> String) {

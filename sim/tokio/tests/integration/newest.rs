@@ -116,3 +116,24 @@ fn unsupported_call_returns_an_error_with_its_line() {
     let test = test("unsupported").seeds(0..1).client("client", client);
     test.run_programs();
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn unix_socket_fails_before_it_reaches_the_real_machine() {
+    use tokio::net::{UnixDatagram, UnixListener, UnixStream};
+
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("socket");
+    let probe = |path: std::path::PathBuf| async move {
+        let kinds = [
+            UnixStream::connect(&path).await.unwrap_err().kind(),
+            UnixListener::bind(&path).unwrap_err().kind(),
+            UnixDatagram::bind(&path).unwrap_err().kind(),
+        ];
+        assert_eq!(kinds, [ErrorKind::Unsupported; 3]);
+    };
+    let client = move || probe(path.clone());
+    let test = test("unix").seeds(0..1).client("client", client);
+    test.run_programs();
+    assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+}

@@ -25,7 +25,7 @@ use socket2::SockAddr;
 use super::call_site;
 use super::descriptors::{self, add_twin, with_twin};
 use super::libc_io::{define, is_denied, network, next};
-use super::real_io::warn_once;
+use super::real_io::{refuses_unix_socket, warn_once};
 use crate::run::runtime::SimRuntime;
 use crate::sockets::socket::{Protocol, Socket};
 
@@ -127,6 +127,12 @@ fn create(family: c_int, kind: c_int, real: impl FnOnce() -> c_int) -> c_int {
     let protocol = match (family, kind & !(libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK)) {
         (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM) => Protocol::Tcp,
         (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM) => Protocol::Udp,
+        // tokio's Unix sockets would bind or connect and then panic. Unlike those of the standard
+        // library, they are non-blocking from the start.
+        (libc::AF_UNIX, _) if kind & libc::SOCK_NONBLOCK != 0 && refuses_unix_socket() => {
+            Errno::EOPNOTSUPP.set();
+            return -1;
+        }
         _ => return real(),
     };
     let Some((runtime, simulates_std)) = simulated_node() else {
