@@ -23,3 +23,5 @@ jobs:
       - uses: actions/checkout@v6
       - run: cargo update
       - run: cargo test --workspace --no-fail-fast
+      - run: .ci/tokio-api
+        if: ${{ !cancelled() }}
