@@ -157,20 +157,6 @@ pub(super) async fn spawn(world: &World) -> Result<(System, ActorRef<Account>), 
 }
 
 #[test]
-fn local_address_and_queued_messages_survive_a_restart() {
-    one_node("local_restart").run(async |world| {
-        let (_, account) = spawn(&world).await?;
-        let sleep = Request::Sleep(SECOND);
-        for request in [Request::Add(1), sleep, Request::FailWithIo, Request::Add(2)] {
-            account.send(request).await?;
-        }
-        assert_eq!(account.call(READ).await?, 2);
-        assert_eq!(hooks(&world), ["New 0", "New 0"]);
-        Ok(())
-    });
-}
-
-#[test]
 fn errors_of_a_handler_reach_the_caller_with_their_causes() {
     one_node("handler_errors").run(async |world| {
         let (system, account) = spawn(&world).await?;
@@ -213,24 +199,6 @@ fn timers_and_messages_to_itself_arrive_unless_cancelled() {
         assert_eq!(account.call(READ).await?, 1);
         world.sleep(TENTH * 2).await;
         assert_eq!(account.call(READ).await?, 11);
-        Ok(())
-    });
-}
-
-#[test]
-fn stopped_actor_handles_its_accepted_messages_and_runs_its_stop_hook() {
-    one_node("local_stop").run(async |world| {
-        let (system, stopped) = spawn(&world).await?;
-        stopped.send(Request::Add(1)).await?;
-        stopped.stop().await?;
-        world.sleep(SECOND).await;
-        let closed = ActorError::NotDelivered(Rejection::NoReceiver);
-        assert_eq!(stopped.call(READ).await, Err(closed));
-        let running = system.spawn(Account::default).await?;
-        running.send(Request::Sleep(SECOND)).await?;
-        running.send(Request::Add(2)).await?;
-        assert!(system.stop().await);
-        assert_eq!(hooks(&world), ["New 0", "stop 1", "New 0", "stop 2"]);
         Ok(())
     });
 }

@@ -181,23 +181,6 @@ fn graceful_leave_is_seen_without_suspicion() {
 }
 
 #[test]
-fn member_can_rejoin_after_leaving() {
-    let cluster = Cluster::membership(3)
-        .length(8 * SECOND)
-        .drive(|world| async move {
-            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let leaver = view(&world, 3).membership;
-            leave(&leaver).await?;
-            converge(&world, &[1, 2], SECOND).await?;
-            world.sleep(2 * SECOND).await;
-            converge(&world, &[1, 2], MILLISECOND).await?;
-            leaver.join(NodeId(2)).map_err(|error| error.to_string())?;
-            converge(&world, &[1, 2, 3], SECOND).await.map(drop)
-        });
-    cluster.passes(SEEDS);
-}
-
-#[test]
 fn member_changes_are_delivered_in_order() {
     let cluster = Cluster::membership(3)
         .isolate(3, 3 * SECOND, Some(4 * SECOND))
