@@ -126,12 +126,12 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
         ProcessProblem::FailedThread => (
             Problem::FailedThread,
             "exceptions",
-            !state.ignores_lost_panics,
+            !state.panics.are_ignored,
         ),
         ProcessProblem::FailedClient => (Problem::FailedClient, "exits", true),
         ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", checks_tasks),
     };
-    let is_stopping = state.is_stopping || state.node(node).program.is_stopping;
+    let is_stopping = state.progress.is_stopping || state.node(node).program.is_stopping;
     // Stored capsules keep their results.
     if applies && runtime.0.is_alive() && !is_stopping && state.behaviors.examines_processes {
         report(&mut state, problem, &Site::within(name, part), node, detail);
@@ -156,7 +156,7 @@ pub fn is_alive(runtime: &SimRuntime) -> bool {
 /// Returns whether the test tolerates panics that do not end a program.
 #[must_use]
 pub fn ignores_lost_panics(runtime: &SimRuntime) -> bool {
-    runtime.0.shared.lock().ignores_lost_panics
+    runtime.0.shared.lock().panics.are_ignored
 }
 
 /// Ends the run with a panic of the code under test at `place`, a `file:line:column`.

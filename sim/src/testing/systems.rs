@@ -127,7 +127,7 @@ impl ManagedSystem for Managed {
 fn manage(runtime: &SimRuntime, system: Managed) {
     let now = runtime.0.shared.now();
     let mut state = runtime.0.shared.lock();
-    state.must_check_systems = true;
+    state.progress.must_check_systems = true;
     let program = &mut state.node_mut(runtime.node()).program;
     let service = program.service.as_ref();
     if service.is_some_and(|service| service.recovered == Recovered::BootedAndRunning) {

@@ -79,7 +79,7 @@ impl Director<'_> {
         {
             let mut state = self.shared.lock();
             state.journal.stop_checking();
-            state.ignores_lost_panics = true;
+            state.panics.are_ignored = true;
         }
         let observed = self.observe_growth().await;
         let now = self.shared.now();
@@ -111,7 +111,7 @@ impl Director<'_> {
         let early = |run: &mut CensusRun, end| run.early.push(end);
         self.update(|run| early(run, start));
         // A crash would reset the counts.
-        self.shared.lock().survives_disk_failures = true;
+        self.shared.lock().progress.survives_disk_failures = true;
         self.repeat(EARLY_LEVEL, EARLY_MAX, u64::MAX, early).await?;
         let (short, factor) = if self.has_processes() {
             (SHORT_WAIT_EVENTS, PROCESS_WAIT_FACTOR)
@@ -221,7 +221,7 @@ impl Director<'_> {
             self.sleep(self.shared.plan.limits.safety).await?;
             self.apply(heal_all);
         }
-        self.wait_until(deadline, |state| state.workload.is_some())
+        self.wait_until(deadline, |state| state.progress.workload.is_some())
             .await?;
         workload.abort();
         self.apply(|state, now, commands| {
@@ -230,7 +230,7 @@ impl Director<'_> {
                 heal_all(state, now, commands);
             }
         });
-        let result = self.shared.lock().workload.take();
+        let result = self.shared.lock().progress.workload.take();
         let timeout = self
             .scenario
             .drive_must_end()

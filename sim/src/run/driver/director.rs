@@ -114,8 +114,8 @@ impl<'a> Director<'a> {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
                     dispatch_due(&mut state, now, &mut wakers, &mut commands);
-                    must_check_systems = std::mem::take(&mut state.must_check_systems);
-                    std::mem::take(&mut state.must_poll_phases)
+                    must_check_systems = std::mem::take(&mut state.progress.must_check_systems);
+                    std::mem::take(&mut state.progress.must_poll_phases)
                 };
                 for waker in wakers.drain(..) {
                     waker.wake();
@@ -231,18 +231,18 @@ impl<'a> Director<'a> {
             self.shared.plan.limits.safety
         };
         let ends_with_drive = self.scenario.ends_with_drive();
-        let is_done = |state: &mut State| match &state.workload {
+        let is_done = |state: &mut State| match &state.progress.workload {
             Some(result) => result.is_err() || ends_with_drive,
             None => false,
         };
         self.wait_until(Deadline(limit), is_done).await?;
         let must_end = self.scenario.drive_must_end();
-        if must_end && self.shared.lock().workload.is_none() {
+        if must_end && self.shared.lock().progress.workload.is_none() {
             let deadline = Deadline(limit.saturating_add(GRACE_PERIOD));
-            self.wait_until(deadline, |state| state.workload.is_some())
+            self.wait_until(deadline, |state| state.progress.workload.is_some())
                 .await?;
         }
-        let result = if must_end && self.shared.lock().workload.is_none() {
+        let result = if must_end && self.shared.lock().progress.workload.is_none() {
             let stalled = self.stall(StallBound::Safety);
             self.inspect_stall().await;
             stalled
@@ -272,7 +272,7 @@ impl<'a> Director<'a> {
         self.apply(|state, now, commands| heal_core(state, now, core, commands));
         let workload = self.start_workload(|world| self.scenario.settle(world))?;
         let deadline = self.after(self.shared.plan.limits.liveness);
-        self.wait_until(deadline, |state| state.workload.is_some())
+        self.wait_until(deadline, |state| state.progress.workload.is_some())
             .await?;
         workload.abort();
         if self.take_workload_result(Origin::Liveness, CONVERGENCE_CHECK)? {
@@ -335,7 +335,7 @@ impl<'a> Director<'a> {
         let mut stopping = 0;
         let ids = {
             let mut state = self.shared.lock();
-            state.is_stopping = true;
+            state.progress.is_stopping = true;
             state.journal.ownership.tasks.is_stopping = true;
             state.ids()
         };
@@ -358,7 +358,7 @@ impl<'a> Director<'a> {
             limit.saturating_mul(2).saturating_add(BOOT_MAX)
         });
         let have_stopped = self
-            .wait_until(deadline, |state| state.stopped == stopping)
+            .wait_until(deadline, |state| state.progress.stopped == stopping)
             .await?;
         if have_stopped {
             return Ok(());
@@ -406,7 +406,7 @@ impl<'a> Director<'a> {
     fn take_workload_result(&self, origin: Origin, invariant: &str) -> Result<bool, Aborted> {
         let now = self.shared.now();
         let mut state = self.shared.lock();
-        match state.workload.take() {
+        match state.progress.workload.take() {
             None => Ok(false),
             Some(Ok(())) => Ok(true),
             Some(Err(mut text)) => {
@@ -458,7 +458,7 @@ impl<'a> Director<'a> {
         make: impl FnOnce(World) -> BoxFuture<'static, Result<(), String>>,
     ) -> Result<AbortHandle, Aborted> {
         let world = World::new(self.shared.clone());
-        self.shared.lock().workload = None;
+        self.shared.lock().progress.workload = None;
         match run_on(&self.host, || catch(|| make(world))) {
             Ok(future) => Ok(self.spawn(Workload {
                 host: self.host.clone(),
@@ -520,7 +520,7 @@ impl<'a> Director<'a> {
                 state.record(now, Some(id), TraceEvent::Run(note));
             }
             // In the last phase, `stop_node` has taken over.
-            if instance.is_alive() && !state.is_stopping {
+            if instance.is_alive() && !state.progress.is_stopping {
                 state.node_mut(id).booting = false;
                 let exit = QueuedEvent::ProgramExit(id);
                 state.event_queue.push(now, now, exit);
@@ -599,7 +599,7 @@ async fn stop_node(
     let has_exited = request_exit(&instance, limit).await;
     if !instance.is_alive() {
         let mut state = shared.lock();
-        state.stopped += 1;
+        state.progress.stopped += 1;
         state.wake_director();
         return;
     }
@@ -632,7 +632,7 @@ async fn stop_node(
         // Detached tasks are dropped later, and have no effect until then.
         instance.die();
     }
-    state.stopped += 1;
+    state.progress.stopped += 1;
     state.wake_director();
 }
 

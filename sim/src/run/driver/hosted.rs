@@ -28,7 +28,7 @@ impl Future for Boot {
             // A node may have been paused until the stop phase. Abandon its boot in that
             // case.
             let mut state = instance.shared.lock();
-            if state.is_stopping && instance.is_alive() {
+            if state.progress.is_stopping && instance.is_alive() {
                 state.node_mut(instance.node).booting = false;
                 state.wake_director();
                 return Poll::Ready(());
@@ -47,7 +47,7 @@ impl Future for Boot {
             _ if !instance.is_alive() => return Poll::Ready(()),
             Ok(Poll::Ready(Ok(()))) => {}
             // A stopping node rejects new processes, so errors are expected.
-            Ok(Poll::Ready(Err(_))) if state.is_stopping => {}
+            Ok(Poll::Ready(Err(_))) if state.progress.is_stopping => {}
             Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, &text),
             Err(caught) => state.journal.end(caught.into()),
         }
@@ -72,10 +72,10 @@ impl Future for Workload {
         let mut state = this.host.shared.lock();
         match polled {
             Ok(Poll::Pending) => {
-                state.workload_waker = WakerId::new(context.waker());
+                state.progress.workload_waker = WakerId::new(context.waker());
                 return Poll::Pending;
             }
-            Ok(Poll::Ready(result)) => state.workload = Some(result),
+            Ok(Poll::Ready(result)) => state.progress.workload = Some(result),
             Err(caught) => state.journal.end(caught.into()),
         }
         state.wake_director();

@@ -139,7 +139,7 @@ fn simulate(
         state.reseed = reseed;
         state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();
-        state.ignores_lost_panics = scenario.ignores_lost_panics();
+        state.panics.are_ignored = scenario.ignores_lost_panics();
         state.journal.ownership.counts.changes = state.annotator.as_ref().map(|_| Vec::new());
         let visible = Arc::new(without_census(plan.clone()));
         let mut shared = Shared::new(visible, Backend::Simulated(time), state);
@@ -197,7 +197,7 @@ fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
     if caught.text != NOTHING_CAN_RUN {
         return caught.into();
     }
-    let live = shared.map_or_else(Vec::new, |shared| shared.lock().last_tasks.clone());
+    let live = shared.map_or_else(Vec::new, |shared| shared.lock().progress.last_tasks.clone());
     Outcome::stalled(StallBound::Deadlock, live)
 }
 
@@ -218,7 +218,7 @@ fn report(shared: Option<&Shared>, failure: Option<Outcome>) -> Run {
         return Journal::new(Capture::Nothing, 1, Vec::new()).into_run(failure);
     };
     let mut run = state.take_journal().into_run(failure);
-    run.report.simulated = Duration::from_nanos(state.concluded.unwrap_or(0));
+    run.report.simulated = Duration::from_nanos(state.progress.concluded.unwrap_or(0));
     run.report.messages = state.links.delivered;
     run.report.tasks = state.tasks;
     run.report.episodes = state.injector.reports();

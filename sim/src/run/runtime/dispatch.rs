@@ -47,7 +47,7 @@ pub(crate) fn dispatch_due(
                 restart(state, now, node, commands);
             }
             QueuedEvent::PollPhases => {
-                state.must_poll_phases = true;
+                state.progress.must_poll_phases = true;
                 for node in state.ids() {
                     restart_if_due(state, now, node, commands);
                 }

@@ -11,6 +11,7 @@
 //! | `event_queue`, `dispatch` | the pending timers, messages and episodes, and their dispatch |
 //! | `event_waits` | the tasks of the workload that wait for an event |
 //! | `journal` | the recorded events, the checkers and the outcome |
+//! | `progress` | the state of the phases, and unobserved panics |
 //! | `releases` | the release of each node in an upgrade, and the evidence about it |
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
@@ -18,8 +19,8 @@
 //! | `ownership` | the evidence of leaks, orphans and swallowed errors |
 //! | `annotate` | the program's own events, for the report of a failure |
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
-//! | `network`, `sockets` | links and messages; TCP and UDP over those links |
-//! | `disk` | storage, path-based files, and durability |
+//! | `network`, `sockets` | links and messages; the interface to TCP and UDP over those links |
+//! | `disk` | the interfaces to disks: storage, and path-based files |
 //! | `real_node` | the backend of a node that runs as an operating-system process |
 //! | `backend` | the runtime traits, which call either the modules above or `real_node` |
 
@@ -35,6 +36,7 @@ mod journal;
 mod network;
 mod node;
 pub(crate) mod ownership;
+mod progress;
 mod real_node;
 #[cfg(not(steadfast_minimal))]
 mod releases;

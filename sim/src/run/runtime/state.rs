@@ -20,17 +20,19 @@ use super::event_queue::{EventQueue, QueuedEvent};
 use super::event_waits::EventWaits;
 use super::faults::apply_clock_faults;
 use super::journal::Journal;
-use super::network::{Bandwidth, Links};
+use super::network::Links;
 use super::node::{NodeInstance, Program, SimRuntime};
 use super::ownership::{annotate_counts, on_event};
-use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
+use super::progress::{Panics, Progress, TaskPanic};
+use super::task::{LiveTask, LocationLabels, describe_workload, live_tasks};
 use crate::plan::{Behaviors, Key, Plan};
 use crate::record::{Outcome, StallBound};
 use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::net::tables::Sockets;
-use crate::run::panic::unseen_panic;
-use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent};
+use crate::trace::{
+    Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent,
+};
 
 /// The state of one node. Per-incarnation fields are empty while the node is down.
 pub(crate) struct NodeState {
@@ -75,7 +77,6 @@ pub(crate) struct State {
     /// The nodes of the plan, followed by the workload's host.
     pub(crate) nodes: Vec<NodeState>,
     pub(crate) links: Links,
-    pub(super) bandwidth: Bandwidth,
     pub(crate) sockets: Sockets,
     pub(crate) injector: Injector,
     pub(crate) event_waits: EventWaits,
@@ -86,28 +87,8 @@ pub(crate) struct State {
     pub(crate) tasks: u64,
     /// Set in the replay of a failure.
     pub(crate) annotator: Option<Annotator>,
-    /// Whether a system may have given up since the director last checked.
-    pub(crate) must_check_systems: bool,
-    /// Whether the director must poll the phases of the run.
-    pub(crate) must_poll_phases: bool,
-    /// Whether the run continues after unobserved panics.
-    pub(crate) ignores_lost_panics: bool,
-    /// Whether a program that outlasts a failed write or sync continues without a crash.
-    pub(crate) survives_disk_failures: bool,
-    /// Task panics that were still unobserved when last checked.
-    panics: Vec<TaskPanic>,
-    /// The result of the current phase's workload.
-    pub(crate) workload: Option<Result<(), String>>,
-    /// The waker that the workload was last polled with.
-    pub(crate) workload_waker: WakerId,
-    /// Whether nodes are being stopped, in which case a boot in progress may fail.
-    pub(crate) is_stopping: bool,
-    /// The number of nodes that have stopped in the stop phase.
-    pub(crate) stopped: u32,
-    /// The time at which the run concluded.
-    pub(crate) concluded: Option<u64>,
-    /// The tasks that were alive at that time.
-    pub(crate) last_tasks: Vec<String>,
+    pub(crate) progress: Progress,
+    pub(crate) panics: Panics,
     pub(crate) seed: u64,
     /// The time of the wall clocks at the start, unless it is the default.
     pub(crate) start_date: Option<Duration>,
@@ -117,9 +98,6 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// The maximum number of unobserved task panics.
-    const PANICS_MAX: usize = 1_000;
-
     pub(crate) fn new(
         plan: &Plan,
         behaviors: Behaviors,
@@ -150,7 +128,6 @@ impl State {
             event_queue: EventQueue::new(time),
             nodes: ids.iter().map(node).collect(),
             links: Links::new(plan),
-            bandwidth: Bandwidth::default(),
             sockets: Sockets::new(ids.len(), behaviors),
             injector: Injector::new(plan),
             event_waits: EventWaits::default(),
@@ -158,17 +135,11 @@ impl State {
             locations: LocationLabels::default(),
             tasks: 0,
             annotator: Annotator::take(),
-            must_check_systems: false,
-            must_poll_phases: true,
-            ignores_lost_panics: false,
-            survives_disk_failures: false,
-            panics: Vec::new(),
-            workload: None,
-            workload_waker: WakerId::default(),
-            is_stopping: false,
-            stopped: 0,
-            concluded: None,
-            last_tasks: Vec::new(),
+            progress: Progress {
+                must_poll_phases: true,
+                ..Progress::default()
+            },
+            panics: Panics::default(),
             start_date: None,
             seed: plan.seed,
             behaviors,
@@ -251,7 +222,7 @@ impl State {
             on_event(self, now, event);
         }
         if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) = &event {
-            self.must_check_systems |= self
+            self.progress.must_check_systems |= self
                 .find(process.node)
                 .is_some_and(|node| node.program.system.is_some());
         }
@@ -329,7 +300,7 @@ impl State {
 
     /// Makes the director poll the phases of the run.
     pub(crate) fn wake_director(&mut self) {
-        self.must_poll_phases = true;
+        self.progress.must_poll_phases = true;
         self.event_queue.wake_pump();
     }
 
@@ -355,9 +326,7 @@ impl State {
     /// Records a task panic. It is tolerated if the task's result is observed before the
     /// run ends.
     pub(crate) fn panicked(&mut self, panic: TaskPanic) {
-        self.panics.retain(|earlier| !(earlier.is_seen)());
-        self.panics.push(panic);
-        if self.panics.len() > Self::PANICS_MAX {
+        if self.panics.add(panic) {
             self.end_on_unseen_panic();
             self.wake_director();
         }
@@ -366,34 +335,22 @@ impl State {
     /// Ends the run if a task panic is still unobserved. Panics of dead incarnations are
     /// ignored.
     fn end_on_unseen_panic(&mut self) {
-        let panics = std::mem::take(&mut self.panics);
-        let unseen = panics.iter().find(|panic| {
-            let node = self.node(panic.task.node);
-            let is_present =
-                node.incarnation == panic.task.incarnation.0 && node.instance.is_some();
-            is_present && !(panic.is_seen)()
-        });
-        if !self.ignores_lost_panics
-            && let Some(TaskPanic {
-                task,
-                name,
-                place,
-                text,
-                ..
-            }) = unseen
-        {
-            let whose = format!("task {task} ({name}) from {place}, which was never joined");
-            self.journal.end(unseen_panic(text, &whose));
+        let is_present = |task: TaskId| {
+            let node = &self.nodes[task.node.0 as usize - 1];
+            node.incarnation == task.incarnation.0 && node.instance.is_some()
+        };
+        if let Some(outcome) = self.panics.conclude(is_present) {
+            self.journal.end(outcome);
         }
     }
 
     /// Concludes the run. Later calls have no effect.
     pub(crate) fn conclude(&mut self, now: u64) {
-        if self.concluded.is_none() {
+        if self.progress.concluded.is_none() {
             self.end_on_unseen_panic();
-            self.concluded = Some(now);
+            self.progress.concluded = Some(now);
             self.sockets.is_concluded = true;
-            self.last_tasks = live_tasks(self);
+            self.progress.last_tasks = live_tasks(self);
             self.journal.conclude(now);
         }
     }

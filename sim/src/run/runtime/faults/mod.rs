@@ -380,7 +380,7 @@ fn crash_after_disk_failure(
     id: NodeId,
     commands: &mut Vec<NodeCommand>,
 ) {
-    let survives = state.survives_disk_failures && state.node(id).instance.is_some();
+    let survives = state.progress.survives_disk_failures && state.node(id).instance.is_some();
     let node = state.node_mut(id);
     let has_ended = node.faults.failed_write.is_empty() && node.faults.failed_sync.is_empty();
     if has_ended && std::mem::take(&mut node.disk.has_failed) && !survives {
@@ -404,7 +404,7 @@ pub(super) fn restart_if_due(
     id: NodeId,
     commands: &mut Vec<NodeCommand>,
 ) {
-    let is_stopping = state.is_stopping;
+    let is_stopping = state.progress.is_stopping;
     let node = state.node_mut(id);
     let is_blocked = !node.faults.crash.is_empty() || !node.faults.disk_stall.is_empty();
     let can_start = node.instance.is_none() && !is_blocked && !is_stopping;

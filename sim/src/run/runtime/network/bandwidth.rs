@@ -43,7 +43,7 @@ pub(super) fn throttle(
 ) -> Option<u64> {
     let mut departure = None;
     for (queue, rate) in limits(state, id) {
-        let busy_until = state.bandwidth.busy_until.entry(queue).or_default();
+        let busy_until = state.links.bandwidth.busy_until.entry(queue).or_default();
         *busy_until = now
             .max(*busy_until)
             .saturating_add(transfer_time(len, rate));
@@ -55,6 +55,7 @@ pub(super) fn throttle(
     let arrival = departure?.saturating_add(due.saturating_sub(now));
     // The latency varies, but a small message must not overtake the one ahead of it.
     let last = state
+        .links
         .bandwidth
         .last_arrival
         .entry((id.from, id.to))
@@ -67,7 +68,7 @@ pub(super) fn throttle(
 pub(crate) fn release_throttled(state: &mut State, now: u64) {
     for (id, slot) in state.links.select(|message| message.is_throttled) {
         if limits(state, id).is_empty() {
-            state.bandwidth.last_arrival.remove(&(id.from, id.to));
+            state.links.bandwidth.last_arrival.remove(&(id.from, id.to));
             let sequence = state.event_queue.push(now, now, QueuedEvent::Message(slot));
             state.links.set_arrival(slot, sequence, false);
         }

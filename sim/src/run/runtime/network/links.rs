@@ -6,6 +6,7 @@ use slab::Slab;
 use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::{NodeId, Port};
 
+use super::bandwidth::Bandwidth;
 use crate::plan::{Key, Plan};
 use crate::run::injector::{Injector, LinkFault};
 use crate::run::net::packet::SocketPacket;
@@ -102,6 +103,7 @@ pub(crate) struct Links {
     delay_span: u64,
     /// The number of messages delivered.
     pub(crate) delivered: u64,
+    pub(super) bandwidth: Bandwidth,
 }
 
 impl Links {
@@ -123,6 +125,7 @@ impl Links {
             delay_min: nanoseconds(min),
             delay_span: nanoseconds(max.saturating_sub(min)) + 1,
             delivered: 0,
+            bandwidth: Bandwidth::default(),
         }
     }
 

@@ -25,7 +25,7 @@ use crate::fault::AnyFault;
 use crate::run::net::packet::SocketPacket;
 use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
 
-pub(crate) use bandwidth::{Bandwidth, release_throttled, transfer_time};
+pub(crate) use bandwidth::{release_throttled, transfer_time};
 pub(crate) use links::Links;
 pub(crate) use message_faults::delay_time;
 

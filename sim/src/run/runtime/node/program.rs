@@ -230,7 +230,7 @@ fn program_ended(
     record_exit(state, now, node, name, error);
     let Err(error) = result else { return };
     on_host_error(state, now, &error);
-    if state.is_stopping {
+    if state.progress.is_stopping {
         let service = state.node(node).program.service.as_ref();
         if service.is_some_and(|service| !service.may_fail) {
             let source = source(state, node, None);

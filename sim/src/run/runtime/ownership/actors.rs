@@ -40,7 +40,7 @@ pub(crate) fn on_event(state: &mut State, now: u64, event: &Event) {
         state.journal.ownership.actors.on_register(*process);
     } else if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
         let is_unexplained = state.node(process.node).program.system.is_some()
-            && !state.is_stopping
+            && !state.progress.is_stopping
             && !state.injector.explains_error(now);
         let source = source(state, process.node, None);
         let ownership = &mut state.journal.ownership;

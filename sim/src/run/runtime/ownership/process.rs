@@ -266,7 +266,7 @@ impl ProcessTasks {
                 self.on_error(state, now, number, message);
             } else if matches!(end, TaskChange::Panicked(_)) {
                 self.panics.pop();
-                if state.ignores_lost_panics {
+                if state.panics.are_ignored {
                     *end = TaskChange::Dropped;
                 }
             }
@@ -302,7 +302,7 @@ impl Drop for ProcessTasks {
                 on_task(state, now, *number, TaskEvent::Ended(TaskChange::Dropped));
             }
             // As on a node, only the final stop keeps the errors that the program has yet to read.
-            if !state.is_stopping {
+            if !state.progress.is_stopping {
                 for number in self.handles.values() {
                     on_task(state, now, *number, TaskEvent::Joined);
                 }

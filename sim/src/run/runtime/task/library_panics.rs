@@ -55,8 +55,7 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
         let site = Site::at(place.into(), place.into());
         let policy = &instance.shared.policy;
         let is_allowed = policy.as_ref().is_some_and(|policy| policy.allows(&site));
-        if state.ignores_lost_panics || is_allowed || is_caught_within_task(&backtrace.to_string())
-        {
+        if state.panics.are_ignored || is_allowed || is_caught_within_task(&backtrace.to_string()) {
             continue;
         }
         let mut task = format!(

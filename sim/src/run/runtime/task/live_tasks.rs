@@ -84,7 +84,14 @@ pub(crate) fn describe_workload(state: &State) -> Option<String> {
         .main_tasks
         .keys()
         .any(|ordinal| host.tasks.contains_key(ordinal));
-    (!has_clients).then(|| waiting(state, "the test body", state.workload_waker, TASK_WAITS))
+    (!has_clients).then(|| {
+        waiting(
+            state,
+            "the test body",
+            state.progress.workload_waker,
+            TASK_WAITS,
+        )
+    })
 }
 
 /// Returns one line per task being polled or, if there is none, per booting node.

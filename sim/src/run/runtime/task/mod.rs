@@ -27,24 +27,16 @@ use steadfast::runtime::{NodeId, TaskEnd, TaskHandle};
 use self::current::swap_current;
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
+use super::progress::TaskPanic;
 use crate::record::TaskLine;
 use crate::run::panic::portable_path;
-use crate::trace::{TaskEvent, TaskId};
+use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on};
 pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
 pub use tokio_task::{Interest, SimulatedFuture, behaviors, model, panic_is_seen, spawn};
-
-/// The panic of a task whose result may still be observed.
-pub(crate) struct TaskPanic {
-    pub(crate) task: TaskId,
-    pub(crate) name: Label,
-    pub(crate) place: Label,
-    pub(crate) text: String,
-    pub(crate) is_seen: Box<dyn Fn() -> bool + Send>,
-}
 
 /// A running task.
 #[derive(Debug, Clone)]
