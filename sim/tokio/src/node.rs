@@ -8,7 +8,7 @@ use steadfast_sim::SimRuntime;
 
 /// Returns `true` on a simulated node, unless the run replays a capsule of
 /// `SimulationModel::V1`.
-pub(crate) fn is_v2() -> bool {
+pub(crate) fn follows_tokio() -> bool {
     SimRuntime::current().is_some_and(|node| behaviors(&node).follows_tokio)
 }
 

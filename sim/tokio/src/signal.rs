@@ -13,7 +13,7 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::__private::tokio::asked_to_end;
 use steadfast_sim::SimRuntime;
 
-use crate::node::is_v2;
+use crate::node::follows_tokio;
 
 /// A signal that ends a simulated program.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -44,7 +44,7 @@ fn with_delivery<T>(node: &SimRuntime, work: impl FnOnce(&mut Delivery) -> T) ->
 /// on tokio, a listener does not receive a signal that was delivered before it was created.
 fn listen(node: SimRuntime, signal: Shutdown) -> impl Future<Output = ()> + Send + Sync {
     // Model V1 delivers the request to every listener, even a late one.
-    let is_exact = is_v2();
+    let is_exact = follows_tokio();
     let is_late = with_delivery(&node, |delivery| {
         if signal == Shutdown::Terminate && !delivery.is_delivered {
             delivery.signal = signal;
@@ -93,7 +93,7 @@ pub mod unix {
     use steadfast_sim::SimRuntime;
     pub use tokio::signal::unix::SignalKind;
 
-    use super::{Shutdown, is_v2, listen};
+    use super::{Shutdown, follows_tokio, listen};
 
     /// Creates a listener for signals of the given kind.
     ///
@@ -108,7 +108,7 @@ pub mod unix {
         let others = [SignalKind::quit(), SignalKind::hangup()];
         let shutdown = if kind == SignalKind::terminate() {
             Some(Shutdown::Terminate)
-        } else if kind == SignalKind::interrupt() || (!is_v2() && others.contains(&kind)) {
+        } else if kind == SignalKind::interrupt() || (!follows_tokio() && others.contains(&kind)) {
             Some(Shutdown::Interrupt)
         } else {
             None

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::metadata::NOT_STORED;
 use super::{CHUNK, FileTimes, Metadata, OpenOptions};
-use crate::node::{UnsupportedCall, is_v2, refuse, unsupported};
+use crate::node::{UnsupportedCall, follows_tokio, refuse, unsupported};
 
 const NO_DESCRIPTOR: &str =
     "its files have no file descriptors; use a process host (`steadfast-host`)";
@@ -453,7 +453,7 @@ impl AsyncWrite for File {
     fn is_write_vectored(&self) -> bool {
         match &self.0 {
             Inner::Real(file) => file.is_write_vectored(),
-            Inner::Simulated(_) => is_v2(),
+            Inner::Simulated(_) => follows_tokio(),
         }
     }
 
