@@ -3,7 +3,7 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    link_clock_functions();
+    link_libc_functions();
     // Cargo passes every `--cfg` of the package to its build script.
     if std::env::var_os("CARGO_CFG_MADSIM").is_none() {
         println!(
@@ -16,10 +16,10 @@ fn main() {
     }
 }
 
-/// Points libc's clock functions at those in `src/run/runtime/clock/libc_clocks.rs`. Cargo passes native
+/// Points libc's functions at those in `libc_clocks.rs` and `libc_threads.rs`. Cargo passes native
 /// libraries on to dependent packages but not linker arguments, so the linker script is named
 /// like a library.
-fn link_clock_functions() {
+fn link_libc_functions() {
     println!("cargo::rerun-if-env-changed=STEADFAST_STD_CLOCKS");
     let is = |name, value| std::env::var_os(name).is_some_and(|found| found == value);
     if !is("CARGO_CFG_TARGET_OS", "linux") || is("STEADFAST_STD_CLOCKS", "off") {
@@ -27,7 +27,8 @@ fn link_clock_functions() {
     }
     let folder = std::path::PathBuf::from(std::env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
     let script = "clock_gettime = steadfast_clock_gettime;\n\
-                  gettimeofday = steadfast_gettimeofday;\n";
+                  gettimeofday = steadfast_gettimeofday;\n\
+                  pthread_attr_init = steadfast_pthread_attr_init;\n";
     std::fs::write(folder.join("libsteadfast_clocks.a"), script).expect("OUT_DIR is writable");
     println!("cargo::rustc-link-search=native={}", folder.display());
     println!("cargo::rustc-link-lib=static:-bundle=steadfast_clocks");

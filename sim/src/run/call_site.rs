@@ -3,7 +3,7 @@
 //! Stable Rust exposes the frames of a [`Backtrace`](std::backtrace::Backtrace) only as text, which
 //! [`frames`] parses.
 
-use crate::run::panic::portable_path;
+use nix::unistd::{AccessFlags, access};
 
 /// The number of frames that fit in a failure report.
 const FRAMES_MAX: usize = 7;
@@ -23,6 +23,7 @@ const SIMULATOR: &Crates = &[
 
 const STANDARD: &Crates = &[
     ("std", "/library/std/"),
+    ("__rustc", "/library/std/"),
     ("core", "/library/core/"),
     ("alloc", "/library/alloc/"),
     ("test", "/library/test/"),
@@ -75,6 +76,29 @@ impl Frame<'_> {
         Some(root).filter(|root| !root.contains([' ', '<']))
     }
 
+    /// Without debug information, most dependencies count as the program.
+    fn is_in_program(&self) -> bool {
+        let is_dependency = self.place.contains("/registry/src/");
+        !is_dependency && !self.is_in(STANDARD) && !self.is_in(LIBRARIES)
+    }
+
+    /// Returns the function and its place, which starts at the workspace like that of a panic.
+    fn describe(&self) -> String {
+        let in_workspace = self.place.strip_prefix("./").and_then(|relative| {
+            let package = std::env::current_dir().ok()?;
+            // `Path::exists` would be reported as a node's use of the real disk.
+            let root = package
+                .ancestors()
+                .find(|folder| access(&folder.join("Cargo.lock"), AccessFlags::F_OK).is_ok())?;
+            Some(package.strip_prefix(root).ok()?.join(relative))
+        });
+        match in_workspace {
+            Some(path) => format!("{} at {}", self.function, path.display()),
+            None if self.place.is_empty() => self.function.to_owned(),
+            None => format!("{} at {}", self.function, portable_path(self.place)),
+        }
+    }
+
     fn is_in(&self, crates: &Crates) -> bool {
         let mut path = self.function.trim_start_matches(['<', '&']);
         // A blanket implementation, such as `<&mut F as core::future::Future>`, belongs to its trait.
@@ -121,8 +145,7 @@ pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
         .unwrap_or(backtrace.len());
     let mut paths = String::new();
     for frame in frames(&backtrace[..end]) {
-        let is_dependency = frame.place.contains("/registry/src/");
-        if !is_dependency && !frame.is_in(STANDARD) && !frame.is_in(LIBRARIES) {
+        if frame.is_in_program() {
             let caller = match frame.place.trim_start_matches("./").rsplit_once(':') {
                 Some((line, _column)) => format!("at {}", portable_path(line)),
                 None => format!("in `{}`", frame.function.trim_end_matches("::{{closure}}")),
@@ -181,16 +204,85 @@ pub(crate) fn call_site(backtrace: &str) -> String {
         .into_iter()
         .chain(callers)
         .take(FRAMES_MAX)
-        .map(|Frame { function, place }| match *place {
-            "" => format!("  {function}"),
-            place => format!("  {function} at {}", portable_path(place)),
-        });
+        .map(|frame| format!("  {}", frame.describe()));
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns `true` if a thread was interrupted in the program, at an instruction without a source line.
+pub(crate) fn starts_without_line(backtrace: &str) -> bool {
+    frames(backtrace)
+        .first()
+        .is_some_and(|frame| frame.is_in_program() && frame.place.is_empty())
+}
+
+/// Describes the program's innermost frame.
+#[cfg(target_os = "linux")]
+pub(crate) fn program_caller(backtrace: &str) -> Option<String> {
+    Some(
+        frames(backtrace)
+            .into_iter()
+            .find(Frame::is_in_program)?
+            .describe(),
+    )
+}
+
+/// Like [`call_site`], but omits dependencies too, whose frames could displace the program's.
+pub(crate) fn program_frames(backtrace: &str) -> String {
+    let frames = frames(backtrace);
+    let Some(caller) = frames.iter().position(Frame::is_in_program) else {
+        return call_site(backtrace);
+    };
+    let (called, callers) = frames.split_at(caller);
+    let own = callers.iter().filter(|frame| frame.is_in_program());
+    let shown = called.last().into_iter().chain(own).take(2 * FRAMES_MAX);
+    let mut lines: Vec<_> = shown
+        .map(|frame| format!("  {}", frame.describe()))
+        .collect();
+    if callers[0].place.is_empty() {
+        lines.push("  (for source lines, build with `debug = \"line-tables-only\"`)".to_owned());
+    }
+    lines.join("\n")
+}
+
+/// Returns the machine-independent part of a source path: a relative path unchanged, or an
+/// absolute path starting from its package directory.
+pub fn portable_path(path: &str) -> &str {
+    if !path.starts_with('/') && !path.contains(":\\") {
+        return path;
+    }
+    let folders = ["/src/", "/tests/", "/benches/", "/examples/"];
+    let start = folders.iter().filter_map(|folder| path.rfind(folder)).max();
+    let package = start.map(|start| {
+        path[..start]
+            .rfind('/')
+            .map_or(start + 1, |slash| slash + 1)
+    });
+    match package {
+        Some(package) => &path[package..],
+        None => path.rsplit(['/', '\\']).next().unwrap_or(path),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn portable_path_strips_the_machine_specific_prefix() {
+        let cases = [
+            ("core/src/process/node.rs", "core/src/process/node.rs"),
+            ("/home/a/project/src/lib.rs", "project/src/lib.rs"),
+            (
+                "/x/registry/src/index-1/foo-1.2.3/src/a/b.rs",
+                "foo-1.2.3/src/a/b.rs",
+            ),
+            ("/x/main.rs", "main.rs"),
+            ("C:\\x\\main.rs", "main.rs"),
+        ];
+        for (path, portable) in cases {
+            assert_eq!(portable_path(path), portable);
+        }
+    }
 
     #[test]
     fn simulator_and_standard_library_frames_are_omitted() {

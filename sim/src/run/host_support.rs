@@ -14,8 +14,9 @@ use send_wrapper::SendWrapper;
 use steadfast::Label;
 use steadfast::runtime::TaskEnd;
 
+use super::call_site::portable_path;
 use super::driver::IS_PROCESS_RUNNING;
-use super::panic::{catch, portable_path};
+use super::panic::catch;
 use super::runtime::ownership::{Observation, Problem, Site, observe, report, track_program};
 use super::runtime::{SimRuntime, annotate_node, start_detached};
 use crate::record::{Outcome, target_directory};

@@ -1,12 +1,17 @@
 //! Captures panics of the code under test and turns them into outcomes.
 
 use std::any::Any;
+use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::io;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::task::Poll;
 
+use nix::errno::Errno;
+
+use super::call_site::{portable_path, program_frames};
 use super::os::record_panic_message;
 use crate::record::Outcome;
 
@@ -16,6 +21,7 @@ thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static LAST_PANIC: RefCell<Option<Caught>> = const { RefCell::new(None) };
     static OBSERVER: Cell<Option<fn(&Caught)>> = const { Cell::new(None) };
+    static REFUSED_THREADS: Cell<u64> = const { Cell::new(0) };
     // Code that catches a panic reports only its message, so the location is looked up
     // here.
     static RECENT_PANICS: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
@@ -24,42 +30,89 @@ thread_local! {
 /// The number of recent panics kept for looking up their locations.
 const RECENT_MAX: usize = 100;
 
+/// The error of a refused thread. Libraries fall back on this one, and retry after `EAGAIN`.
+pub(crate) const THREAD_ERROR: Errno = Errno::EOPNOTSUPP;
+
 const THREAD_REFUSED: &str = "the code spawns a thread, which the simulator does not support
-use a task instead, or replace this work in the test; MADSIM_ALLOW_SYSTEM_THREAD has no effect
+use a task instead, or run the program on a process host (`steadfast-host`)
 libraries spawn threads too: to resolve host names, and for `spawn_blocking` or `fs` of the real tokio";
 
 const SOCKET_REFUSED: &str = "a library uses a socket of the real tokio, which a simulated node does not have
 run the program on a process host (`steadfast-host`), where libraries work unchanged and the tasks of `steadfast-tokio` are still checked";
 
+const RUNTIME_REMEDY: &str = "the code uses the real tokio: enable the `libraries` feature of `steadfast-tokio`, and run the code in a host or a client";
+
+const PROCESS_REMEDY: &str =
+    "avoid this call in the test, or run the program on a process host (`steadfast-host`)";
+
 /// A caught panic.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Caught {
     pub(crate) text: String,
     /// The location as `file:line:column`, with a machine-independent path.
     pub(crate) place: Option<String>,
+    limit: Option<Arc<Limit>>,
+}
+
+/// A limit of the simulator that has caused a panic, often inside a dependency.
+#[derive(Debug)]
+struct Limit {
+    explanation: String,
+    backtrace: Backtrace,
+}
+
+impl Caught {
+    /// Returns the message for a report.
+    fn reason(&self) -> String {
+        let Some(limit) = &self.limit else {
+            return self.text.clone();
+        };
+        let frames = program_frames(&limit.backtrace.to_string());
+        format!("{}\n{frames}", limit.explanation)
+    }
 }
 
 impl From<Caught> for Outcome {
     fn from(caught: Caught) -> Self {
         Self::Panicked {
-            text: reason(&caught.text, caught.place.as_deref()).to_owned(),
+            text: caught.reason(),
             place: caught.place,
         }
     }
 }
 
-/// Returns the message of a panic. madsim refuses a thread by failing a call that the
-/// standard library asserts on, so that assertion is replaced by its reason.
-fn reason<'a>(text: &'a str, place: Option<&str>) -> &'a str {
-    let is_in_std = |place: &str| place.contains("/sys/thread/");
-    if place.is_some_and(is_in_std) && text.contains("left: -1") {
-        return THREAD_REFUSED;
+/// Counts a thread that the simulator has refused, and returns the run's total.
+#[cfg(target_os = "linux")]
+pub(crate) fn count_refused_thread() -> u64 {
+    REFUSED_THREADS.set(REFUSED_THREADS.get() + 1);
+    REFUSED_THREADS.get()
+}
+
+/// Returns the cause and the remedy of a panic, if it is due to a limit of the simulator.
+fn explain_limit(text: &str, place: Option<&str>) -> Option<String> {
+    let error = io::Error::from(THREAD_ERROR);
+    if REFUSED_THREADS.get() > 0
+        && (text.contains(&error.to_string()) || text.contains(&format!("{error:?}")))
+    {
+        return Some(format!("{THREAD_REFUSED}\n{text}"));
+    }
+    // Without the linker script, madsim fails a call that the standard library asserts on.
+    if place.is_some_and(|place| place.contains("/sys/thread/")) && text.contains("left: -1") {
+        return Some(format!(
+            "{THREAD_REFUSED}\nMADSIM_ALLOW_SYSTEM_THREAD has no effect"
+        ));
     }
     // The advice in tokio's message is for a runtime that the user builds.
     if text.contains("Call `enable_io` on the runtime builder") {
-        return SOCKET_REFUSED;
+        return Some(SOCKET_REFUSED.to_owned());
     }
-    text
+    let remedies = [
+        ("there is no reactor running", RUNTIME_REMEDY),
+        ("there is no signal driver running", PROCESS_REMEDY),
+        ("is not supported on a simulated node", PROCESS_REMEDY),
+    ];
+    let (_, remedy) = remedies.iter().find(|(cause, _)| text.contains(cause))?;
+    Some(format!("{text}\n{remedy}"))
 }
 
 /// A guard that makes this thread's panics be recorded instead of printed.
@@ -100,6 +153,7 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
         last.unwrap_or_else(|| Caught {
             text: payload_text(&*payload),
             place: None,
+            limit: None,
         })
     })
 }
@@ -133,7 +187,13 @@ fn record_panic(info: &PanicHookInfo<'_>) {
         Some(place) => format!("{text} at {place}"),
         None => text.clone(),
     });
-    let caught = Caught { text, place };
+    let limit = explain_limit(&text, place.as_deref()).map(|explanation| {
+        Arc::new(Limit {
+            explanation,
+            backtrace: Backtrace::force_capture(),
+        })
+    });
+    let caught = Caught { text, place, limit };
     if let Some(observer) = OBSERVER.get() {
         observer(&caught);
     }
@@ -149,11 +209,13 @@ fn record_panic(info: &PanicHookInfo<'_>) {
 /// Returns the outcome for an unobserved panic with message `text` in the task described by
 /// `task`.
 pub(crate) fn unseen_panic(text: &str, task: &str) -> Outcome {
-    let place = RECENT_PANICS.with_borrow(|recent| {
-        let panic = recent.iter().rev().find(|panic| panic.text == text)?;
-        panic.place.clone()
-    });
-    let text = reason(text, place.as_deref());
+    let (text, place) =
+        RECENT_PANICS.with_borrow(
+            |recent| match recent.iter().rfind(|panic| panic.text == text) {
+                Some(panic) => (panic.reason(), panic.place.clone()),
+                None => (text.to_owned(), None),
+            },
+        );
     Outcome::Panicked {
         text: format!("{text}\nin {task}"),
         place,
@@ -168,46 +230,5 @@ pub(crate) fn payload_text(payload: &(dyn Any + Send)) -> String {
         text.clone()
     } else {
         "a panic without text".to_owned()
-    }
-}
-
-/// Returns the machine-independent part of a source path: a relative path unchanged, or an
-/// absolute path starting from its package directory.
-pub fn portable_path(path: &str) -> &str {
-    if !path.starts_with('/') && !path.contains(":\\") {
-        return path;
-    }
-    let folders = ["/src/", "/tests/", "/benches/", "/examples/"];
-    let start = folders.iter().filter_map(|folder| path.rfind(folder)).max();
-    let package = start.map(|start| {
-        path[..start]
-            .rfind('/')
-            .map_or(start + 1, |slash| slash + 1)
-    });
-    match package {
-        Some(package) => &path[package..],
-        None => path.rsplit(['/', '\\']).next().unwrap_or(path),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn portable_path_strips_the_machine_specific_prefix() {
-        let cases = [
-            ("core/src/process/node.rs", "core/src/process/node.rs"),
-            ("/home/a/project/src/lib.rs", "project/src/lib.rs"),
-            (
-                "/x/registry/src/index-1/foo-1.2.3/src/a/b.rs",
-                "foo-1.2.3/src/a/b.rs",
-            ),
-            ("/x/main.rs", "main.rs"),
-            ("C:\\x\\main.rs", "main.rs"),
-        ];
-        for (path, portable) in cases {
-            assert_eq!(portable_path(path), portable);
-        }
     }
 }

@@ -87,7 +87,7 @@ impl World {
     /// clock.
     #[must_use]
     pub fn time(&self) -> Duration {
-        Duration::from_nanos(self.shared.now()).saturating_sub(self.origin)
+        Duration::from_nanos(self.shared.read_clock()).saturating_sub(self.origin)
     }
 
     /// Waits for `duration` of simulated time.

@@ -96,7 +96,10 @@ impl<'a> Watcher<'a> {
                 return read_frame(result, Some(self.budget.real_limit()));
             }
             if let Some(expiry) = expiry {
-                self.diagnosis = diagnose(query(Request::Last), self.budget.standstill(), expiry);
+                let standstill = self.budget.standstill();
+                // In a run that advances, the task of this instant is arbitrary.
+                let request = standstill.map_or(Request::Progress, |_| Request::Last);
+                self.diagnosis = diagnose(query(request), standstill, expiry);
                 return Err(FrameError::TimedOut);
             }
             // This comes first, because a request makes the observer runnable.
@@ -144,10 +147,7 @@ fn diagnose(status: Option<Status>, standstill: Option<Standstill>, expiry: Expi
         Some(Standstill::Blocked) => stuck(BLOCKED),
         Some(Standstill::Busy) => stuck(BUSY),
     }];
-    // In a run that advances, the task of this instant is arbitrary.
-    if standstill.is_some() {
-        lines.extend(status.tasks);
-    }
+    lines.extend(status.tasks);
     lines.push(expiry.to_string());
     lines
 }

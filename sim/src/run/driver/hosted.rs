@@ -39,6 +39,7 @@ impl Future for Boot {
             }
         }
         let polled = run_on(instance, || catch(|| this.future.as_mut().poll(context)));
+        instance.shared.finish_spin();
         let now = instance.shared.now();
         let mut state = instance.shared.lock();
         match polled {
@@ -69,6 +70,7 @@ impl Future for Workload {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         let polled = run_on(&this.host, || catch(|| this.future.as_mut().poll(context)));
+        this.host.shared.finish_spin();
         let mut state = this.host.shared.lock();
         match polled {
             Ok(Poll::Pending) => {

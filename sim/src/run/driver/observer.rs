@@ -11,7 +11,8 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 use serde::{Deserialize, Serialize};
 
-use crate::run::os::{read_frame, write_frame};
+use crate::run::call_site::program_frames;
+use crate::run::os::{StoppableThread, read_frame, write_frame};
 use crate::run::runtime::{Shared, polled_tasks};
 use crate::sync::Mutex;
 use crate::trace::Phase;
@@ -19,7 +20,8 @@ use crate::trace::Phase;
 /// The time that the observer has for a response on a busy machine.
 const RESPONSE_MAX: Duration = Duration::from_secs(30);
 
-const STACK_BYTES: usize = 256 * 1024;
+/// Enough for resolving a backtrace.
+const STACK_BYTES: usize = 2 * 1024 * 1024;
 
 /// The run of this process, if it has an observer.
 static OBSERVED: OnceLock<Mutex<Observed>> = OnceLock::new();
@@ -30,6 +32,8 @@ pub(crate) static IS_PROCESS_RUNNING: AtomicBool = AtomicBool::new(false);
 #[derive(Default)]
 struct Observed {
     world: Weak<Shared>,
+    /// The thread that runs the world, until that is withdrawn.
+    thread: Option<StoppableThread>,
     /// The simulated time at which the world was withdrawn.
     end: Option<u64>,
     phase: Option<Phase>,
@@ -44,13 +48,17 @@ fn update(change: impl FnOnce(&mut Observed)) {
 
 /// Publishes the world to this process's observer, if there is one.
 pub(super) fn publish(shared: &Arc<Shared>) {
-    update(|observed| observed.world = Arc::downgrade(shared));
+    update(|observed| {
+        observed.world = Arc::downgrade(shared);
+        observed.thread = Some(StoppableThread::current());
+    });
 }
 
 /// Withdraws the world, so that the observer's thread cannot be the one that drops it.
 pub(super) fn withdraw() {
     update(|observed| {
         let world = std::mem::take(&mut observed.world).upgrade();
+        observed.thread = None;
         observed.end = world.map(|world| world.now());
     });
 }
@@ -74,7 +82,7 @@ pub(super) struct Status {
     /// The CPU time of the run's process.
     pub(super) cpu: Duration,
     pub(super) is_process_running: bool,
-    /// One line per busy task, in response to [`Request::Last`].
+    /// One line per busy task and per frame, in response to [`Request::Last`].
     pub(super) tasks: Vec<String>,
 }
 
@@ -82,8 +90,8 @@ pub(super) struct Status {
 #[derive(Clone, Copy)]
 pub(super) enum Request {
     Progress,
-    /// The run is about to be killed. Only then may the observer lock its state, which the run
-    /// could notice.
+    /// The run is stuck and about to be killed. Only then may the observer stop its thread and lock
+    /// its state.
     Last,
 }
 
@@ -111,7 +119,8 @@ pub(super) fn query(socket: &mut UnixStream, request: Request) -> Option<Status>
 impl Observed {
     fn status(&self, lists_tasks: bool) -> Status {
         let world = self.world.upgrade();
-        let now = world.as_ref().map(|world| world.now()).or(self.end);
+        // A spin advances the clocks, but is no progress.
+        let now = world.as_ref().map(|world| world.poll_start()).or(self.end);
         let cpu = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| {
             (usage.user_time() + usage.system_time()).num_microseconds()
         });
@@ -121,8 +130,24 @@ impl Observed {
             phase: self.describe_phase(),
             cpu: Duration::from_micros(cpu.unsigned_abs()),
             is_process_running: IS_PROCESS_RUNNING.load(Ordering::Relaxed),
-            tasks: world.map(|world| busy_tasks(&world)).unwrap_or_default(),
+            tasks: world.map(|world| self.locate(&world)).unwrap_or_default(),
         }
+    }
+
+    /// Stops the run, and describes its busy tasks and its backtrace.
+    fn locate(&self, world: &Shared) -> Vec<String> {
+        // The frames of a process host's program are in another process.
+        let thread = self
+            .thread
+            .as_ref()
+            .filter(|_| !IS_PROCESS_RUNNING.load(Ordering::Relaxed));
+        let backtrace = thread.and_then(|thread| thread.stop(|| world.try_lock().is_some()));
+        let mut lines = busy_tasks(world);
+        if let Some(backtrace) = backtrace {
+            lines.push("backtrace:".to_owned());
+            lines.extend(program_frames(&backtrace).lines().map(str::to_owned));
+        }
+        lines
     }
 
     fn describe_phase(&self) -> String {

@@ -21,6 +21,7 @@ mod hints;
 mod isolate;
 mod libc_io;
 mod libc_sockets;
+mod libc_threads;
 mod output;
 mod real_io;
 mod relay;

@@ -10,6 +10,7 @@ mod reachability;
 mod shared_file;
 mod stat;
 mod stopwatch;
+mod stuck_thread;
 mod usage;
 
 pub(crate) use budget::{Budget, Expiry, Sample, Standstill};
@@ -28,4 +29,5 @@ pub(crate) use reachability::{held_assertions, record_assertion};
 pub(crate) use shared_file::SharedList;
 pub(crate) use stat::Stat;
 pub use stopwatch::Stopwatch;
+pub(crate) use stuck_thread::StoppableThread;
 pub(crate) use usage::Usage;

@@ -134,7 +134,7 @@ impl Wake for Alarm {
         let mut state = world.lock();
         let mut wakers = std::mem::take(&mut state.event_queue.fired);
         // madsim fires its timers before it advances the readable time.
-        let now = state.event_queue.pop_alarm();
+        let now = world.after_spin(state.event_queue.pop_alarm());
         state.event_queue.set_firing(true);
         dispatch_in_alarm(&mut state, now, &mut wakers);
         if !wakers.is_empty() {

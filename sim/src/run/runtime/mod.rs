@@ -48,6 +48,8 @@ mod task;
 pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, read_logs};
 pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
+#[cfg(target_os = "linux")]
+pub(crate) use clock::in_libc;
 #[cfg(not(steadfast_minimal))]
 pub(crate) use clock::supports_clock_faults;
 pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
@@ -84,5 +86,5 @@ pub mod tokio_support {
         TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, own_waker, timed_out, track,
     };
     pub use super::task::{Interest, SimulatedFuture, behaviors, model, panic_is_seen, spawn};
-    pub use crate::run::panic::portable_path;
+    pub use crate::run::call_site::portable_path;
 }

@@ -4,12 +4,14 @@ use std::any::{Any, TypeId};
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
+use std::time::Duration;
 
 use serde::Serialize;
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::backend::Backend;
+use super::clock::SpinDetector;
 use super::ownership::census_run::CensusHooks;
 use super::ownership::{Inspections, Policy};
 use super::state::State;
@@ -32,10 +34,13 @@ pub(crate) struct Shared {
     pub(crate) census: CensusHooks,
     pub(super) inspections: Inspections,
     /// Whether the run collects annotations, for a check without the lock.
-    pub(super) is_annotated: bool,
+    pub(crate) is_annotated: bool,
     pub(super) backend: Backend,
-    /// The cached time during a task poll, when time does not advance; otherwise 0.
+    /// The cached time during a task poll, when madsim does not advance it; otherwise 0.
     cached_time: AtomicU64,
+    /// The time that a spin has reached, until madsim has caught up with it; otherwise 0.
+    spin_end: AtomicU64,
+    spins: SpinDetector,
     state: Mutex<State>,
 }
 
@@ -52,6 +57,8 @@ impl Shared {
             is_annotated: state.annotator.is_some(),
             backend,
             cached_time: AtomicU64::new(0),
+            spin_end: AtomicU64::new(0),
+            spins: SpinDetector::new(),
             state: Mutex::new(state),
         }
     }
@@ -95,6 +102,45 @@ impl Shared {
 
     /// Returns the simulated time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
+        self.after_spin(self.poll_start())
+    }
+
+    /// Like [`now`](Self::now), for the code under test. Advances the time if that code spins.
+    pub(crate) fn read_clock(&self) -> u64 {
+        let poll_start = self.poll_start();
+        let now = self.after_spin(poll_start);
+        if self.backend.is_simulated()
+            && let Some(later) = self.spins.on_read(poll_start, now)
+        {
+            self.spin_end.store(later, Ordering::Relaxed);
+            return later;
+        }
+        now
+    }
+
+    /// Returns the time at which an event that is due at `due` occurs. None occurs during a spin.
+    pub(super) fn after_spin(&self, due: u64) -> u64 {
+        due.max(self.spin_end.load(Ordering::Relaxed))
+    }
+
+    /// Returns the time by which a spin is ahead of madsim.
+    pub(super) fn spin_time(&self) -> Duration {
+        match self.spin_end.load(Ordering::Relaxed) {
+            0 => Duration::ZERO,
+            end => Duration::from_nanos(end.saturating_sub(self.backend.elapsed())),
+        }
+    }
+
+    /// Lets madsim catch up with a spin. This fires alarms, so call it after a poll, without the lock.
+    pub(crate) fn finish_spin(&self) {
+        if self.spin_end.load(Ordering::Relaxed) != 0 {
+            madsim::time::advance(self.spin_time());
+            self.spin_end.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the simulated time without the spins of the current poll.
+    pub(crate) fn poll_start(&self) -> u64 {
         match self.cached_time.load(Ordering::Relaxed) {
             0 => self.backend.elapsed(),
             cached_time => cached_time,
@@ -111,9 +157,12 @@ impl Shared {
         outer
     }
 
-    /// Restores the previous cached time after a poll.
+    /// Restores the previous cached time after a poll, and [finishes](Self::finish_spin) its spin.
     pub(crate) fn restore_time(&self, outer: u64) {
         self.cached_time.store(outer, Ordering::Relaxed);
+        if outer == 0 {
+            self.finish_spin();
+        }
     }
 
     /// Runs `work` at the time of an alarm, which madsim's clock may not have reached yet.

@@ -1,11 +1,20 @@
-//! Misuse that panics on tokio, signals, and operations that a simulated node refuses.
+//! Misuse that panics on tokio, signals, spins, and operations that a simulated node refuses.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "these programs use threads and standard clocks"
+)]
 
 use std::future::pending;
 use std::io::{self, ErrorKind};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
 
-use steadfast_sim::trace::StableTrace;
+use steadfast::runtime::Clock as _;
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::fault::Fault;
 use steadfast_sim::trace::render::Domain;
+use steadfast_sim::trace::{Record, StableTrace};
 use steadfast_sim::{SimRuntime, test};
 use tokio::process::Command;
 use tokio::runtime::Runtime;
@@ -112,4 +121,135 @@ fn process_starts_only_outside_of_a_simulation() {
     test.run_programs();
     let runtime = Runtime::new().unwrap();
     assert!(runtime.block_on(status()).unwrap().success());
+}
+
+/// Spins on each clock in turn, and asserts that the other clocks and the timers agree with it.
+async fn spin_on_every_clock() {
+    sleep(MILLISECOND).await;
+    let node = SimRuntime::current().unwrap();
+    let (start, wall, timestamp) = (Instant::now(), SystemTime::now(), node.now());
+    let clocks: [&(dyn Fn() -> Duration + Sync); 5] = [
+        &|| start.elapsed(),
+        &|| wall.elapsed().unwrap(),
+        &|| node.now().since(timestamp),
+        &|| tokio::time::Instant::from_std(start).elapsed(),
+        &|| real_tokio::time::Instant::from_std(start).elapsed(),
+    ];
+    for length in [MILLISECOND / 50, MILLISECOND * 3].repeat(4) {
+        for clock in clocks {
+            let deadline = clock() + length;
+            while clock() < deadline {
+                thread::yield_now();
+            }
+            let end = clock();
+            assert!(end < deadline + length / 2);
+            assert_eq!(clocks.map(|other| other()), [end; 5]);
+            node.note("spun");
+            sleep(MILLISECOND).await;
+            assert!(clock() >= end + MILLISECOND);
+        }
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn spins_end_on_every_clock_and_keep_the_trace_in_order() {
+    let always = || Duration::ZERO..MILLISECOND * 5_000;
+    let sender = async || -> io::Result<()> {
+        let socket = tokio::net::UdpSocket::bind("0.0.0.0:1").await?;
+        loop {
+            socket.send_to(b"arrives during a spin", "host:1").await?;
+            sleep(MILLISECOND).await;
+        }
+    };
+    test("spins")
+        .seeds(0..1)
+        .check_determinism()
+        .watchdog(MILLISECOND * 10_000)
+        .host("host", spin_on_every_clock)
+        .host("sender", sender)
+        .client("library", || real_tokio::spawn(spin_on_every_clock()))
+        .inject(Fault::ClockDrift { rate_ppm: -300_000 }, "host", always())
+        .inject(Fault::ClockOffset { offset_ms: 60_000 }, "host", always())
+        .checker(TimeOrder::default)
+        .run(async |_world| {
+            spin_on_every_clock().await;
+            sleep(MILLISECOND * 1_000).await;
+            Ok(())
+        });
+}
+
+/// Panics if a record is earlier than its predecessor.
+#[derive(Default)]
+struct TimeOrder(u64);
+
+impl Checker for TimeOrder {
+    fn name(&self) -> &'static str {
+        "time order"
+    }
+
+    fn observe(&mut self, record: &Record, _findings: &mut Findings) {
+        assert!(std::mem::replace(&mut self.0, record.time) <= record.time);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn clock_reads_of_a_logger_do_not_affect_a_spin() {
+    let client = async || {
+        let log = |lines| (0..lines).map(|_| SystemTime::now()).max();
+        let spin = async |lines| {
+            tokio::task::yield_now().await;
+            let start = Instant::now();
+            log(lines * 5_000);
+            let mut turns = 0;
+            while start.elapsed() < MILLISECOND {
+                turns += 1;
+                log(lines);
+            }
+            (turns, start.elapsed())
+        };
+        assert_eq!(Some(SystemTime::now()), log(200_000));
+        let mut spins = Vec::new();
+        for lines in [0, 0, 3] {
+            spins.push(spin(lines).await);
+        }
+        assert_eq!(spins[1], spins[2]);
+    };
+    let test = test("logger").seeds(0..1).watchdog(MILLISECOND * 5_000);
+    test.client("client", client).run_programs();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn thread_probe_gets_an_error() {
+    let client = async || {
+        let error = thread::Builder::new().spawn(|| ()).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unsupported);
+        thread::scope(|scope| assert!(thread::Builder::new().spawn_scoped(scope, || ()).is_err()));
+        assert_eq!(thread::available_parallelism().unwrap().get(), 1);
+        thread::sleep(MILLISECOND);
+        thread::park_timeout(MILLISECOND);
+        std::process::Command::new("/missing").output().unwrap_err();
+    };
+    test("probe")
+        .seeds(0..3)
+        .client("client", client)
+        .run_programs();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn thread_probe_prints_one_warning_with_its_caller() {
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = command
+        .args(["thread_probe_gets_an_error", "--nocapture"])
+        .output()
+        .unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(text.matches("warning: probe: ").count(), 1, "{text}");
+    assert!(
+        text.contains("node_limits.rs:") && !text.contains("system thread"),
+        "{text}"
+    );
 }

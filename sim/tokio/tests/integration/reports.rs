@@ -1,10 +1,11 @@
 //! Reports, logs and snapshots show the programs' own events.
 
-use std::io;
+use std::hint::black_box;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
+use std::{io, thread};
 
 use steadfast_sim::fault::Fault;
 use steadfast_sim::trace::StableTrace;
@@ -262,4 +263,61 @@ fn report_shows_a_datagram_and_unsynced_data_that_has_survived() {
     ] {
         assert!(report.contains(part), "{part}: {report}");
     }
+}
+
+/// Asserts that the report about a workload that calls `program` has its line and `cause`.
+fn assert_located(line: u32, cause: &str, program: fn() -> io::Result<()>) {
+    let test = quick().watchdog(2 * SECOND);
+    let report = failure(AssertUnwindSafe(|| {
+        test.run(move |_world| async move {
+            // The warning about this call must not replace the line of a later one.
+            drop(thread::Builder::new().spawn(|| ()));
+            Ok(program()?)
+        });
+    }));
+    let place = format!("{}:{line}", file!());
+    assert!(
+        report.contains(&place) && report.contains(cause),
+        "{place}, {cause}: {report}"
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn run_that_is_stuck_reports_the_line_of_the_program() {
+    assert_located(line!() + 1, "runs without yielding", || {
+        while std::time::UNIX_EPOCH.elapsed().is_ok() {}
+        Ok(())
+    });
+    // This loop mostly holds the allocator's lock.
+    assert_located(line!() + 1, "runs without yielding", || {
+        while black_box(Vec::<u8>::with_capacity(50_000)).is_empty() {}
+        Ok(())
+    });
+    assert_located(line!() + 1, "blocks the simulation's only thread", || {
+        std::sync::Barrier::new(2).wait();
+        Ok(())
+    });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[expect(clippy::disallowed_methods, reason = "the programs exceed the limits")]
+fn failure_on_a_limit_reports_the_line_of_the_program_and_the_remedy() {
+    assert_located(line!() + 1, "panicked\n  the code spawns a thread", || {
+        thread::scope(|scope| drop(scope.spawn(|| ())));
+        Ok(())
+    });
+    assert_located(line!() + 1, "use a task instead", || {
+        thread::Builder::new().spawn(|| ()).map(drop)
+    });
+    assert_located(line!() + 1, "`libraries`", || {
+        drop(Some(SECOND).map(real_tokio::time::sleep));
+        Ok(())
+    });
+    assert_located(line!() + 3, "a socket of the real tokio", || {
+        let runtime = real_tokio::runtime::Builder::new_current_thread().build()?;
+        let _entered = runtime.enter();
+        real_tokio::net::UnixStream::pair().map(drop)
+    });
 }

@@ -53,7 +53,7 @@ impl FaultKind {
     ///
     /// # Platform support
     ///
-    /// The build script of `steadfast-sim` redirects libc's clock functions with a two-line linker
+    /// The build script of `steadfast-sim` redirects libc's clock functions with a short linker
     /// script. It needs no flags, and works on Linux with LLD, GNU ld, gold and mold. Outside a
     /// simulation, the functions return the machine's time.
     ///
@@ -63,7 +63,8 @@ impl FaultKind {
     /// run through `Sweep` or the `steadfast` command are not checked.
     ///
     /// If the code under test reads neither clock, or your linker rejects the script, set
-    /// `STEADFAST_STD_CLOCKS=off` when you build. This omits the script and the check.
+    /// `STEADFAST_STD_CLOCKS=off` when you build. This omits the script and the check. Without the
+    /// script, a loop that spins on either clock never ends, and `thread::Builder::spawn` panics.
     pub const CLOCKS: &'static [Self] = &[Self::ClockOffset, Self::ClockDrift];
 
     /// The disk faults.

@@ -74,7 +74,7 @@ unsafe extern "C" fn steadfast_gettimeofday(time: *mut timeval, zone: *mut c_voi
 }
 
 /// Returns the address of the C library's own definition of a function.
-fn in_libc(name: &CStr) -> *mut c_void {
+pub(crate) fn in_libc(name: &CStr) -> *mut c_void {
     // SAFETY: `name` is a C string.
     let address = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
     assert!(!address.is_null(), "the C library does not define {name:?}");

@@ -14,7 +14,7 @@ use crate::run::runtime::{NodeInstance, Shared};
 
 /// Reads a node's monotonic clock.
 pub(crate) fn now(instance: &NodeInstance) -> Timestamp {
-    let now = instance.shared.now();
+    let now = instance.shared.read_clock();
     if let Some(reading) = instance.fast_clock(now) {
         return Timestamp(reading);
     }
@@ -25,7 +25,7 @@ pub(crate) fn now(instance: &NodeInstance) -> Timestamp {
 
 /// Reads a node's wall clock.
 pub(crate) fn unix_time(instance: &NodeInstance) -> Duration {
-    let now = instance.shared.now();
+    let now = instance.shared.read_clock();
     let mut state = instance.shared.lock();
     state.note_wall_read(now, instance.node);
     state.node(instance.node).clock.wall(now)

@@ -203,8 +203,8 @@ impl SimRuntime {
     #[must_use]
     pub fn instant(&self) -> std::time::Instant {
         let instance = &self.0;
-        let simulated = instance.shared.backend.instant();
-        let now = instance.shared.now();
+        let now = instance.shared.read_clock();
+        let simulated = instance.shared.backend.instant() + instance.shared.spin_time();
         if instance.fast_clock(now).is_some() || !instance.shared.backend.is_simulated() {
             return simulated;
         }

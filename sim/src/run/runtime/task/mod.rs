@@ -29,7 +29,7 @@ use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::progress::TaskPanic;
 use crate::record::TaskLine;
-use crate::run::panic::portable_path;
+use crate::run::call_site::portable_path;
 use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on};

@@ -348,6 +348,8 @@ impl Future for Driver {
         });
         tokio_runtime.poll_start.store(0, Ordering::Relaxed);
         swap_current(&mut this.current);
+        // A task may have spun.
+        let now = shared.now();
         let alive = metrics.num_alive_tasks();
         if this.counted != alive && instance.is_alive() {
             this.counted = alive;
