@@ -10,7 +10,7 @@ pub use super::coordination::{
     Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
     LockHolders, Observers, RequestLifecycle,
 };
-pub use super::process::{ErrorAccounting, Exits, Orphans, Signals};
+pub use super::process::{ErrorAccounting, Exits, Orphans, Shutdown, Signals};
 #[cfg(not(steadfast_minimal))]
 pub use super::raft::{RaftLogs, RaftTerms};
 #[cfg(not(steadfast_minimal))]
@@ -21,5 +21,5 @@ pub use super::registry::{
 pub use super::run::{Claims, Liveness};
 #[cfg(not(steadfast_minimal))]
 pub use super::supervision::{
-    Boots, ChildFailures, ChildOrder, RestartBudget, Shutdown, Significance, Supervisors,
+    Boots, ChildFailures, ChildOrder, RestartBudget, Significance, Supervisors,
 };

@@ -3,6 +3,7 @@
 //! - `orphans`, with `node_state` and `owners`: no process or task outlives its owner.
 //! - `error_accounting`, with `receipts`: every failure is settled exactly once.
 //! - `exits`: every exit reaches the supervisor.
+//! - `shutdown`: the shutdown timeouts of children and nodes.
 //! - `signals`: links, monitors and exit requests.
 
 mod error_accounting;
@@ -11,6 +12,7 @@ mod node_state;
 mod orphans;
 mod owners;
 mod receipts;
+mod shutdown;
 mod signals;
 #[cfg(test)]
 mod tests;
@@ -18,6 +20,8 @@ mod tests;
 pub use error_accounting::ErrorAccounting;
 pub use exits::Exits;
 pub use orphans::Orphans;
+pub use shutdown::Shutdown;
+pub(super) use shutdown::starts_task_supervisor;
 pub use signals::{SignalNote, Signals, ToldSignal};
 
 use crate::check::framework::Names;
@@ -35,4 +39,5 @@ pub(super) const NAMES: &[Names] = &[
     ),
     Names::new("exits", "process exits", &[exits::INVARIANTS]),
     Names::new("signals", "signals", &[signals::INVARIANTS]),
+    Names::new("shutdown", "shutdown", &[shutdown::INVARIANTS]),
 ];

@@ -7,8 +7,8 @@ use steadfast::failure::{FailureId, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::ShutdownPolicy;
 
-use super::starts_task_supervisor;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
+use crate::check::process::starts_task_supervisor;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 

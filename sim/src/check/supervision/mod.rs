@@ -3,7 +3,6 @@
 //! - `child_order`, with `child_list`: the order of starts and stops.
 //! - `child_failures`: every failure of a child is reported.
 //! - `restart`: restarts are required, within their limits, and not lost.
-//! - `shutdown`: shutdown timeouts.
 //! - `spec`: supervisors follow their specs and respond correctly.
 //! - `boots`: the dependencies and health of services.
 
@@ -12,7 +11,6 @@ mod child_failures;
 mod child_list;
 mod child_order;
 pub(super) mod restart;
-mod shutdown;
 pub(super) mod spec;
 #[cfg(test)]
 mod tests;
@@ -23,19 +21,15 @@ pub use boots::{
 pub use child_failures::ChildFailures;
 pub use child_order::ChildOrder;
 pub use restart::RestartBudget;
-pub use shutdown::Shutdown;
 pub use spec::{
     BackoffRules, ChildRules, LimitRules, Significance, SupervisorAnswer, SupervisorCall,
     SupervisorNote, SupervisorRefusal, SupervisorRules, Supervisors,
 };
 
-use steadfast::event::SupervisionEvent;
-
 use crate::check::framework::Names;
 
 pub(super) const NAMES: &[Names] = &[
     Names::new("child_order", "child order", &[child_list::INVARIANTS]),
-    Names::new("shutdown", "shutdown", &[shutdown::INVARIANTS]),
     Names::new(
         "child_failures",
         "child failures",
@@ -43,9 +37,3 @@ pub(super) const NAMES: &[Names] = &[
     ),
     Names::new("boots", "service startup", &[boots::INVARIANTS]),
 ];
-
-/// Returns whether an event is the start of a task supervisor. The event has no field for this, but
-/// every other supervisor rejects a restart period of zero.
-const fn starts_task_supervisor(event: &SupervisionEvent) -> bool {
-    matches!(event, SupervisionEvent::SupervisorStarted { period, .. } if period.is_zero())
-}

@@ -5,4 +5,5 @@ mod exits;
 mod near_misses;
 mod orphans;
 mod receipts;
+mod shutdown;
 mod signals;

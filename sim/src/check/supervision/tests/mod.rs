@@ -5,6 +5,5 @@ mod child_failures;
 mod child_order;
 mod pending_restarts;
 mod restart_budget;
-mod shutdown;
 mod significance;
 mod supervisors;

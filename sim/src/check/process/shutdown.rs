@@ -9,7 +9,6 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::ShutdownPolicy;
 
-use super::starts_task_supervisor;
 use crate::check::framework::{
     Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,
 };
@@ -338,4 +337,10 @@ impl Checker for Shutdown {
             findings.violated(NODE_STOPS_IN_TIME, detail);
         }
     }
+}
+
+/// Returns whether an event is the start of a task supervisor. The event has no field for this, but
+/// every other supervisor rejects a restart period of zero.
+pub(crate) const fn starts_task_supervisor(event: &SupervisionEvent) -> bool {
+    matches!(event, SupervisionEvent::SupervisorStarted { period, .. } if period.is_zero())
 }
