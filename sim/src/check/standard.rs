@@ -1,10 +1,11 @@
 //! The checkers that every scenario uses.
 
+use super::process::Shutdown;
 #[cfg(not(steadfast_minimal))]
 use super::{
     Answers, Barriers, ChildOrder, ClusterChildren, Conflicts, DoubleBarriers, Fencing, Handover,
     Holders, Leaderships, LockHolders, Membership, NoDeadHolders, RaftLogs, RaftTerms, Refusals,
-    RemoteMessages, RemoteTasks, RestartBudget, Shutdown, Watchers, coordination::PerNamespace,
+    RemoteMessages, RemoteTasks, RestartBudget, Watchers, coordination::PerNamespace,
 };
 use super::{Checker, Claims, ErrorAccounting, Exits, Liveness, Orphans};
 
@@ -50,6 +51,7 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
     ];
     #[cfg(not(steadfast_minimal))]
     checkers.extend(of_supervisors());
+    checkers.push(Box::new(Shutdown::new()));
     checkers.push(Box::new(Liveness::new()));
     checkers.push(Box::new(Claims::new()));
     #[cfg(not(steadfast_minimal))]
@@ -59,11 +61,7 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
 
 #[cfg(not(steadfast_minimal))]
 fn of_supervisors() -> Vec<Box<dyn Checker>> {
-    vec![
-        Box::new(ChildOrder::new()),
-        Box::new(RestartBudget::new()),
-        Box::new(Shutdown::new()),
-    ]
+    vec![Box::new(ChildOrder::new()), Box::new(RestartBudget::new())]
 }
 
 #[cfg(not(steadfast_minimal))]
