@@ -481,8 +481,8 @@ impl Connection {
             }
     }
 
-    /// Processes a segment from the peer.
-    pub(crate) fn receive(&mut self, now: u64, segment: &Segment) {
+    /// Processes a segment from the peer, and may take its bytes.
+    pub(crate) fn receive(&mut self, now: u64, segment: &mut Segment) {
         let is_first = match (self.status, segment.kind) {
             (Status::Broken, _) | (Status::Connecting, SegmentKind::Data | SegmentKind::Probe) => {
                 return;
@@ -597,7 +597,9 @@ impl Connection {
             self.forget_at(),
             probe_at,
         ];
-        times.into_iter().flatten().min()
+        // This runs after every segment, and is much faster than the minimum of the present times.
+        let earliest = times.into_iter().map(|time| time.unwrap_or(u64::MAX)).min();
+        earliest.filter(|time| *time != u64::MAX)
     }
 
     /// Returns the next segment to send. Call repeatedly until it returns `None`.
@@ -654,7 +656,7 @@ impl Connection {
         let start = (offset - self.acknowledged) as usize;
         let len = (until.saturating_sub(offset) as usize).min(Self::SEGMENT_MAX);
         let (first, second) = self.unacknowledged.as_slices();
-        segment.bytes.reserve_exact(len);
+        segment.bytes = Vec::with_capacity(len);
         if start < first.len() {
             let end = first.len().min(start + len);
             segment.bytes.extend_from_slice(&first[start..end]);
@@ -730,7 +732,7 @@ impl Connection {
     }
 
     /// Processes the data of a segment.
-    fn receive_data(&mut self, now: u64, segment: &Segment) {
+    fn receive_data(&mut self, now: u64, segment: &mut Segment) {
         let end = segment.offset + segment.bytes.len() as u64;
         let is_new = end > self.received;
         if is_new && self.is_released() && !segment.bytes.is_empty() {
@@ -744,14 +746,15 @@ impl Connection {
         if segment.ends {
             self.end = Some(end);
         }
+        self.arrived += segment.bytes.len();
         let is_next = segment.offset <= self.received;
         if is_new && is_next {
-            self.append(segment.offset, &segment.bytes);
+            self.append(segment.offset, std::mem::take(&mut segment.bytes));
             while let Some(out_of_order) = self.out_of_order.first_entry()
                 && *out_of_order.key() <= self.received
             {
                 let (offset, bytes) = out_of_order.remove_entry();
-                self.append(offset, &bytes);
+                self.append(offset, bytes);
             }
         } else if is_new {
             let known = self.out_of_order.entry(segment.offset).or_default();
@@ -759,7 +762,6 @@ impl Connection {
                 known.clone_from(&segment.bytes);
             }
         }
-        self.arrived += segment.bytes.len();
         let is_urgent = !is_new
             || !is_next
             || segment.ends
@@ -775,9 +777,13 @@ impl Connection {
         self.acknowledge_at = Some(self.acknowledge_at.map_or(by, |at| at.min(by)));
     }
 
-    fn append(&mut self, offset: u64, bytes: &[u8]) {
+    fn append(&mut self, offset: u64, bytes: Vec<u8>) {
         let known = (self.received - offset) as usize;
-        if let Some(new) = bytes.get(known..) {
+        if known == 0 && self.unread.is_empty() {
+            // The usual case needs no copy.
+            self.received += bytes.len() as u64;
+            self.unread = bytes.into();
+        } else if let Some(new) = bytes.get(known..) {
             self.unread.extend(new);
             self.received += new.len() as u64;
         }

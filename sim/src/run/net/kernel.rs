@@ -320,8 +320,8 @@ impl Kernel<'_> {
     }
 
     /// Processes an incoming segment.
-    pub(crate) fn receive(&mut self, from: NodeId, to: NodeId, packet: &TcpPacket) {
-        let segment = &packet.segment;
+    pub(crate) fn receive(&mut self, from: NodeId, to: NodeId, packet: &mut TcpPacket) {
+        let segment = &mut packet.segment;
         let id = match packet.to {
             Destination::Endpoint(id) => id,
             Destination::Port {

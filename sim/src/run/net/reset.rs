@@ -35,7 +35,7 @@ impl Kernel<'_> {
                 end.is_reset_by_fault = true;
             }
             self.change(id, |connection, now| {
-                connection.receive(now, &Segment::reset(now));
+                connection.receive(now, &mut Segment::reset(now));
             });
         }
     }

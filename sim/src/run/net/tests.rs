@@ -103,7 +103,7 @@ impl<'a> Wire<'a> {
                 self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
             } else {
                 let now = self.now;
-                self.end(side).receive(now, &segment);
+                self.end(side).receive(now, &mut segment.clone());
             }
         }
         let now = self.now;

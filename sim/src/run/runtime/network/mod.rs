@@ -328,7 +328,7 @@ impl State {
         let delivered = NetEvent::Delivered { message, copy };
         let woken = wakers.len();
         match packet {
-            SocketPacket::Tcp(segment) => {
+            SocketPacket::Tcp(mut segment) => {
                 if is_counted
                     && let Some(episode) = resetting(
                         self.seed,
@@ -345,7 +345,7 @@ impl State {
                 if is_traced {
                     self.record_message(now, to, delivered);
                 }
-                self.with_kernel(now, wakers, |kernel| kernel.receive(from, to, &segment));
+                self.with_kernel(now, wakers, |kernel| kernel.receive(from, to, &mut segment));
             }
             SocketPacket::Udp(datagram) => {
                 let taken = self.with_kernel(now, wakers, |kernel| {
