@@ -69,7 +69,10 @@ fn on_one_host(ports: std::ops::RangeInclusive<u16>, case: impl AsyncFn() -> std
         ip route add default dev eth0
         exec \"$0\" --exact \"$1\"";
     if std::env::var_os("NAMESPACE_PORTS").is_some() {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         return runtime.block_on(case()).unwrap();
     }
     let run = |program: &std::path::Path| {

@@ -20,7 +20,7 @@ use steadfast::__private::collections::CompactSort;
 
 use super::call_site;
 use super::hints::Hints;
-use crate::run::call_site::calling_crates;
+use crate::run::call_site::{calling_crates, program_frames};
 use crate::run::invariants;
 use crate::run::os::SharedList;
 use crate::run::runtime::{SimRuntime, violate};
@@ -241,7 +241,7 @@ pub(super) fn refuses_unix_socket() -> bool {
         && SimRuntime::current().is_some();
     if is_refused {
         warn_once("unix socket", || {
-            let site = call_site(&Backtrace::force_capture().to_string());
+            let site = program_frames(&Backtrace::force_capture().to_string());
             format!(
                 "Unix sockets are not supported on a simulated node\n{site}\nuse loopback TCP or \
                  `tokio::io::duplex`, or run the program on a process host (`steadfast-host`)"

@@ -22,10 +22,10 @@ use nix::errno::Errno;
 use nix::libc::{self, sockaddr, socklen_t};
 use socket2::SockAddr;
 
-use super::call_site;
 use super::descriptors::{self, add_twin, with_twin};
 use super::libc_io::{define, is_denied, network, next};
 use super::real_io::{refuses_unix_socket, warn_once};
+use crate::run::call_site::program_frames;
 use crate::run::runtime::SimRuntime;
 use crate::sockets::socket::{Protocol, Socket};
 
@@ -63,7 +63,7 @@ fn refuse_to_block(socket: &Socket, flags: c_int) -> io::Result<()> {
         return Ok(());
     }
     warn_once("blocking socket", || {
-        let site = call_site(&Backtrace::force_capture().to_string());
+        let site = program_frames(&Backtrace::force_capture().to_string());
         format!(
             "a call on a simulated socket failed, because it would block all nodes:\n{site}\nuse tokio's sockets, or run the program on a process host (`steadfast-host`)"
         )
