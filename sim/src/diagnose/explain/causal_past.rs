@@ -41,69 +41,25 @@ pub(super) fn causal_past(records: &[Record], end: usize) -> SortedMap<NodeId, u
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::Port;
 
     use super::*;
-    use crate::trace::{Clocks, RunEvent};
-
-    fn note(node: u32) -> (NodeId, TraceEvent) {
-        (
-            NodeId(node),
-            TraceEvent::Run(RunEvent::Note { text: "x".into() }),
-        )
-    }
-
-    fn message(from: u32, to: u32) -> MessageId {
-        MessageId {
-            from: NodeId(from),
-            to: NodeId(to),
-            ordinal: 1,
-        }
-    }
-
-    fn sent(from: u32, to: u32) -> (NodeId, TraceEvent) {
-        let event = NetEvent::Sent {
-            message: message(from, to),
-            port: Port(1),
-            len: 0,
-            hash: 0,
-        };
-        (NodeId(from), TraceEvent::Net(event))
-    }
-
-    fn delivered(from: u32, to: u32) -> (NodeId, TraceEvent) {
-        let event = NetEvent::Delivered {
-            message: message(from, to),
-            copy: 0,
-        };
-        (NodeId(to), TraceEvent::Net(event))
-    }
-
-    fn trace(events: impl IntoIterator<Item = (NodeId, TraceEvent)>) -> Vec<Record> {
-        (0..)
-            .zip(events)
-            .map(|(index, (node, event))| Record {
-                index,
-                time: 0,
-                node: Some(node),
-                event,
-            })
-            .collect()
-    }
+    use crate::trace::Clocks;
+    use crate::trace::fixture::{delivered, message, note, sent, trace};
 
     #[test]
     fn causal_past_follows_message_chains_only() {
-        let records = trace([
-            note(1),
-            sent(1, 2),
-            note(1),
-            delivered(1, 2),
-            sent(2, 3),
-            note(2),
-            delivered(2, 3),
-            sent(4, 3),
-            note(3),
-        ]);
+        let events = [
+            (1, note("x")),
+            (1, sent(message(1, 2, 1))),
+            (1, note("x")),
+            (2, delivered(message(1, 2, 1), 0)),
+            (2, sent(message(2, 3, 1))),
+            (2, note("x")),
+            (3, delivered(message(2, 3, 1), 0)),
+            (4, sent(message(4, 3, 1))),
+            (3, note("x")),
+        ];
+        let records = trace(0, events);
         let causal_past = causal_past(&records, 8);
         let positions = |node| causal_past.get(&NodeId(node)).copied();
         assert_eq!(

@@ -381,36 +381,20 @@ fn coordination(event: &CoordinationEvent) -> Option<Change<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use steadfast::coordination::{FencingToken, LockKind};
-    use steadfast::store::{LeaseId, Revision};
 
     use super::*;
+    use crate::trace::fixture::{granted, requested, trace};
 
     #[test]
     fn pending_lock_request_names_the_holder_of_that_lock() {
-        let kind = LockKind::Mutex;
-        let granted = |lock: &str, session| LockEvent::Granted {
-            lock: lock.into(),
-            kind,
-            session: LeaseId(session),
-            token: FencingToken(Revision(session)),
-            waited: Duration::ZERO,
-            queue: 1,
-        };
-        let requested = LockEvent::Requested {
-            lock: "archive".into(),
-            kind,
-            session: LeaseId(3),
-        };
-        let events = [granted("other", 1), granted("archive", 2), requested];
-        let records = (1..).zip(events).map(|(node, event)| Record {
-            index: u64::from(node),
-            time: 0,
-            node: Some(NodeId(node)),
-            event: TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))),
-        });
+        let events = [
+            granted("other", 1, 1),
+            granted("archive", 2, 2),
+            requested("archive", 3),
+        ];
+        let mut records = trace(0, (1..).zip(events));
+        // The result has positions, which need not equal the indexes.
+        records.iter_mut().for_each(|record| record.index += 1);
         let expected = [
             (1, "and never released".to_owned()),
             (
@@ -418,9 +402,6 @@ mod tests {
                 "still waiting for the holder: session 2 on n2".to_owned(),
             ),
         ];
-        assert_eq!(
-            pending_operations(&records.collect::<Vec<_>>()),
-            expected.into()
-        );
+        assert_eq!(pending_operations(&records), expected.into());
     }
 }

@@ -1,61 +1,22 @@
 //! The records that an explanation includes and omits.
 
-use std::time::Duration;
-
-use steadfast::coordination::{FencingToken, LockKind, SessionEnd};
+use steadfast::coordination::{LockKind, SessionEnd};
 use steadfast::event::{CoordinationEvent, Event, LockEvent, SessionEvent};
-use steadfast::runtime::{FileName, Incarnation, NodeId, Port};
-use steadfast::store::{LeaseId, Revision};
+use steadfast::runtime::{FileName, Incarnation};
+use steadfast::store::LeaseId;
 
 use super::explain;
-use crate::record::{Outcome, Subject, Violation};
-use crate::trace::{
-    DiskEvent, MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent, fixture,
-};
-
-fn message(ordinal: u64) -> TraceEvent {
-    TraceEvent::Net(NetEvent::Sent {
-        message: MessageId {
-            from: NodeId(1),
-            to: NodeId(2),
-            ordinal,
-        },
-        port: Port(1),
-        len: 1,
-        hash: 0,
-    })
-}
-
-fn granted(lock: &str, session: u64, token: u64) -> TraceEvent {
-    let event = LockEvent::Granted {
-        lock: lock.into(),
-        kind: LockKind::Mutex,
-        session: LeaseId(session),
-        token: FencingToken(Revision(token)),
-        waited: Duration::ZERO,
-        queue: 1,
-    };
-    TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event)))
-}
+use crate::record::{Outcome, Subject};
+use crate::trace::fixture::{self, granted, message, sent, stalled, violated};
+use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// A trace with these events of nodes, each after a thousand messages.
 fn trace(events: Vec<(u32, TraceEvent)>) -> Vec<Record> {
     let all = events.into_iter().flat_map(|event| {
-        let messages = (0..1_000).map(|ordinal| (1, message(ordinal)));
+        let messages = (0..1_000).map(|ordinal| (1, sent(message(1, 2, ordinal))));
         messages.chain([event])
     });
     fixture::trace(1_000, all)
-}
-
-fn violated(records: &[Record], detail: &str) -> Outcome {
-    let last = records.last().unwrap();
-    Outcome::Violated(Violation {
-        checker: "checker".to_owned(),
-        invariant: "invariant".to_owned(),
-        detail: detail.to_owned(),
-        index: last.index,
-        time: last.time,
-    })
 }
 
 #[test]
@@ -92,7 +53,7 @@ fn explanation_includes_data_loss_that_the_failure_does_not_mention() {
     let events = vec![
         (2, TraceEvent::Disk(lost)),
         (2, TraceEvent::Node(crashed)),
-        (1, message(0)),
+        (1, sent(message(1, 2, 0))),
     ];
     let records = trace(events);
     let explanation = explain(&records, &violated(&records, "something is missing"));
@@ -134,10 +95,7 @@ fn stall_reports_stale_queue_entries_of_live_sessions() {
             .map(|event| (1, TraceEvent::Core(Event::Coordination(event))))
             .into(),
     );
-    let stalled = Outcome::Stalled {
-        bound: "liveness".to_owned(),
-        live: Vec::new(),
-    };
+    let stalled = stalled("liveness");
     let mut lines = explain(&records, &stalled).lines(9);
     lines.retain(|line| line.ends_with("never removed"));
     assert!(

@@ -8,9 +8,10 @@ use steadfast::runtime::NodeId;
 use super::{FailureReport, LINE_CHARS_MAX, LINES_MAX, describe_episode, describe_plan};
 use crate::fault::{Delay, Episode, Fault, Start, Target, Trigger};
 use crate::plan::{Operation, Plan};
-use crate::record::{EpisodeReport, Outcome, Run, RunReport, Violation};
+use crate::record::{EpisodeReport, Outcome, Run, RunReport};
 use crate::sweep::PlannedRun;
 use crate::trace::Digest;
+use crate::trace::fixture::{stalled, violation};
 
 const COMMAND: &str = "steadfast replay storm --seed 17";
 
@@ -58,13 +59,8 @@ fn planned(outcome: Outcome, episodes: usize, tail: usize) -> PlannedRun {
 }
 
 fn violated(detail: &str) -> Outcome {
-    Outcome::Violated(Violation {
-        checker: "orphans".to_owned(),
-        invariant: "no task outlives its owner".to_owned(),
-        detail: detail.to_owned(),
-        index: 1_999,
-        time: 12_345_000_000,
-    })
+    let invariant = "no task outlives its owner";
+    violation("orphans", invariant, detail, 1_999, 12_345_000_000)
 }
 
 fn text(planned: &PlannedRun, capsule: Option<&str>) -> String {
@@ -104,10 +100,7 @@ fn violation_report_fits_one_screen() {
 
 #[test]
 fn lost_run_is_reported_without_trace() {
-    let outcome = Outcome::Stalled {
-        bound: "wall clock".to_owned(),
-        live: Vec::new(),
-    };
+    let outcome = stalled("wall clock");
     let mut planned = planned(outcome, 0, 0);
     planned.run.report.records = 0;
     insta::assert_snapshot!(text(&planned, None), @r"

@@ -3,9 +3,9 @@
 use steadfast::runtime::{Incarnation, NodeId, StorageOperation};
 
 use super::{Timeline, relevant_lines};
-use crate::record::{Outcome, Violation};
 use crate::trace::annotation::{Annotation, ProgramEvent, Remainder, Source};
-use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent, fixture};
+use crate::trace::fixture::{self, violated};
+use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
 
 /// The run of one host, with an event every 10 ms.
 #[derive(Default)]
@@ -91,14 +91,7 @@ impl Run {
 
     /// Returns at most `max` lines for a violation at the last record.
     fn report(&self, detail: &str, max: usize) -> String {
-        let last = self.records.last().unwrap();
-        let outcome = Outcome::Violated(Violation {
-            checker: "checker".to_owned(),
-            invariant: "invariant".to_owned(),
-            detail: detail.to_owned(),
-            index: last.index,
-            time: last.time,
-        });
+        let outcome = violated(&self.records, detail);
         let timeline = Timeline::new(&self.records, &self.annotations);
         let steps = timeline.program_steps(&outcome).unwrap();
         relevant_lines(&timeline, &steps, &outcome, max).join("\n")

@@ -81,35 +81,10 @@ pub fn clocks(records: &[Record]) -> impl Iterator<Item = VectorClock> + '_ {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::Port;
 
     use super::*;
-    use crate::trace::fixture::trace;
+    use crate::trace::fixture::{delivered, message, sent, trace};
     use crate::trace::{NodeEvent, RunEvent};
-
-    fn message(ordinal: u64) -> MessageId {
-        MessageId {
-            from: NodeId(1),
-            to: NodeId(2),
-            ordinal,
-        }
-    }
-
-    fn sent(ordinal: u64) -> TraceEvent {
-        TraceEvent::Net(NetEvent::Sent {
-            message: message(ordinal),
-            port: Port(1),
-            len: 0,
-            hash: 0,
-        })
-    }
-
-    fn delivered(ordinal: u64, copy: u8) -> TraceEvent {
-        TraceEvent::Net(NetEvent::Delivered {
-            message: message(ordinal),
-            copy,
-        })
-    }
 
     fn clocks_of(events: Vec<(u32, TraceEvent)>) -> Vec<Vec<(u32, u64)>> {
         let counts = |clock: VectorClock| {
@@ -125,11 +100,11 @@ mod tests {
     #[test]
     fn delivery_merges_only_the_clock_of_its_send() {
         let clocks = clocks_of(vec![
-            (1, sent(1)),
-            (1, sent(2)),
-            (2, delivered(1, 0)),
-            (2, delivered(2, 0)),
-            (2, delivered(1, 1)),
+            (1, sent(message(1, 2, 1))),
+            (1, sent(message(1, 2, 2))),
+            (2, delivered(message(1, 2, 1), 0)),
+            (2, delivered(message(1, 2, 2), 0)),
+            (2, delivered(message(1, 2, 1), 1)),
             (2, TraceEvent::Node(NodeEvent::Paused)),
         ]);
         assert_eq!(clocks[2], [(1, 1), (2, 1)]);
@@ -142,7 +117,7 @@ mod tests {
     fn world_events_and_unknown_messages_merge_nothing() {
         let clocks = clocks_of(vec![
             (0, TraceEvent::Run(RunEvent::Finished)),
-            (2, delivered(9, 0)),
+            (2, delivered(message(1, 2, 9), 0)),
         ]);
         assert!(clocks[0].is_empty());
         assert_eq!(clocks[1], [(2, 1)]);

@@ -139,21 +139,20 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
+    use crate::trace::fixture::message;
     use crate::trace::{DropCause, RunEvent};
 
     #[test]
     fn encoding_covers_every_field() {
-        let message = |from, to, ordinal| MessageId {
-            from: NodeId(from),
-            to: NodeId(to),
-            ordinal,
-        };
         let sent = |message, port, len, hash| NetEvent::Sent {
             message,
             port: Port(port),
             len,
             hash,
         };
+        let id = message(1, 2, 3);
+        let delivered = |copy| NetEvent::Delivered { message: id, copy };
+        let dropped = |cause| NetEvent::Dropped { message: id, cause };
         let events = [
             sent(message(1, 2, 3), 4, 5, 6),
             sent(message(7, 2, 3), 4, 5, 6),
@@ -163,25 +162,11 @@ mod tests {
             sent(message(1, 2, 3), 4, 7, 6),
             sent(message(1, 2, 3), 4, 5, 7),
             sent(message(1, 2, 3), u16::MAX, u32::MAX, u64::MAX),
-            NetEvent::Delivered {
-                message: message(1, 2, 3),
-                copy: 0,
-            },
-            NetEvent::Delivered {
-                message: message(1, 2, 3),
-                copy: 1,
-            },
-            NetEvent::Dropped {
-                message: message(1, 2, 3),
-                cause: DropCause::Lost,
-            },
-            NetEvent::Dropped {
-                message: message(1, 2, 3),
-                cause: DropCause::InboxFull,
-            },
-            NetEvent::Refused {
-                message: message(1, 2, 3),
-            },
+            delivered(0),
+            delivered(1),
+            dropped(DropCause::Lost),
+            dropped(DropCause::InboxFull),
+            NetEvent::Refused { message: id },
         ];
         let heads = [
             (1, 1, Some(NodeId(1))),
@@ -213,11 +198,7 @@ mod tests {
     #[test]
     fn length_prefix_matches_the_encoded_record() {
         let refused = NetEvent::Refused {
-            message: MessageId {
-                from: NodeId(1),
-                to: NodeId(2),
-                ordinal: 3,
-            },
+            message: message(1, 2, 3),
         };
         let note = RunEvent::Note {
             text: "text".into(),

@@ -327,27 +327,13 @@ fn origin_name(position: Origin) -> String {
 #[cfg(test)]
 mod tests {
     use steadfast::event::{CounterEvent, Event, ProcessEvent};
-    use steadfast::process::ProcessId;
-    use steadfast::runtime::Incarnation;
 
     use super::*;
     use crate::trace::NodeEvent;
-    use crate::trace::fixture::note;
+    use crate::trace::fixture::{note, pid, spawned, trace};
     use crate::trace::render::Domain;
 
     fn records() -> Vec<Record> {
-        let process = |node, local| ProcessId {
-            node: NodeId(node),
-            incarnation: Incarnation(1),
-            local,
-        };
-        let spawned = |node, local, path: &str| {
-            TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
-                process: process(node, local),
-                parent: None,
-                path: path.into(),
-            }))
-        };
         let refused = |counter: &str| {
             TraceEvent::Core(Event::Coordination(
                 steadfast::event::CoordinationEvent::Counter(CounterEvent::Refused {
@@ -358,28 +344,24 @@ mod tests {
         };
 
         let discarded = ProcessEvent::MessageDiscarded {
-            process: process(1, 2),
+            process: pid(1, 2),
             discarded: 1,
         };
         let events = [
-            (Some(1), spawned(1, 1, "app")),
-            (Some(1), spawned(1, 2, "app/shop/worker")),
-            (Some(2), refused("visits")),
-            (Some(1), TraceEvent::Core(Event::Process(discarded))),
+            (1, spawned(1, None, "app")),
+            (1, spawned(2, None, "app/shop/worker")),
+            (2, refused("visits")),
+            (1, TraceEvent::Core(Event::Process(discarded))),
             (
-                None,
+                0,
                 note(r#"history kv {"process":"c","type":"invoke","op":"read","key":"x/1"}"#),
             ),
-            (None, note(r#"history kv {"process":"c","type":"ok"}"#)),
-            (Some(2), TraceEvent::Node(NodeEvent::Paused)),
+            (0, note(r#"history kv {"process":"c","type":"ok"}"#)),
+            (2, TraceEvent::Node(NodeEvent::Paused)),
         ];
-        let record = |(number, (node, event)): (u64, (Option<u32>, TraceEvent))| Record {
-            index: 100 + number,
-            time: number * 1_000_000,
-            node: node.map(NodeId),
-            event,
-        };
-        (0..).zip(events).map(record).collect()
+        let mut records = trace(1_000_000, events);
+        records.iter_mut().for_each(|record| record.index += 100);
+        records
     }
 
     fn chosen(filter: &Filter) -> Vec<usize> {

@@ -9,6 +9,8 @@ mod digest;
 mod encoding;
 pub mod file;
 mod filter;
+#[cfg(test)]
+pub(crate) mod fixture;
 mod locations;
 mod recorder;
 pub mod render;
@@ -64,34 +66,5 @@ impl Record {
     pub(crate) fn history_entry(&self) -> Option<(&str, Entry)> {
         let history = history_of(self.note()?)?;
         Some((history, event_of_note(self.note()?, history)?.ok()?))
-    }
-}
-
-/// Trace builders for tests.
-#[cfg(test)]
-pub(crate) mod fixture {
-    use super::{NodeId, Record, RunEvent, TraceEvent};
-
-    pub(crate) fn note(text: &str) -> TraceEvent {
-        TraceEvent::Run(RunEvent::Note { text: text.into() })
-    }
-
-    /// Numbers events from 0, `interval` nanoseconds apart. Node 0 stands for no node.
-    pub(crate) fn trace(
-        interval: u64,
-        events: impl IntoIterator<Item = (u32, TraceEvent)>,
-    ) -> Vec<Record> {
-        let record = |(index, (node, event)): (u64, (u32, TraceEvent))| Record {
-            index,
-            time: index * interval,
-            node: (node > 0).then_some(NodeId(node)),
-            event,
-        };
-        (0..).zip(events).map(record).collect()
-    }
-
-    /// Returns a trace of notes, 10 nanoseconds apart.
-    pub(crate) fn notes(texts: &[&str]) -> Vec<Record> {
-        trace(10, texts.iter().map(|text| (0, note(text))))
     }
 }

@@ -200,18 +200,10 @@ fn fresh_hasher() -> Xxh3 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::fixture::note;
-    use crate::trace::{MessageId, NetEvent};
+    use crate::trace::fixture::{self, message, note};
 
     fn delivered(ordinal: u64) -> TraceEvent {
-        TraceEvent::Net(NetEvent::Delivered {
-            message: MessageId {
-                from: NodeId(1),
-                to: NodeId(2),
-                ordinal,
-            },
-            copy: 0,
-        })
+        fixture::delivered(message(1, 2, ordinal), 0)
     }
 
     fn recorded(records: &[(u64, Option<NodeId>, TraceEvent)]) -> Digest {

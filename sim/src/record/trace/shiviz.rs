@@ -66,35 +66,24 @@ pub fn shiviz_of(
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::Port;
 
     use super::*;
-    use crate::trace::fixture::trace;
-    use crate::trace::{MessageId, NetEvent, RunEvent, TraceEvent};
+    use crate::trace::fixture::{delivered, message, sent, trace};
+    use crate::trace::{RunEvent, TraceEvent};
 
     #[test]
     fn clocks_count_the_shown_events_without_gaps() {
-        let message = MessageId {
-            from: NodeId(1),
-            to: NodeId(2),
-            ordinal: 1,
-        };
-        let sent = NetEvent::Sent {
-            message,
-            port: Port(3),
-            len: 2,
-            hash: 1,
-        };
-        let delivered = NetEvent::Delivered { message, copy: 0 };
+        let message = message(1, 2, 1);
+
         let events = [
-            (1, TraceEvent::Net(sent)),
-            (2, TraceEvent::Net(delivered)),
+            (1, sent(message)),
+            (2, delivered(message, 0)),
             (0, TraceEvent::Run(RunEvent::Finished)),
         ];
         let records = trace(0, events);
         insta::assert_snapshot!(shiviz(&records, Options::FULL.without_times()), @r#"
         n1 {"n1":1}
-        n1 message n1->n2#1 sent to port 3, 2 bytes, hash 0000000000000001
+        n1 message n1->n2#1 sent to port 3, 2 bytes, hash ffffffffffffffff
         n2 {"n1":1,"n2":1}
         n2 message n1->n2#1 delivered
         world {"world":1}

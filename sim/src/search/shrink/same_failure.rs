@@ -76,19 +76,14 @@ mod tests {
     use crate::plan::Plan;
     use crate::shrink::tests::lost_run;
     use crate::sweep::WALL_CLOCK;
+    use crate::trace::fixture::{stalled, violation};
 
     fn failure(outcome: Outcome) -> Option<Failure> {
         Failure::from_run(&lost_run(Plan::new("any", 1, 3), outcome))
     }
 
     fn violated(checker: &str, detail: &str) -> Option<Failure> {
-        failure(Outcome::Violated(Violation {
-            checker: checker.to_owned(),
-            invariant: "one".to_owned(),
-            detail: detail.to_owned(),
-            index: 3,
-            time: 7,
-        }))
+        failure(violation(checker, "one", detail, 3, 7))
     }
 
     #[test]
@@ -102,12 +97,7 @@ mod tests {
 
     #[test]
     fn stalls_on_different_bounds_are_different_failures() {
-        let stalled = |bound: &str| {
-            failure(Outcome::Stalled {
-                bound: bound.to_owned(),
-                live: Vec::new(),
-            })
-        };
+        let stalled = |bound| failure(stalled(bound));
         assert_eq!(stalled("liveness"), stalled("liveness"));
         assert_ne!(stalled("liveness"), stalled("safety"));
         assert!(stalled(WALL_CLOCK).is_some_and(|failure| failure.is_hang()));

@@ -12,10 +12,11 @@ use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::plan::{Operation, Plan};
-use crate::record::{Outcome, Run, RunReport, Violation};
+use crate::record::{Outcome, Run, RunReport};
 use crate::run::isolation::relay;
 use crate::run::{Scenario, ScenarioBuilder};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
+use crate::trace::fixture::{stalled, violation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -68,14 +69,7 @@ impl<F: Fn(&Plan) -> bool> Oracle for FakeOracle<F> {
 }
 
 fn failed(plan: Plan) -> PlannedRun {
-    let violation = Violation {
-        checker: "any".to_owned(),
-        invariant: "all".to_owned(),
-        detail: String::new(),
-        index: 0,
-        time: u64::MAX,
-    };
-    lost_run(plan, Outcome::Violated(violation))
+    lost_run(plan, violation("any", "all", "", 0, u64::MAX))
 }
 
 /// Returns a run that has an outcome but no trace.
@@ -101,6 +95,10 @@ fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, b
 
 fn crash(node: u32, at: Duration) -> Episode {
     Episode::during(CRASH, Target::Node(NodeId(node)), at..at + SECOND / 3)
+}
+
+fn targets(plan: &Plan) -> Vec<Vec<NodeId>> {
+    Vec::from_iter(plan.episodes.iter().map(|episode| episode.target.nodes()))
 }
 
 /// Returns a plan with many faults and operations on 5 nodes.
@@ -131,12 +129,7 @@ fn required_faults_and_operations_are_kept_and_simplified() {
     });
     assert!(finished);
     assert!(runs < 200, "{runs} runs");
-    let targets: Vec<_> = plan
-        .episodes
-        .iter()
-        .map(|episode| episode.target.nodes())
-        .collect();
-    assert_eq!(targets, [[NodeId(2)], [NodeId(4)]]);
+    assert_eq!(targets(&plan), [[NodeId(2)], [NodeId(4)]]);
     assert!(
         plan.episodes
             .iter()
@@ -169,10 +162,7 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
 fn stall_is_not_tried_with_fewer_nodes() {
     let mut planned = failed(busy_plan());
     assert!(!with_fewer_nodes(&planned).is_empty());
-    planned.run.report.outcome = Outcome::Stalled {
-        bound: "liveness".to_owned(),
-        live: Vec::new(),
-    };
+    planned.run.report.outcome = stalled("liveness");
     assert_eq!(with_fewer_nodes(&planned), []);
 }
 
@@ -280,12 +270,7 @@ fn shrunk_run_fails_for_the_same_reason() {
         panic!("{:?}", run.report.outcome);
     };
     assert!(violation.detail.ends_with("was written"), "{violation}");
-    let targets: Vec<_> = plan
-        .episodes
-        .iter()
-        .map(|episode| episode.target.nodes())
-        .collect();
-    assert_eq!(targets, [[NodeId(2)], [NodeId(4)]]);
+    assert_eq!(targets(plan), [[NodeId(2)], [NodeId(4)]]);
     let actions: Vec<_> = plan
         .operations
         .iter()

@@ -3,23 +3,15 @@
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey, Rule};
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::runtime::NodeId;
 
 use crate::check::Reading;
 use crate::check::fixture::Trace;
+pub(super) use crate::trace::fixture::pid;
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The name of the registry in all traces.
 pub(super) const NAMES: &str = "names";
-
-/// A process of the first incarnation of a node.
-pub(super) const fn pid(node: u32, local: u64) -> ProcessId {
-    ProcessId {
-        node: NodeId(node),
-        incarnation: Incarnation(1),
-        local,
-    }
-}
 
 /// A name in the scope that `serves` opens.
 pub(super) fn key(name: &str) -> RegistryKey {

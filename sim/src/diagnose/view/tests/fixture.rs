@@ -7,13 +7,14 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, Event, LockEvent, ProcessEvent, StoreEvent};
-use steadfast::process::{ExitReason, ProcessId};
+use steadfast::process::ExitReason;
 use steadfast::runtime::{Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
 use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
-use crate::record::{Outcome, Violation};
+use crate::record::Outcome;
+use crate::trace::fixture::{message, pid, spawned, violation};
 use crate::trace::{
     DropCause, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent,
 };
@@ -73,11 +74,7 @@ impl SampleRun {
     }
 
     fn send(&mut self, from: u32, to: u32, ordinal: u64) -> MessageId {
-        let message = MessageId {
-            from: NodeId(from),
-            to: NodeId(to),
-            ordinal,
-        };
+        let message = message(from, to, ordinal);
         let sent = NetEvent::Sent {
             message,
             port: Port(700),
@@ -105,26 +102,9 @@ impl SampleRun {
         self.core(node, Event::Coordination(CoordinationEvent::Lock(granted)));
     }
 
-    fn spawn(&mut self, node: u32, local: u64, parent: Option<u64>, path: &str) {
-        let spawned = ProcessEvent::Spawned {
-            process: process(node, local),
-            parent: parent.map(|parent| process(node, parent)),
-            path: path.into(),
-        };
-        self.core(node, Event::Process(spawned));
-    }
-
     fn lead(&mut self, node: u32, term: u64) {
         let store = Label::from("store");
         self.core(node, Event::Store(StoreEvent::Led { store, term }));
-    }
-}
-
-fn process(node: u32, local: u64) -> ProcessId {
-    ProcessId {
-        node: NodeId(node),
-        incarnation: FIRST,
-        local,
     }
 }
 
@@ -143,8 +123,8 @@ pub(super) fn failed() -> SampleRun {
     let cut = Episode::during(CUT, Target::Node(NodeId(3)), time.clone());
     let never = Episode::during(Fault::Pause, Target::Node(NodeId(1)), time);
     run.plan.episodes = vec![cut, never];
-    run.spawn(1, 1, None, "top");
-    run.spawn(1, 2, Some(1), &format!("top/{HOSTILE}"));
+    run.push(1, spawned(1, None, "top"));
+    run.push(1, spawned(2, Some(1), &format!("top/{HOSTILE}")));
     run.lead(3, 1);
     run.lock(1, 5, HOSTILE);
     let fired = FaultEvent::Fired {
@@ -171,7 +151,7 @@ pub(super) fn failed() -> SampleRun {
     run.deliver(late, 0);
     run.lock(2, 6, HOSTILE);
     let exited = ProcessEvent::Exited {
-        process: process(1, 2),
+        process: pid(1, 2),
         reason: ExitReason::Panic(HOSTILE.into()),
     };
     run.core(1, Event::Process(exited));
@@ -200,13 +180,8 @@ pub(super) fn failed() -> SampleRun {
          {:>6} to {:<6}  process write: write -> done\n",
         read_completed, read_invoked, read_completed, write_invoked, write_completed
     );
-    run.outcome = Outcome::Violated(Violation {
-        checker: "registers".to_owned(),
-        invariant: "linearizable".to_owned(),
-        detail,
-        index: run.records.len() as u64 - 1,
-        time: run.time,
-    });
+    let last = run.records.len() as u64 - 1;
+    run.outcome = violation("registers", "linearizable", &detail, last, run.time);
     run
 }
 

@@ -5,8 +5,8 @@ use serde::Deserialize;
 use super::browser;
 use super::fixture::{HOSTILE, SampleRun, failed, long};
 use crate::diagnose::timeline::Timeline;
-use crate::record::Violation;
 use crate::trace::annotation::{Annotation, Fields, Level, Log, ProgramEvent, Source, TaskChange};
+use crate::trace::fixture::violation;
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 use crate::view::chart::Chart;
 use crate::view::html::data::{is_traffic, omit_traffic};
@@ -161,39 +161,17 @@ fn oversized_page_omits_traffic_far_from_the_failure() {
     let traffic = all.clone().filter(is_traffic).count();
     let chart = Chart::new(&run.plan, &run.records, &run.outcome);
     let mut positions: Vec<usize> = all.clone().collect();
-    let left_out = omit_traffic(
-        &mut positions,
-        200,
-        &Timeline::new(&run.records, &[]).entries,
-        &chart,
-    );
+    let timeline = Timeline::new(&run.records, &[]);
+    let left_out = omit_traffic(&mut positions, 200, &timeline.entries, &chart);
     assert!(positions.len() <= 200 && left_out + positions.len() == 300);
-    assert_eq!(
-        positions
-            .iter()
-            .filter(|position| is_traffic(position))
-            .count(),
-        traffic - left_out
-    );
+    positions.retain(is_traffic);
+    assert_eq!(positions.len(), traffic - left_out);
     // The failure is near the beginning, and so are the retained records.
-    assert!(
-        positions
-            .iter()
-            .filter(|position| is_traffic(position))
-            .max()
-            < all.max().as_ref()
-    );
+    assert!(positions.into_iter().max() < all.max());
     run.records.truncate(50);
     let mut few: Vec<usize> = (0..50).collect();
-    assert_eq!(
-        omit_traffic(
-            &mut few,
-            200,
-            &Timeline::new(&run.records, &[]).entries,
-            &chart
-        ),
-        0
-    );
+    let timeline = Timeline::new(&run.records, &[]);
+    assert_eq!(omit_traffic(&mut few, 200, &timeline.entries, &chart), 0);
 }
 
 #[derive(Debug, Deserialize)]
@@ -336,13 +314,7 @@ fn failure_after_a_long_wait_opens_at_its_causes() {
         of_task(TWO_DAYS, ProgramEvent::Task(waiting)),
         of_task(TWO_DAYS, ProgramEvent::Task(TaskChange::Reported)),
     ];
-    let outcome = Outcome::Violated(Violation {
-        checker: "program".to_owned(),
-        invariant: "leak".to_owned(),
-        detail: "a task has leaked".to_owned(),
-        index: 0,
-        time: TWO_DAYS,
-    });
+    let outcome = violation("program", "leak", "a task has leaked", 0, TWO_DAYS);
     let page = annotated_page(&[STOP], &outcome, &annotations);
     let script = "const result = [diagram.from / 1e9, diagram.to / 1e9];";
     if let Some((from, to)) = browser::open::<(f64, f64)>(&page, script) {

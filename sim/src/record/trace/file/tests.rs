@@ -1,13 +1,11 @@
 //! Trace files round-trip, and modified files are rejected.
 
-use steadfast::runtime::NodeId;
-
 use super::*;
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::Plan;
 use crate::record::outcome::Outcome;
-use crate::trace::fixture::{note, trace};
-use crate::trace::{MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent, digest_of};
+use crate::trace::fixture::{delivered, message, note, sent, trace};
+use crate::trace::{NodeEvent, Record, RunEvent, TraceEvent, digest_of};
 
 macro_rules! assert_error {
     ($error:ident, $($variant:tt)+) => {
@@ -26,17 +24,7 @@ fn a_trace() -> (Header, Vec<Record>, Footer) {
         start: Start::At(std::time::Duration::from_nanos(1)),
         duration: None,
     });
-    let message = MessageId {
-        from: NodeId(1),
-        to: NodeId(2),
-        ordinal: 1,
-    };
-    let sent = NetEvent::Sent {
-        message,
-        port: steadfast::runtime::Port(4),
-        len: 3,
-        hash: u64::MAX,
-    };
+    let message = message(1, 2, 1);
     let started = |incarnation| {
         TraceEvent::Node(NodeEvent::Started {
             incarnation: steadfast::runtime::Incarnation(incarnation),
@@ -45,8 +33,8 @@ fn a_trace() -> (Header, Vec<Record>, Footer) {
     let events = [
         (1, started(1)),
         (2, started(1)),
-        (1, TraceEvent::Net(sent)),
-        (2, TraceEvent::Net(NetEvent::Delivered { message, copy: 0 })),
+        (1, sent(message)),
+        (2, delivered(message, 0)),
         (0, note("\u{e4}\n\"")),
         (0, TraceEvent::Run(RunEvent::Finished)),
     ];

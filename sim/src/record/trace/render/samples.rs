@@ -19,6 +19,7 @@ use steadfast::store::{LeaseId, Revision};
 use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
 use crate::fault::{Delay, Fault, Target};
+use crate::trace::fixture::{pid, spawned};
 use crate::trace::{
     DiskEvent, DropCause, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent,
     TaskEvent, TaskId, TraceEvent,
@@ -31,19 +32,7 @@ const TOKEN: FencingToken = FencingToken(Revision(12));
 const TIME: Duration = Duration::from_millis(1_500);
 
 pub(super) fn process(local: u64) -> ProcessId {
-    ProcessId {
-        node: N1,
-        incarnation: FIRST,
-        local,
-    }
-}
-
-pub(super) fn spawned(local: u64, parent: Option<u64>, path: &str) -> TraceEvent {
-    TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
-        process: process(local),
-        parent: parent.map(process),
-        path: path.into(),
-    }))
+    pid(1, local)
 }
 
 pub(super) fn exited(local: u64, reason: ExitReason) -> TraceEvent {
@@ -55,6 +44,11 @@ pub(super) fn exited(local: u64, reason: ExitReason) -> TraceEvent {
 
 pub(super) fn supervision(event: SupervisionEvent) -> TraceEvent {
     TraceEvent::Core(Event::Supervision(event))
+}
+
+fn core<E>(events: impl IntoIterator<Item = E>, domain: fn(E) -> Event) -> Vec<TraceEvent> {
+    let events = events.into_iter().map(domain);
+    events.map(TraceEvent::Core).collect()
 }
 
 /// Builds a trace with events 1.5 ms apart. Run and fault events have no node.
@@ -163,15 +157,7 @@ fn boot_events() -> Vec<TraceEvent> {
         BootEvent::Completed,
         BootEvent::Failed { service: "api".into(), reason: ExitReason::Killed },
     ];
-    events.into_iter().map(|event| TraceEvent::Core(Event::Boot(event)))
-        .collect()
-}
-
-fn registry_events() -> Vec<TraceEvent> {
-    let events = name_events().into_iter().chain(backend_events());
-    events
-        .map(|event| TraceEvent::Core(Event::Registry(event)))
-        .collect()
+    core(events, Event::Boot)
 }
 
 #[rustfmt::skip]
@@ -269,24 +255,14 @@ fn name() -> Label {
 }
 
 fn coordination_events() -> Vec<TraceEvent> {
-    let sessions = session_events().into_iter().map(CoordinationEvent::Session);
-    let locks = lock_events().into_iter().map(CoordinationEvent::Lock);
-    let elections = election_events()
-        .into_iter()
-        .map(CoordinationEvent::Election);
-    let barriers = barrier_events().into_iter().map(CoordinationEvent::Barrier);
-    let counters = counter_events().into_iter().map(CoordinationEvent::Counter);
-    let consensus = consensus_events()
-        .into_iter()
-        .map(CoordinationEvent::Consensus);
-    let all = sessions
-        .chain(locks)
-        .chain(elections)
-        .chain(barriers)
-        .chain(counters)
-        .chain(consensus);
-    all.map(|event| TraceEvent::Core(Event::Coordination(event)))
-        .collect()
+    use CoordinationEvent as E;
+    let mut events = Vec::from_iter(session_events().into_iter().map(E::Session));
+    events.extend(lock_events().into_iter().map(E::Lock));
+    events.extend(election_events().into_iter().map(E::Election));
+    events.extend(barrier_events().into_iter().map(E::Barrier));
+    events.extend(counter_events().into_iter().map(E::Counter));
+    events.extend(consensus_events().into_iter().map(E::Consensus));
+    core(events, Event::Coordination)
 }
 
 #[rustfmt::skip]
@@ -481,9 +457,7 @@ fn store_events() -> Vec<TraceEvent> {
         applied(7),
         applied(5),
     ];
-    all
-        .into_iter()
-        .map(|event| TraceEvent::Core(Event::Store(event))).collect()
+    core(all, Event::Store)
 }
 
 #[rustfmt::skip]
@@ -511,8 +485,7 @@ fn failure_events() -> Vec<TraceEvent> {
         incident(Severity::Warning, Some(failure)),
         incident(Severity::Error, None),
     ];
-    events.into_iter().map(|event| TraceEvent::Core(Event::Failure(event)))
-        .collect()
+    core(events, Event::Failure)
 }
 
 #[rustfmt::skip]
@@ -530,8 +503,7 @@ fn membership_events() -> Vec<TraceEvent> {
         E::Departed { member: own },
         E::ForeignCluster { peer: NodeId(2) },
     ];
-    events.into_iter().map(|event| TraceEvent::Core(Event::Membership(event)))
-        .collect()
+    core(events, Event::Membership)
 }
 
 #[rustfmt::skip]
@@ -670,7 +642,8 @@ pub(super) fn every_event() -> Vec<Record> {
     events.extend(supervisor_events());
     events.extend(child_events());
     events.extend(boot_events());
-    events.extend(registry_events());
+    events.extend(core(name_events(), Event::Registry));
+    events.extend(core(backend_events(), Event::Registry));
     events.extend(coordination_events());
     events.extend(store_events());
     events.extend(failure_events());

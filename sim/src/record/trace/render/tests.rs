@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
-use steadfast::coordination::LockKind;
-use steadfast::event::{CoordinationEvent, Event, LockEvent, SupervisionEvent};
+use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
-use steadfast::store::LeaseId;
 use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
-use super::samples::{FIRST, N1, every_event, exited, process, spawned, supervision, trace};
+use super::samples::{FIRST, N1, every_event, exited, process, supervision, trace};
 use super::*;
+use crate::trace::fixture::{requested, spawned};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TaskEvent, TaskId, TraceEvent};
 
 fn a_restart() -> Vec<Record> {
@@ -136,13 +135,7 @@ fn quoting_changes_only_names_and_sessions() {
             supervisor: process(1),
             child: "exited".into(),
         }),
-        TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(
-            LockEvent::Requested {
-                lock: "released".into(),
-                kind: LockKind::Mutex,
-                session: LeaseId(5),
-            },
-        ))),
+        requested("released", 5),
     ]);
     let options = Options::STORY.without_times();
     let lines = |mut renderer: Renderer| -> Vec<String> {
