@@ -1,7 +1,6 @@
 //! Tests of the checkers of messages, tasks and monitors, and of their reports.
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence, FailureEvidence};
-use steadfast::event::{Event, FailureEvent};
 use steadfast::failure::Severity;
 use steadfast::membership::Member;
 use steadfast::process::ExitReason;
@@ -59,13 +58,9 @@ fn cast_must_be_delivered_or_reported() {
     let driver = FailureEvidence::ReportsChildren(Trace::new().on(2, 1).process(1));
     let audited = || Trace::top().audited(Evidence::Failure(driver.clone()));
     let cast = || audited().audited(requested(true));
-    let incident = Event::Failure(FailureEvent::Incident {
-        severity: Severity::Warning,
-        failure: Some(cast().failure(1)),
-        what: "1 cast messages to n2 failed".into(),
-    });
+    let reported = cast().incident_with(1, Severity::Warning, "1 cast messages to n2 failed");
     assert!(violated(cast().audited(delivered())).is_empty());
-    assert!(violated(cast().core(incident)).is_empty());
+    assert!(violated(reported).is_empty());
     assert_eq!(violated(cast()), ["a_lost_cast_is_reported"]);
     // A receiver on a wrapped runtime emits no evidence.
     assert!(violated(Trace::top().audited(requested(true))).is_empty());

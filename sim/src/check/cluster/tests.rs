@@ -51,7 +51,8 @@ fn two() -> Trace {
     Trace::new().on(2, 1).started().on(1, 1).started()
 }
 
-fn valid() -> Trace {
+#[test]
+fn consistent_membership_events_pass() {
     let member = member(2, 1);
     two()
         .up(2, 1)
@@ -68,18 +69,7 @@ fn valid() -> Trace {
         .up(2, 2)
         .core_healed(&[1, 2])
         .phase(Phase::Stop)
-}
-
-#[test]
-fn consistent_membership_events_pass() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

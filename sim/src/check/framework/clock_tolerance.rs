@@ -308,17 +308,21 @@ mod tests {
         clocks
     }
 
+    /// Returns the earliest expiry of a timeout of one second, as judged much later.
+    fn earliest(clocks: &ClockTolerance, node: NodeId, from: u64) -> u64 {
+        clocks.earliest(node, from, 9_000 * MS, SECOND)
+    }
+
+    /// Returns the latest expiry of a timeout of one second, as judged much later.
+    fn latest(clocks: &ClockTolerance, node: NodeId, from: u64) -> u64 {
+        clocks.latest(node, from, 9_000 * MS, SECOND)
+    }
+
     #[test]
     fn bounds_are_exact_without_faults() {
         let clocks = clocks(Trace::new());
-        assert_eq!(
-            clocks.earliest(N1, 5, 9_000 * MS, SECOND),
-            1_000 * MS + 5 - ROUNDING
-        );
-        assert_eq!(
-            clocks.latest(N1, 5, 9_000 * MS, SECOND),
-            1_000 * MS + 5 + LATE
-        );
+        assert_eq!(earliest(&clocks, N1, 5), 1_000 * MS + 5 - ROUNDING);
+        assert_eq!(latest(&clocks, N1, 5), 1_000 * MS + 5 + LATE);
         let (min, max) = clocks.elapsed(N1, 0, 1_000 * MS);
         assert_eq!((min, max), (SECOND, SECOND));
     }
@@ -328,31 +332,19 @@ mod tests {
         let drift = Fault::ClockDrift { rate_ppm: -500_000 };
         let trace = Trace::new().at(100).fired(0, drift, Target::Node(N1));
         let clocks = clocks(trace.at(400).healed(0));
-        assert_eq!(
-            clocks.latest(N1, 0, 9_000 * MS, SECOND),
-            2 * (1_050 * MS) + ROUNDING
-        );
-        assert_eq!(
-            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
-            1_000 * MS - ROUNDING
-        );
-        assert_eq!(clocks.latest(N2, 0, 9_000 * MS, SECOND), 1_000 * MS + LATE);
+        assert_eq!(latest(&clocks, N1, 0), 2 * (1_050 * MS) + ROUNDING);
+        assert_eq!(earliest(&clocks, N1, 0), 1_000 * MS - ROUNDING);
+        assert_eq!(latest(&clocks, N2, 0), 1_000 * MS + LATE);
         let after = 500 * MS;
-        assert_eq!(
-            clocks.latest(N1, after, 9_000 * MS, SECOND),
-            after + 1_000 * MS + LATE
-        );
+        assert_eq!(latest(&clocks, N1, after), after + 1_000 * MS + LATE);
     }
 
     #[test]
     fn fast_clock_makes_timeouts_expire_early() {
         let drift = Fault::ClockDrift { rate_ppm: 250_000 };
         let clocks = clocks(Trace::new().fired(0, drift, Target::All));
-        assert_eq!(
-            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
-            800 * MS - ROUNDING
-        );
-        assert_eq!(clocks.latest(N1, 0, 9_000 * MS, SECOND), 1_000 * MS + LATE);
+        assert_eq!(earliest(&clocks, N1, 0), 800 * MS - ROUNDING);
+        assert_eq!(latest(&clocks, N1, 0), 1_000 * MS + LATE);
         assert!(clocks.elapsed(N1, 0, 800 * MS).1 >= SECOND);
     }
 
@@ -360,14 +352,8 @@ mod tests {
     fn slow_node_is_late_but_never_early() {
         let slow = Fault::Slow { factor: 3.0 };
         let clocks = clocks(Trace::new().fired(0, slow, Target::Node(N1)));
-        assert_eq!(
-            clocks.latest(N1, 0, 9_000 * MS, SECOND),
-            3 * 1_050 * MS + ROUNDING
-        );
-        assert_eq!(
-            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
-            1_000 * MS - ROUNDING
-        );
+        assert_eq!(latest(&clocks, N1, 0), 3 * 1_050 * MS + ROUNDING);
+        assert_eq!(earliest(&clocks, N1, 0), 1_000 * MS - ROUNDING);
     }
 
     #[test]
@@ -389,10 +375,7 @@ mod tests {
         let trace = Trace::new().fired(0, slow, Target::All);
         let clocks = clocks(trace.at(1_000).core_healed(&[1]));
         let from = 2_000 * MS;
-        assert_eq!(
-            clocks.latest(N1, from, 9_000 * MS, SECOND),
-            from + 1_000 * MS + LATE
-        );
-        assert!(clocks.latest(N2, from, 9_000 * MS, SECOND) > from + 3_000 * MS);
+        assert_eq!(latest(&clocks, N1, from), from + 1_000 * MS + LATE);
+        assert!(latest(&clocks, N2, from) > from + 3_000 * MS);
     }
 }

@@ -56,6 +56,11 @@ impl Trace {
         })
     }
 
+    /// Makes `node` the current one, and stores entries on it.
+    fn stored_on(self, node: u32, entries: &[LogEntry]) -> Self {
+        self.on(node, 1).stored(entries)
+    }
+
     fn truncated(self, since: u64) -> Self {
         let store = "s".into();
         self.store(StoreEvent::Truncated { store, since })
@@ -108,9 +113,13 @@ impl Trace {
     }
 }
 
+fn first_entries() -> [LogEntry; 3] {
+    [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)]
+}
+
 /// Three nodes, of which the first two have entries 0 to 2.
 fn group() -> Trace {
-    let entries = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)];
+    let entries = first_entries();
     let trace = Trace::new()
         .on(1, 1)
         .log_opened(0, None, &[])
@@ -126,8 +135,7 @@ fn entries_stored_by_majority_may_be_committed() {
     let trace = group()
         .on(1, 1)
         .applied(0, at(1, 2))
-        .on(3, 1)
-        .stored(&[change(1, 0, &[&[1, 2, 3]]), entry(1, 1)])
+        .stored_on(3, &[change(1, 0, &[&[1, 2, 3]]), entry(1, 1)])
         .applied(0, at(1, 1))
         .stored(&[entry(1, 2)])
         .applied(2, at(1, 2));
@@ -136,7 +144,7 @@ fn entries_stored_by_majority_may_be_committed() {
 
 #[test]
 fn commit_without_majority_is_reported() {
-    let trace = group().on(1, 1).stored(&[entry(1, 3)]);
+    let trace = group().stored_on(1, &[entry(1, 3)]);
     trace.clone().applied(0, at(1, 2)).passes(RaftLogs::new());
     trace
         .applied(0, at(1, 3))
@@ -147,10 +155,8 @@ fn commit_without_majority_is_reported() {
 fn joint_configuration_requires_both_majorities() {
     let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
     let trace = group()
-        .on(1, 1)
-        .stored(std::slice::from_ref(&joint))
-        .on(2, 1)
-        .stored(std::slice::from_ref(&joint))
+        .stored_on(1, std::slice::from_ref(&joint))
+        .stored_on(2, std::slice::from_ref(&joint))
         .on(1, 1);
     trace
         .clone()
@@ -158,13 +164,8 @@ fn joint_configuration_requires_both_majorities() {
         .violates(RaftLogs::new(), "committed_by_a_quorum");
     let mut all = trace;
     for node in [3, 4] {
-        let entries = [
-            change(1, 0, &[&[1, 2, 3]]),
-            entry(1, 1),
-            entry(1, 2),
-            joint.clone(),
-        ];
-        all = all.on(node, 1).stored(&entries);
+        let entries = [&first_entries()[..], std::slice::from_ref(&joint)].concat();
+        all = all.stored_on(node, &entries);
     }
     all.on(1, 1).applied(0, at(1, 3)).passes(RaftLogs::new());
 }
@@ -173,13 +174,7 @@ fn joint_configuration_requires_both_majorities() {
 fn commit_may_use_a_later_configuration() {
     // The new voter applies entries that the old majority does not have.
     let new = change(1, 4, &[&[4]]);
-    let trace = group().on(4, 1).stored(&[
-        change(1, 0, &[&[1, 2, 3]]),
-        entry(1, 1),
-        entry(1, 2),
-        entry(1, 3),
-        new,
-    ]);
+    let trace = group().stored_on(4, &[&first_entries()[..], &[entry(1, 3), new]].concat());
     trace.applied(0, at(1, 4)).passes(RaftLogs::new());
 }
 
@@ -187,20 +182,20 @@ fn commit_may_use_a_later_configuration() {
 fn voter_change_requires_previous_change_on_a_majority() {
     let joint = change(1, 3, &[&[1, 2, 3], &[1, 2, 4]]);
     let next = change(1, 4, &[&[1, 2, 4]]);
-    let trace = group().on(1, 1).stored(std::slice::from_ref(&joint));
+    let trace = group().stored_on(1, std::slice::from_ref(&joint));
     let early = trace.clone().stored(std::slice::from_ref(&next));
     early.violates(RaftLogs::new(), "one_change_at_a_time");
-    let agreed = trace.on(2, 1).stored(&[joint]).on(1, 1);
+    let agreed = trace.stored_on(2, &[joint]).on(1, 1);
     agreed.stored(&[next]).passes(RaftLogs::new());
 }
 
 #[test]
 fn membership_change_requires_own_term_on_a_majority() {
     let next = [change(2, 4, &[&[1, 2, 3], &[1, 2, 4]])];
-    let trace = group().on(1, 1).stored(&[entry(2, 3)]);
+    let trace = group().stored_on(1, &[entry(2, 3)]);
     let early = trace.clone().stored(&next);
     early.violates(RaftLogs::new(), "own_term_commits_first");
-    let agreed = trace.on(2, 1).stored(&[entry(2, 3)]).on(1, 1);
+    let agreed = trace.stored_on(2, &[entry(2, 3)]).on(1, 1);
     agreed.stored(&next).passes(RaftLogs::new());
 }
 
@@ -214,14 +209,11 @@ fn leader_without_a_committed_entry_is_reported() {
 
 #[test]
 fn node_outside_the_quorum_may_obey_an_earlier_leader() {
-    let entries = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)];
+    let entries = first_entries();
     let trace = group()
-        .on(3, 1)
-        .stored(&entries)
-        .on(2, 1)
-        .stored(&[entry(3, 3)])
-        .on(1, 1)
-        .stored(&[entry(3, 3)])
+        .stored_on(3, &entries)
+        .stored_on(2, &[entry(3, 3)])
+        .stored_on(1, &[entry(3, 3)])
         .applied(0, at(3, 3));
     let replace = |node| {
         trace
@@ -240,18 +232,12 @@ fn node_outside_the_quorum_may_obey_an_earlier_leader() {
 fn different_entries_at_one_position_are_reported() {
     let mut other = entry(1, 3);
     other.content = 0;
-    let trace = group()
-        .on(1, 1)
-        .stored(&[entry(1, 3)])
-        .on(2, 1)
-        .stored(&[other]);
+    let trace = group().stored_on(1, &[entry(1, 3)]).stored_on(2, &[other]);
     trace.violates(RaftLogs::new(), "logs_match");
     // The same entry, after another one.
     let trace = group()
-        .on(1, 1)
-        .stored(&[entry(2, 3), entry(3, 4)])
-        .on(2, 1)
-        .stored(&[entry(1, 3), entry(3, 4)]);
+        .stored_on(1, &[entry(2, 3), entry(3, 4)])
+        .stored_on(2, &[entry(1, 3), entry(3, 4)]);
     trace.violates(RaftLogs::new(), "logs_match");
 }
 
@@ -265,7 +251,7 @@ fn replacing_committed_entry_is_reported() {
     let snapshot = trace.clone().on(3, 1).installed(at(2, 1));
     snapshot.violates(RaftLogs::new(), "committed_stays");
     let other = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(2, 2)];
-    let replaced = trace.on(3, 1).stored(&other).applied(0, at(2, 2));
+    let replaced = trace.stored_on(3, &other).applied(0, at(2, 2));
     replaced.violates(RaftLogs::new(), "committed_stays");
     // An uncommitted entry may be replaced.
     let trace = group().on(1, 1).applied(0, at(1, 1)).on(2, 1).truncated(2);
@@ -294,8 +280,7 @@ fn snapshot_replaces_the_entries_that_it_covers() {
         .on(3, 1)
         .installed(at(1, 2))
         .stored(&[entry(1, 3)])
-        .on(1, 1)
-        .stored(&[entry(1, 3)])
+        .stored_on(1, &[entry(1, 3)])
         .on(3, 1)
         .applied(3, at(1, 3));
     trace.clone().passes(RaftLogs::new());
@@ -305,7 +290,7 @@ fn snapshot_replaces_the_entries_that_it_covers() {
 
 #[test]
 fn restarted_node_must_keep_its_entries_unless_wiped() {
-    let entries = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)];
+    let entries = first_entries();
     let more = [&entries[..], &[entry(1, 3)]].concat();
     // An in-flight write may have reached the disk.
     group()
@@ -337,8 +322,7 @@ fn leader_requires_votes_of_majority() {
     // A joint configuration requires both majorities.
     let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
     let trace = group()
-        .on(1, 1)
-        .stored(&[joint])
+        .stored_on(1, &[joint])
         .voted(3, 1)
         .on(2, 1)
         .voted(3, 1)
@@ -355,15 +339,14 @@ fn voters_are_taken_from_log_at_start_of_candidacy() {
     // Truncated changes do not count, nor do changes written after the candidacy starts.
     let [old, new] = [&[1, 2, 3][..], &[1][..]];
     let cut = group()
-        .on(1, 1)
-        .stored(&[change(1, 3, &[new])])
+        .stored_on(1, &[change(1, 3, &[new])])
         .truncated(3)
         .voted(3, 1)
         .stored(&[change(3, 3, &[new])]);
     cut.led(3).violates(RaftTerms::new(), "elected_by_a_quorum");
     // A change that is covered by a snapshot counts.
     let changed = [change(1, 3, &[old, new]), change(1, 4, &[new])];
-    let trace = group().on(2, 1).stored(&changed).applied(0, at(1, 4));
+    let trace = group().stored_on(2, &changed).applied(0, at(1, 4));
     let installed = trace.clone().on(1, 1).installed(at(1, 4));
     installed.voted(3, 1).led(3).passes(RaftTerms::new());
     let opened = trace.on(1, 2).log_opened(1, Some(at(1, 4)), &[]);

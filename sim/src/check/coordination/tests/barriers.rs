@@ -8,6 +8,8 @@ use crate::check::fixture::{NONE, Trace};
 use crate::check::{Barriers, DoubleBarriers, Leaving};
 
 const GENERATION: Revision = Revision(7);
+const EARLY_ENTRY: [&str; 1] = ["nobody_passes_before_all_are_there"];
+const EARLY_EXIT: [&str; 1] = ["nobody_leaves_before_all_do"];
 
 impl Trace {
     fn barrier(self, event: BarrierEvent) -> Self {
@@ -154,20 +156,14 @@ fn participants_that_enter_and_leave_together_pass() {
 #[test]
 fn entering_or_leaving_early_is_reported() {
     let early = Trace::new().arrives(1).arrives(2).enters(1).enters(2);
-    assert_eq!(
-        check_double_barriers(early),
-        ["nobody_passes_before_all_are_there"]
-    );
+    assert_eq!(check_double_barriers(early), EARLY_ENTRY);
     let alone = Trace::new()
         .all_arrive()
         .enters(1)
         .enters(2)
         .starts_leaving(1)
         .leaves(1);
-    assert_eq!(
-        check_double_barriers(alone),
-        ["nobody_leaves_before_all_do"]
-    );
+    assert_eq!(check_double_barriers(alone), EARLY_EXIT);
 }
 
 #[test]
@@ -182,10 +178,7 @@ fn unconfirmed_withdrawal_does_not_block_leaving() {
     let left = (2..=4).fold(passed.clone(), Trace::starts_leaving);
     assert_eq!(check_double_barriers(left.leaves(2)), NONE);
     let alone = passed.starts_leaving(2).leaves(2);
-    assert_eq!(
-        check_double_barriers(alone),
-        ["nobody_leaves_before_all_do"]
-    );
+    assert_eq!(check_double_barriers(alone), EARLY_EXIT);
 }
 
 #[test]
@@ -196,10 +189,7 @@ fn leaving_before_a_waiter_is_a_violation_once_the_waiter_passes() {
         .starts_leaving(1)
         .leaves(1);
     assert_eq!(check_double_barriers(left.clone()), NONE);
-    assert_eq!(
-        check_double_barriers(left.enters(2)),
-        ["nobody_leaves_before_all_do"]
-    );
+    assert_eq!(check_double_barriers(left.enters(2)), EARLY_EXIT);
 }
 
 #[test]
@@ -218,10 +208,7 @@ fn only_confirmed_withdrawal_is_excluded_from_count() {
     let two = Trace::new().all_arrive();
     let passed = |trace: Trace| trace.enters(1).enters(2);
     let gave_up = passed(two.clone().withdrawn(3, true).rejected(3));
-    assert_eq!(
-        check_double_barriers(gave_up),
-        ["nobody_passes_before_all_are_there"]
-    );
+    assert_eq!(check_double_barriers(gave_up), EARLY_ENTRY);
     // Its session may have ended after all had arrived.
     let ended = passed(two.clone().rejected(3).withdrawn(3, true));
     assert_eq!(check_double_barriers(ended), NONE);
@@ -237,10 +224,7 @@ fn participant_that_only_saw_the_reset_may_have_been_counted() {
     assert_eq!(check_double_barriers(notified), NONE);
     // Without a reset, the rejection confirms that it was not counted.
     let early = two.rejected(3).withdrawn(3, true);
-    assert_eq!(
-        check_double_barriers(early),
-        ["nobody_passes_before_all_are_there"]
-    );
+    assert_eq!(check_double_barriers(early), EARLY_ENTRY);
 }
 
 #[test]
@@ -250,10 +234,7 @@ fn recently_crashed_participant_may_have_been_counted() {
     assert_eq!(check_double_barriers(passed), NONE);
     let long_ago = Trace::new().on(3, 1).session_opened(3).crashed().on(1, 1);
     let passed = long_ago.after(11_000).arrives(1).arrives(2).enters(1);
-    assert_eq!(
-        check_double_barriers(passed),
-        ["nobody_passes_before_all_are_there"]
-    );
+    assert_eq!(check_double_barriers(passed), EARLY_ENTRY);
 }
 
 #[test]
@@ -279,6 +260,6 @@ fn each_call_of_a_session_counts_in_an_unknown_workload() {
     assert_eq!(check(two().withdrawn(1, false)), NONE);
     assert_eq!(check(two().crashed()), NONE);
     for near_miss in [two(), two().withdrawn(1, true)] {
-        assert_eq!(check(near_miss), ["nobody_passes_before_all_are_there"]);
+        assert_eq!(check(near_miss), EARLY_ENTRY);
     }
 }

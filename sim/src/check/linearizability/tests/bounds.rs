@@ -1,6 +1,6 @@
 //! Tests of the bounds on checks that would otherwise not finish.
 
-use super::fixture::history;
+use super::fixture::{checked, history, witness_of};
 use crate::check::linearizability::search::{Search, SearchResult, all_items};
 use crate::check::linearizability::{
     Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
@@ -76,10 +76,7 @@ fn illegal_key_takes_precedence_over_unknown_key() {
         ..Bounds::default()
     };
     let result = check(&Kv, &history(&Kv, &text), bounds);
-    let Verdict::Illegal(witness) = &result.verdict else {
-        panic!("{result:?}");
-    };
-    assert_eq!(witness.key, "z");
+    assert_eq!(witness_of(result).key, "z");
 }
 
 /// A subset of many indeterminate writes with few values explains the interleaved reads.
@@ -97,16 +94,12 @@ fn many_indeterminate_writes_take_few_steps() {
         }
     }
     let text = lines.join("|");
-    let result = check(&Register, &history(&Register, &text), Bounds::default());
+    let result = checked(&Register, &text);
     assert_eq!(result.verdict, Verdict::Linearizable);
     assert!(result.steps < 20_000, "{result:?}");
     // One read too many of a value whose writes are all used up.
     let unused = "|2 :invoke :read nil|2 :ok :read 7";
-    let result = check(
-        &Register,
-        &history(&Register, &(text + unused)),
-        Bounds::default(),
-    );
+    let result = checked(&Register, &(text + unused));
     assert!(matches!(result.verdict, Verdict::Illegal(_)), "{result:?}");
     assert!(result.steps < 200_000, "{result:?}");
 }

@@ -6,8 +6,7 @@ use crate::check::fixture::Trace;
 use crate::check::linearizability::{Bounds, Linearizable, Lock, Register};
 use crate::history::HistoryRecorder;
 use crate::record::Violation;
-use crate::run::World;
-use crate::run::isolation::Ending;
+use crate::run::{TestError, World, script};
 
 fn recorded_trace(lines: &[&str]) -> Trace {
     lines.iter().fold(Trace::new().started(), |trace, line| {
@@ -57,14 +56,9 @@ fn illegal_history_is_reported_with_witness() {
     );
     assert!(
         violation.detail.contains("process b: read -> 2"),
-        "{}",
-        violation.detail
+        "{violation}"
     );
-    assert!(
-        violation.detail.contains("up to record 4"),
-        "{}",
-        violation.detail
-    );
+    assert!(violation.detail.contains("up to record 4"), "{violation}");
 }
 
 #[test]
@@ -143,59 +137,12 @@ fn locks(overlap: bool) -> crate::Run {
 
 fn recorded<F>(drive: impl Fn(World) -> F + Send + Sync + 'static) -> crate::Run
 where
-    F: Future<Output = Result<(), String>> + Send + 'static,
+    F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    let scenario = Recording(Box::new(move |world| Box::pin(drive(world))));
-    let run = move || {
-        let mut plan = crate::Plan::new("recording", 1, 1);
-        plan.limits.safety = std::time::Duration::from_millis(50);
-        crate::run_plan(&scenario, &plan, crate::trace::Capture::All)
-    };
-    match crate::run::isolation::on_fresh_thread(run).unwrap() {
-        Ending::Returned(run) => run,
-        ending @ (Ending::Panicked(_)
-        | Ending::TimedOut
-        | Ending::Signalled { .. }
-        | Ending::Exited(_)) => panic!("{ending:?}"),
-    }
-}
-
-type Drive = dyn Fn(World) -> crate::BoxFuture<'static, Result<(), String>> + Send + Sync;
-
-struct Recording(Box<Drive>);
-
-impl crate::Scenario for Recording {
-    fn name(&self) -> &'static str {
-        "recording"
-    }
-
-    fn story(&self) -> &'static str {
-        "clients record their operations"
-    }
-
-    fn plan(&self, seed: u64) -> crate::Plan {
-        crate::Plan::new("recording", seed, 1)
-    }
-
-    fn boot(
-        &self,
-        _node: steadfast::process::Node<crate::SimRuntime>,
-        _plan: std::sync::Arc<crate::Plan>,
-    ) -> crate::BoxFuture<'static, Result<(), String>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn drive(&self, world: World) -> crate::BoxFuture<'static, Result<(), String>> {
-        (self.0)(world)
-    }
-
-    fn settle(&self, _world: World) -> crate::BoxFuture<'static, Result<(), String>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn checkers(&self) -> Vec<Box<dyn crate::check::Checker>> {
-        vec![Box::new(Linearizable::new("locks", Lock))]
-    }
+    let mut plan = crate::Plan::new("script", 1, 1);
+    plan.limits.safety = std::time::Duration::from_millis(50);
+    let script = script().checker(|| Linearizable::new("locks", Lock));
+    script.drive(drive).run(&plan)
 }
 
 #[test]
@@ -207,8 +154,7 @@ fn run_is_checked_against_recorded_history() {
     assert_eq!(violation.invariant, "linearizable");
     assert!(
         violation.detail.contains("held by first (token 1)"),
-        "{}",
-        violation.detail
+        "{violation}"
     );
 }
 

@@ -178,15 +178,15 @@ fn extends<M: Model>(
 fn assert_matches_reference<M: Model>(model: &M, history: &SmallHistory<M>) {
     let operations: Vec<_> = history.iter().map(|(operation, _)| operation).collect();
     let is_kept = |index: usize| history[index].1 != End::Weakened;
+    let reference = |items: &[Item<'_, M>]| match has_order(model, items) {
+        true => SearchResult::Linearizable,
+        false => SearchResult::Illegal,
+    };
     for items in [
         all_items(model, &operations),
         items_until(model, &operations, NEVER, is_kept),
     ] {
-        let expected = if has_order(model, &items) {
-            SearchResult::Linearizable
-        } else {
-            SearchResult::Illegal
-        };
+        let expected = reference(&items);
         let mut search = Search::new(model, &items, Bounds::default());
         assert_eq!(search.run(), expected);
         let mut greedy = Search::new(model, &items, Bounds::default());
@@ -196,11 +196,7 @@ fn assert_matches_reference<M: Model>(model: &M, history: &SmallHistory<M>) {
         );
         let mut sweep = Sweep::new(model, &items, Bounds::default());
         assert_eq!(sweep.run(), expected);
-        let found = if has_order(model, &prune_optional(model, items)) {
-            SearchResult::Linearizable
-        } else {
-            SearchResult::Illegal
-        };
+        let found = reference(&prune_optional(model, items));
         assert_eq!(found, expected, "pruning must not change the verdict");
     }
     let is_linearizable = has_order(model, &all_items(model, &operations));

@@ -10,7 +10,8 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut ErrorAccounting::new())
 }
 
-fn valid() -> Trace {
+#[test]
+fn settled_failures_and_failures_of_crashed_nodes_pass() {
     Trace::new()
         .started()
         .delivered(1, 4)
@@ -25,18 +26,7 @@ fn valid() -> Trace {
         .settled(1)
         .phase(Phase::Stop)
         .stopped(true)
-}
-
-#[test]
-fn settled_failures_and_failures_of_crashed_nodes_pass() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

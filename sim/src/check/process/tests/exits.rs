@@ -17,7 +17,8 @@ fn tree() -> Trace {
     Trace::tree(Strategy::OneForOne, &["a", "b"])
 }
 
-fn valid() -> Trace {
+#[test]
+fn exits_observed_once_pass() {
     tree()
         .fail_child(1, "a", 2)
         .start_child(1, "a", 4)
@@ -29,18 +30,7 @@ fn valid() -> Trace {
         .exited(1, ExitReason::SHUTDOWN)
         .after(5_000)
         .note("")
-}
-
-#[test]
-fn exits_observed_once_pass() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

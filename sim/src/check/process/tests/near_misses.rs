@@ -1,7 +1,7 @@
 //! Evidence for the two guarantees that is almost sufficient: at the wrong receiver, in the wrong
 //! state, or too late.
 
-use steadfast::__private::audit::{Evidence, FailureEvidence};
+use steadfast::__private::audit::FailureEvidence;
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
@@ -33,15 +33,12 @@ fn assert_rule<C: Checker + Default>(
     }
 }
 
-fn attest(trace: Trace, evidence: impl FnOnce(&Trace) -> FailureEvidence) -> Trace {
-    let evidence = evidence(&trace);
-    trace.audited(Evidence::Failure(evidence))
-}
-
 /// Process `by` settles failure 1.
 fn settle(trace: Trace, by: u64, how: Settlement, panicking: bool) -> Trace {
     let by = Some(trace.process(by));
-    attest(trace, |_| FailureEvidence::Settling { by, panicking }).settled_as(1, how)
+    trace
+        .evidence(|_| FailureEvidence::Settling { by, panicking })
+        .settled_as(1, how)
 }
 
 /// Starts node 2, with the same local IDs as [`Trace::top`].
@@ -168,10 +165,11 @@ fn reported_failure_needs_an_earlier_incident_with_its_id() {
 
 #[test]
 fn result_of_a_task_must_be_received_after_it_is_returned() {
-    let receive =
-        |trace, ordinal| attest(trace, |it| FailureEvidence::Received(it.failure(ordinal)));
+    let receive = |trace: Trace, ordinal| {
+        trace.evidence(|trace| FailureEvidence::Received(trace.failure(ordinal)))
+    };
     let returns = |trace: Trace| {
-        let sent = attest(trace, |it| FailureEvidence::InTransit(it.failure(1)));
+        let sent = trace.evidence(|trace| FailureEvidence::InTransit(trace.failure(1)));
         settle(sent, 1, Settlement::Returned, false)
     };
     let held = || Trace::top().delivered(1, 1);
@@ -199,7 +197,8 @@ fn result_of_a_task_must_be_received_after_it_is_returned() {
 fn failure_ends_with_its_holder_only_during_a_panic_or_after_its_interruption() {
     let held = || Trace::top().delivered(1, 1);
     let ends = |trace, panicking| settle(trace, 1, Settlement::EndedWithHolder, panicking);
-    let interrupt = |trace| attest(trace, |it| FailureEvidence::Interrupted(it.process(1)));
+    let interrupt =
+        |trace: Trace| trace.evidence(|trace| FailureEvidence::Interrupted(trace.process(1)));
     assert_rule::<ErrorAccounting>(
         "a_failure_ends_only_with_its_holder",
         |trace| trace.note("later"),
@@ -213,31 +212,21 @@ fn failure_ends_with_its_holder_only_during_a_panic_or_after_its_interruption() 
 
 #[test]
 fn failed_remote_task_needs_an_incident_on_its_node_before_its_parent_exits() {
-    let parent = || {
-        attest(Trace::top(), |it| {
-            FailureEvidence::ReportsChildren(it.process(1))
-        })
-    };
+    let parent =
+        || Trace::top().evidence(|trace| FailureEvidence::ReportsChildren(trace.process(1)));
     let fail = |trace: Trace, child| {
         let reason = ExitReason::failed("failure 1");
         let exited = trace
             .spawned(child, 1, "top/task")
             .exited(child, reason.clone());
-        attest(exited, |it| FailureEvidence::Signalled {
-            to: it.process(1),
-            from: Some(it.process(child)),
+        exited.evidence(|trace| FailureEvidence::Signalled {
+            to: trace.process(1),
+            from: Some(trace.process(child)),
             is_child_exit: true,
             reason,
         })
     };
-    let report = |trace: Trace, what: &str| {
-        let incident = FailureEvent::Incident {
-            severity: Severity::Warning,
-            failure: Some(trace.failure(9)),
-            what: what.into(),
-        };
-        trace.core(Event::Failure(incident))
-    };
+    let report = |trace: Trace, what| trace.incident_with(9, Severity::Warning, what);
     let text = "the task failed: error: failure 1";
     let failed = || fail(parent(), 2);
     assert_rule::<ErrorAccounting>(

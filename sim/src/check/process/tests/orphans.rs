@@ -6,10 +6,12 @@ use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::Strategy;
 
 use crate::check::Orphans;
-use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::fixture::{GRACEFUL, Trace, assert_each_violates};
 use crate::fault::{Fault, Target};
 
 const NORMAL: ExitReason = ExitReason::Normal;
+
+const ORPHANED_TASK: [&str; 1] = ["no_task_outlives_its_owner"];
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Orphans::new())
@@ -24,8 +26,9 @@ fn detached() -> Trace {
         .exited(1, NORMAL)
 }
 
-/// A tree that stops gracefully, with its supervisor last.
-fn valid() -> Trace {
+#[test]
+fn tree_that_stops_in_order_passes() {
+    // A tree that stops gracefully, with its supervisor last.
     Trace::tree(Strategy::OneForOne, &["a", "b"])
         .after(10)
         .fail_child(1, "a", 2)
@@ -36,18 +39,7 @@ fn valid() -> Trace {
         .exited(4, ExitReason::SHUTDOWN)
         .exited(1, ExitReason::SHUTDOWN)
         .stopped(true)
-}
-
-#[test]
-fn tree_that_stops_in_order_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]
@@ -98,17 +90,14 @@ fn nested_starts_are_matched_to_their_tasks() {
 
 #[test]
 fn raw_task_outliving_its_owner_is_reported_after_grace_period() {
-    assert_eq!(
-        violated(detached().after(51).note("")),
-        ["no_task_outlives_its_owner"]
-    );
+    assert_eq!(violated(detached().after(51).note("")), ORPHANED_TASK);
     assert!(violated(detached().after(49).task_ended(2).after(9).note("")).is_empty());
     let grandchild = detached()
         .task_spawned(3, 2, "pump of the pump")
         .task_ended(2)
         .after(51)
         .note("");
-    assert_eq!(violated(grandchild), ["no_task_outlives_its_owner"]);
+    assert_eq!(violated(grandchild), ORPHANED_TASK);
 }
 
 #[test]
@@ -118,10 +107,7 @@ fn pause_or_slowdown_extends_grace_period() {
         paused.note("still paused").resumed(1)
     };
     assert!(violated(paused().after(40).task_ended(2)).is_empty());
-    assert_eq!(
-        violated(paused().after(60).note("")),
-        ["no_task_outlives_its_owner"]
-    );
+    assert_eq!(violated(paused().after(60).note("")), ORPHANED_TASK);
     let slow = Fault::Slow { factor: 10.0 };
     let slow = Trace::new()
         .fired(0, slow, Target::All)
@@ -136,7 +122,7 @@ fn process_and_its_task_must_end_together() {
     let trace = Trace::top().task_ended(1);
     assert_eq!(violated(trace), ["a_process_has_its_task"]);
     let stays = Trace::top().process_exited(1, NORMAL).after(60).note("");
-    assert_eq!(violated(stays), ["no_task_outlives_its_owner"]);
+    assert_eq!(violated(stays), ORPHANED_TASK);
 }
 
 #[test]
@@ -167,10 +153,7 @@ fn process_or_task_alive_after_stop_is_reported() {
 fn aborted_task_may_end_shortly_after_stop() {
     let trace = || detached().stopped(true);
     assert!(violated(trace().after(1).task_ended(2)).is_empty());
-    assert_eq!(
-        violated(trace().after(60).note("")),
-        ["no_task_outlives_its_owner"]
-    );
+    assert_eq!(violated(trace().after(60).note("")), ORPHANED_TASK);
 }
 
 #[test]
@@ -196,7 +179,7 @@ fn process_must_begin_to_stop_when_its_owner_is_dropped() {
     assert!(later(dropped.clone().paused(1)).is_empty());
     assert!(later(dropped.clone().crashed()).is_empty());
     let other = dropped.process(3);
-    for (case, near_miss) in [
+    let near_misses = [
         dropped.clone().child_stopping(1, "b", 3, GRACEFUL),
         dropped.clone().exited(3, NORMAL),
         dropped
@@ -205,13 +188,8 @@ fn process_must_begin_to_stop_when_its_owner_is_dropped() {
         dropped.clone().after(51).exited(2, NORMAL),
         dropped.clone().on(2, 1).started().paused(2),
         dropped.on(2, 1).started().crashed(),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["no_process_outlives_its_owner"];
-        assert_eq!(later(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("no_process_outlives_its_owner", later, near_misses);
 }
 
 #[test]
@@ -223,17 +201,12 @@ fn raw_task_must_end_when_its_handle_is_dropped() {
         ordinal: 2,
     }));
     let later = |trace: Trace| violated(trace.after(60).note("later"));
-    assert_eq!(later(dropped.clone()), ["no_task_outlives_its_owner"]);
+    assert_eq!(later(dropped.clone()), ORPHANED_TASK);
     assert!(later(dropped.clone().task_ended(2)).is_empty());
-    for (case, near_miss) in [
+    let near_misses = [
         dropped.clone().task_spawned(3, 1, "other").task_ended(3),
         dropped.clone().after(51).task_ended(2),
         dropped.on(2, 1).started().task_ended(2),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["no_task_outlives_its_owner"];
-        assert_eq!(later(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("no_task_outlives_its_owner", later, near_misses);
 }

@@ -1,12 +1,11 @@
 //! Tests of the evidence that error accounting demands from the receiver of a failure.
 
-use steadfast::__private::audit::{Evidence, FailureEvidence};
-use steadfast::event::{Event, FailureEvent};
+use steadfast::__private::audit::FailureEvidence;
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
 
 use crate::check::ErrorAccounting;
-use crate::check::fixture::Trace;
+use crate::check::fixture::{Trace, assert_each_violates};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut ErrorAccounting::new())
@@ -24,11 +23,6 @@ fn parent_and_children() -> Trace {
 }
 
 impl Trace {
-    fn evidence(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
-        let evidence = evidence(&self);
-        self.audited(Evidence::Failure(evidence))
-    }
-
     fn settled_by(self, process: u64, how: Settlement) -> Self {
         let by = Some(self.process(process));
         let panicking = false;
@@ -69,14 +63,8 @@ impl Trace {
 
     /// An incident says that a process has failed with this text.
     fn reports(self, process: u64, text: &str) -> Self {
-        let what = format!("{} failed: error: {text}", self.process(process)).into();
-        let failure = Some(self.failure(9));
-        let severity = Severity::Error;
-        self.core(Event::Failure(FailureEvent::Incident {
-            severity,
-            failure,
-            what,
-        }))
+        let what = format!("{} failed: error: {text}", self.process(process));
+        self.incident_with(9, Severity::Error, &what)
     }
 
     fn supervises(self) -> Self {
@@ -98,7 +86,7 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
     assert!(exits(escalated().interrupted(2)).is_empty());
     let value = |trace: &Trace| FailureEvidence::ValueReturned(trace.process(2));
     assert!(exits(escalated().evidence(value)).is_empty());
-    for (case, near_miss) in [
+    let near_misses = [
         escalated().terminated(3).signalled(2, 3),
         escalated().body_ended(3).signalled(2, 3),
         escalated().exited(3, ExitReason::Normal).signalled(2, 3),
@@ -109,13 +97,8 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
             .signalled(2, 3)
             .delivered(1, 2)
             .settled_by(2, Settlement::Escalated),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["an_escalated_failure_is_received"];
-        assert_eq!(exits(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("an_escalated_failure_is_received", exits, near_misses);
 }
 
 #[test]
@@ -132,7 +115,7 @@ fn escalation_through_a_link_needs_a_live_receiver() {
     let start = parent_and_children;
     assert!(escalates(fails(start()).signalled(2, 3)).is_empty());
     assert!(escalates(fails(start()).signalled(2, 3).terminated(3)).is_empty());
-    for (case, near_miss) in [
+    let near_misses = [
         fails(start()),
         fails(start().body_ended(3)).signalled(2, 3),
         fails(start().terminated(3)).signalled(2, 3),
@@ -140,13 +123,8 @@ fn escalation_through_a_link_needs_a_live_receiver() {
         fails(start().spawned(4, 1, "top/c"))
             .exited(4, reason())
             .signalled(4, 3),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["an_escalated_failure_is_received"];
-        assert_eq!(escalates(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("an_escalated_failure_is_received", escalates, near_misses);
 }
 
 #[test]
@@ -215,21 +193,14 @@ fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
         is_child_exit: true,
         reason: ExitReason::failed("failure 12"),
     };
-    let delivered = |trace: Trace, ordinal| {
-        let failure = trace.failure(ordinal);
-        let process = Some(trace.process(1));
-        let what = format!("error: failure {ordinal}").into();
-        trace.core(Event::Failure(FailureEvent::Delivered {
-            failure,
-            process,
-            what,
-        }))
-    };
+
     let both = parent_and_children()
         .supervises()
         .signalled(2, 1)
         .evidence(longer);
-    let settled = delivered(delivered(both, 12), 1);
+    let settled = both
+        .delivered_with(12, 1, "error: failure 12")
+        .delivered_with(1, 1, "error: failure 1");
     assert!(violated(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
 }
 
@@ -260,7 +231,7 @@ fn failure_of_a_child_needs_a_read_by_its_live_parent_or_an_incident_that_names_
     let exits = |trace: Trace| violated(trace.exited(1, ExitReason::Killed));
     assert!(exits(failed().read(2, 1)).is_empty());
     assert!(exits(failed().reports(2, "failure 1")).is_empty());
-    for (case, near_miss) in [
+    let near_misses = [
         failed().terminated(1).read(2, 1),
         failed().read(2, 3),
         failed().read(3, 1),
@@ -269,25 +240,15 @@ fn failure_of_a_child_needs_a_read_by_its_live_parent_or_an_incident_that_names_
         failed()
             .exited(1, ExitReason::Killed)
             .reports(2, "failure 1"),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["a_failed_child_reaches_its_parent"];
-        assert_eq!(exits(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("a_failed_child_reaches_its_parent", exits, near_misses);
 }
 
 #[test]
 fn supervisor_must_itself_create_the_failure_of_its_child() {
     let failed = || parent_and_children().supervises().read(2, 1);
     let holds = |trace: Trace, holder, what: &str| {
-        let delivered = FailureEvent::Delivered {
-            failure: trace.failure(1),
-            process: Some(trace.process(holder)),
-            what: what.into(),
-        };
-        let trace = trace.core(Event::Failure(delivered));
+        let trace = trace.delivered_with(1, holder, what);
         violated(trace.exited(1, ExitReason::SHUTDOWN))
     };
     assert!(holds(failed(), 1, "error: failure 1").is_empty());
@@ -316,18 +277,13 @@ fn queued_exit_of_a_link_must_be_read_by_that_link_or_reported() {
     let exits = |trace: Trace| violated(trace.exited(3, ExitReason::Normal));
     assert!(exits(queued().read(2, 3)).is_empty());
     assert!(exits(queued().reports(2, "failure 1")).is_empty());
-    for (case, near_miss) in [
+    let near_misses = [
         queued(),
         queued().read(2, 1),
         queued().reports(1, "failure 1"),
         queued().interrupted(1).terminated(3).read(2, 3),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let expected = ["an_escalated_failure_is_received"];
-        assert_eq!(exits(near_miss), expected, "case {case}");
-    }
+    ];
+    assert_each_violates("an_escalated_failure_is_received", exits, near_misses);
 }
 
 #[test]
@@ -340,15 +296,7 @@ fn killed_supervisor_must_create_the_failure_of_an_exit_that_it_has_read() {
             .interrupted(1)
     };
     let exits = |trace: Trace| violated(trace.exited(1, ExitReason::Killed));
-    let holds = |holder| {
-        let trace = killed();
-        let delivered = FailureEvent::Delivered {
-            failure: trace.failure(1),
-            process: Some(trace.process(holder)),
-            what: "error: failure 1".into(),
-        };
-        trace.core(Event::Failure(delivered))
-    };
+    let holds = |holder| killed().delivered_with(1, holder, "error: failure 1");
     assert!(exits(holds(1)).is_empty());
     for near_miss in [killed(), holds(3)] {
         assert_eq!(exits(near_miss), ["a_supervisor_settles_each_failed_child"]);

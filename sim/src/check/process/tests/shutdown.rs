@@ -10,6 +10,8 @@ use crate::check::fixture::{GRACEFUL, Trace};
 use crate::fault::{Fault, Target};
 use crate::trace::Phase;
 
+const NOT_KILLED: [&str; 1] = ["a_late_child_is_killed"];
+
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Shutdown::new())
 }
@@ -23,7 +25,8 @@ fn stop_requested() -> Trace {
     tree().child_stopping(1, "a", 2, GRACEFUL)
 }
 
-fn valid() -> Trace {
+#[test]
+fn graceful_shutdown_passes() {
     tree()
         .stopping()
         .supervisor_stopping(1)
@@ -38,26 +41,12 @@ fn valid() -> Trace {
         .stopped(true)
         .after(9_000)
         .note("")
-}
-
-#[test]
-fn graceful_shutdown_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]
 fn late_child_that_is_not_killed_is_reported() {
-    assert_eq!(
-        violated(stop_requested().after(151).note("")),
-        ["a_late_child_is_killed"]
-    );
+    assert_eq!(violated(stop_requested().after(151).note("")), NOT_KILLED);
     assert!(violated(stop_requested().after(150).note("")).is_empty());
     let exits = stop_requested().after(99).exited(2, ExitReason::SHUTDOWN);
     assert!(violated(exits.after(500).note("")).is_empty());
@@ -122,18 +111,12 @@ fn child_that_exited_before_stop_request_is_exempt() {
 fn clock_faults_shift_timeouts_by_their_effect_only() {
     let paused = || stop_requested().after(50).paused(1).after(400).resumed(1);
     assert!(violated(paused().after(90).child_killed(1, "a", 2)).is_empty());
-    assert_eq!(
-        violated(paused().after(110).note("")),
-        ["a_late_child_is_killed"]
-    );
+    assert_eq!(violated(paused().after(110).note("")), NOT_KILLED);
     let slow = Fault::Slow { factor: 3.0 };
     let slow = || tree().fired(0, slow, Target::All);
     let slow = || slow().child_stopping(1, "a", 2, GRACEFUL);
     assert!(violated(slow().after(440).note("")).is_empty());
-    assert_eq!(
-        violated(slow().after(460).note("")),
-        ["a_late_child_is_killed"]
-    );
+    assert_eq!(violated(slow().after(460).note("")), NOT_KILLED);
     let fast = Fault::ClockDrift { rate_ppm: 500_000 };
     let fast = tree()
         .fired(0, fast, Target::All)

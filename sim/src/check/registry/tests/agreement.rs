@@ -23,7 +23,8 @@ fn seen() -> Trace {
     trace.on(2, 1).registered("a", pid(1, 1), 1)
 }
 
-fn valid() -> Trace {
+#[test]
+fn converged_quorum_passes() {
     // The third node is not healed, so its registrations are ignored.
     seen()
         .on(3, 1)
@@ -31,18 +32,7 @@ fn valid() -> Trace {
         .on(1, 1)
         .registered("c", pid(3, 1), 2)
         .phase(Phase::Stop)
-}
-
-#[test]
-fn converged_quorum_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

@@ -54,7 +54,8 @@ fn second_tier() -> Asked {
     }
 }
 
-fn valid() -> Trace {
+#[test]
+fn results_that_match_a_scan_pass() {
     let group = Reading::Rows {
         registry: NAMES.into(),
         scope: "groups".into(),
@@ -85,39 +86,18 @@ fn valid() -> Trace {
         asked: second_tier(),
         count: 2,
     };
+    let by_prefix = vec![row("w/1", 2, tier(2)), row("w/2", 1, tier(1))];
+    let by_tier = vec![row("w/1", 2, tier(2)), row("x", 1, tier(2))];
     serving()
-        .reads(
-            1,
-            &rows(
-                prefix("w/"),
-                vec![row("w/1", 2, tier(2)), row("w/2", 1, tier(1))],
-            ),
-        )
+        .reads(1, &rows(prefix("w/"), by_prefix))
         .reads(1, &rows(limited, vec![row("w/1", 2, tier(2))]))
-        .reads(
-            1,
-            &rows(
-                second_tier(),
-                vec![row("w/1", 2, tier(2)), row("x", 1, tier(2))],
-            ),
-        )
+        .reads(1, &rows(second_tier(), by_tier))
         .reads(1, &group)
         .reads(1, &keys)
         .reads(1, &count)
         .reads(2, &rows(Asked::default(), Vec::new()))
         .note("reads like any other note")
-}
-
-#[test]
-fn results_that_match_a_scan_pass() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

@@ -28,22 +28,12 @@ fn loses(trace: Trace, loser: ProcessId, winner: ProcessId) -> Trace {
         .conflict("a", winner, loser)
 }
 
-fn valid() -> Trace {
+#[test]
+fn conflict_with_one_loser_passes() {
     loses(split(), pid(2, 1), pid(1, 1))
         .registered("a", pid(1, 1), 2)
         .phase(Phase::Stop)
-}
-
-#[test]
-fn conflict_with_one_loser_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

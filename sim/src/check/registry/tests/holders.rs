@@ -4,7 +4,7 @@ use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
 
 use super::fixture::{pid, tier};
 use crate::check::Holders;
-use crate::check::fixture::Trace;
+use crate::check::fixture::{Trace, assert_each_violates};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Holders::new())
@@ -14,9 +14,13 @@ fn serving() -> Trace {
     Trace::new().started().serves("memory")
 }
 
-fn valid() -> Trace {
-    serving()
-        .registered("a", pid(1, 1), 1)
+fn held() -> Trace {
+    serving().registered("a", pid(1, 1), 1)
+}
+
+#[test]
+fn one_holder_at_a_time_passes() {
+    held()
         .registered("b", pid(1, 1), 2)
         .updated("a", pid(1, 1), tier(2), 3)
         .left("a", pid(1, 1), 3)
@@ -38,37 +42,21 @@ fn valid() -> Trace {
         .started()
         .serves("memory")
         .registered("a", pid(1, 1), 1)
-}
-
-#[test]
-fn one_holder_at_a_time_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]
 fn second_holder_is_reported_with_both_processes() {
-    let two = serving()
-        .registered("a", pid(1, 1), 1)
-        .registered("a", pid(1, 2), 2);
+    let two = held().registered("a", pid(1, 2), 2);
     let violations = two.clone().violations(&mut Holders::new());
     assert_eq!(
         violations[0].detail,
         "<n1.1.2> registered as s:a, held by <n1.1.1>"
     );
     assert_eq!(violated(two), ["a_name_has_one_holder"]);
-    let again = serving()
-        .registered("a", pid(1, 1), 1)
-        .registered("a", pid(1, 1), 2);
+    let again = held().registered("a", pid(1, 1), 2);
     assert_eq!(violated(again), ["a_name_has_one_holder"]);
-    let elsewhere = serving()
-        .registered("a", pid(1, 1), 1)
+    let elsewhere = held()
         .on(2, 1)
         .started()
         .serves("memory")
@@ -78,18 +66,13 @@ fn second_holder_is_reported_with_both_processes() {
 
 #[test]
 fn invalid_update_or_removal_is_reported() {
-    let only_held = ["only_what_is_held_changes"];
-    assert_eq!(violated(serving().left("a", pid(1, 1), 1)), only_held);
-    let held = || serving().registered("a", pid(1, 1), 1);
-    assert_eq!(violated(held().left("a", pid(1, 2), 1)), only_held);
-    assert_eq!(
-        violated(held().updated("a", pid(1, 2), tier(1), 2)),
-        only_held
-    );
-    assert_eq!(
-        violated(held().left("a", pid(1, 1), 1).left("a", pid(1, 1), 1)),
-        only_held
-    );
+    let not_held = [
+        serving().left("a", pid(1, 1), 1),
+        held().left("a", pid(1, 2), 1),
+        held().updated("a", pid(1, 2), tier(1), 2),
+        held().left("a", pid(1, 1), 1).left("a", pid(1, 1), 1),
+    ];
+    assert_each_violates("only_what_is_held_changes", violated, not_held);
     assert_eq!(
         violated(held().left("a", pid(1, 1), 2)),
         ["a_registration_keeps_its_revision"]
@@ -102,15 +85,10 @@ fn invalid_update_or_removal_is_reported() {
 
 #[test]
 fn non_increasing_revision_is_reported() {
-    let held = || serving().registered("a", pid(1, 1), 4);
-    assert_eq!(
-        violated(held().registered("b", pid(1, 1), 4)),
-        ["revisions_grow"]
-    );
-    assert_eq!(
-        violated(held().updated("a", pid(1, 1), tier(1), 3)),
-        ["revisions_grow"]
-    );
+    let fourth = || serving().registered("a", pid(1, 1), 4);
+    let same = fourth().registered("b", pid(1, 1), 4);
+    let lower = fourth().updated("a", pid(1, 1), tier(1), 3);
+    assert_each_violates("revisions_grow", violated, [same, lower]);
 }
 
 #[test]
@@ -122,7 +100,7 @@ fn scope_must_be_open_when_used_and_empty_when_closed() {
         violated(serving().closed("s").registered("a", pid(1, 1), 1)),
         scopes
     );
-    let full = serving().registered("a", pid(1, 1), 1).closed("s");
+    let full = held().closed("s");
     assert_eq!(violated(full), ["a_closed_scope_is_empty"]);
 }
 

@@ -44,18 +44,9 @@ fn valid() -> Trace {
 
 #[test]
 fn names_removed_before_exit_pass() {
-    assert!(dead_holders(valid()).is_empty());
-    assert!(refusals(valid()).is_empty());
-    assert!(handover(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        dead_holders(valid().shuffled(seed));
-        refusals(valid().shuffled(seed));
-        handover(valid().shuffled(seed));
-    }
+    valid().assert_valid_and_shuffle(dead_holders);
+    valid().assert_valid_and_shuffle(refusals);
+    valid().assert_valid_and_shuffle(handover);
 }
 
 #[test]

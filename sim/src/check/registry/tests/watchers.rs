@@ -63,7 +63,8 @@ fn changed() -> Trace {
         .left("a", pid(1, 1), 1)
 }
 
-fn valid() -> Trace {
+#[test]
+fn watcher_receiving_every_change_passes() {
     changed()
         .reads(1, &registered("b", pid(1, 2)))
         .reads(1, &gone("a", pid(1, 1)))
@@ -71,18 +72,7 @@ fn valid() -> Trace {
         .registered("c", pid(1, 2), 3)
         .reads(1, &Reading::Ended { watch: 1 })
         .reads(1, &QUIET)
-}
-
-#[test]
-fn watcher_receiving_every_change_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

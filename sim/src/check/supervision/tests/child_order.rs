@@ -17,54 +17,31 @@ fn tree(strategy: Strategy) -> Trace {
 
 /// Child b fails and its restart is decided.
 fn failed(strategy: Strategy) -> Trace {
-    tree(strategy).fail_child(1, "b", 3).scheduled(1, "b", 0, 1)
+    tree(strategy).b_awaits_restart(0)
 }
 
 fn one_for_all() -> Trace {
-    failed(Strategy::OneForAll)
-        .stop_child(1, "d", 5)
-        .stop_child(1, "c", 4)
-        .stop_child(1, "a", 2)
-}
-
-fn valid() -> Trace {
-    one_for_all()
-        .start_child(1, "a", 6)
-        .start_child(1, "b", 7)
-        .start_child(1, "c", 8)
-        .start_child(1, "d", 9)
-        .supervisor_stopping(1)
-        .stop_child(1, "d", 9)
-        .stop_child(1, "c", 8)
-        .stop_child(1, "b", 7)
-        .stop_child(1, "a", 6)
-        .supervisor_stopped(1)
+    failed(Strategy::OneForAll).stop_children(&[("d", 5), ("c", 4), ("a", 2)])
 }
 
 #[test]
 fn ordered_restarts_and_stops_pass() {
-    assert!(violated(valid()).is_empty());
+    one_for_all()
+        .start_children(&["a", "b", "c", "d"], 6)
+        .supervisor_stopping(1)
+        .stop_children(&[("d", 9), ("c", 8), ("b", 7), ("a", 6)])
+        .supervisor_stopped(1)
+        .assert_valid_and_shuffle(violated);
     let rest = failed(Strategy::RestForOne)
-        .stop_child(1, "d", 5)
-        .stop_child(1, "c", 4)
-        .start_child(1, "b", 6)
-        .start_child(1, "c", 7)
-        .start_child(1, "d", 8);
+        .stop_children(&[("d", 5), ("c", 4)])
+        .start_children(&["b", "c", "d"], 6);
     assert!(violated(rest).is_empty());
     let one = failed(Strategy::OneForOne).start_child(1, "b", 6);
     assert!(violated(one).is_empty());
     let dependents = failed(Strategy::DependentsForOne)
         .stop_child(1, "d", 5)
-        .start_child(1, "b", 6)
-        .start_child(1, "d", 7);
+        .start_children(&["b", "d"], 6);
     assert!(violated(dependents).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
 }
 
 #[test]
@@ -75,7 +52,7 @@ fn initial_start_out_of_order_is_reported() {
             .child(1, "a", 0, Restart::Permanent, GRACEFUL)
             .child(1, "b", 1, Restart::Permanent, GRACEFUL)
     };
-    let swapped = empty().start_child(1, "b", 2).start_child(1, "a", 3);
+    let swapped = empty().start_children(&["b", "a"], 2);
     assert_eq!(violated(swapped), ["children_start_in_order"]);
     let ignored = empty().ignored(1, "a").start_child(1, "b", 2);
     assert!(violated(ignored).is_empty());
@@ -90,8 +67,7 @@ fn restart_finishes_when_child_declines_to_start() {
     let swapped = one_for_all()
         .start_child(1, "a", 6)
         .ignored(1, "b")
-        .start_child(1, "d", 7)
-        .start_child(1, "c", 8);
+        .start_children(&["d", "c"], 7);
     assert_eq!(violated(swapped), ["children_start_in_order"]);
 }
 
@@ -103,11 +79,7 @@ fn child_added_by_upgrade_need_not_start() {
         .child(1, "f", 5, Restart::Permanent, GRACEFUL)
         .start_child(1, "f", 6)
         .supervisor_stopping(1)
-        .stop_child(1, "f", 6)
-        .stop_child(1, "d", 5)
-        .stop_child(1, "c", 4)
-        .stop_child(1, "b", 3)
-        .stop_child(1, "a", 2);
+        .stop_children(&[("f", 6), ("d", 5), ("c", 4), ("b", 3), ("a", 2)]);
     assert!(violated(trace).is_empty());
 }
 
@@ -130,8 +102,7 @@ fn dynamic_supervisor_is_unordered() {
         .supervisor_of_kind(1, Strategy::OneForOne, (1, 1_000), true)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .child(1, "b", 1, Restart::Permanent, GRACEFUL)
-        .start_child(1, "b", 2)
-        .start_child(1, "a", 3)
+        .start_children(&["b", "a"], 2)
         .supervisor_stopping(1)
         .child_stopping(1, "a", 3, GRACEFUL)
         .child_stopping(1, "b", 2, GRACEFUL);
@@ -140,15 +111,11 @@ fn dynamic_supervisor_is_unordered() {
 
 #[test]
 fn group_stop_in_wrong_order_is_reported() {
-    let forward = failed(Strategy::OneForAll)
-        .stop_child(1, "a", 2)
-        .stop_child(1, "c", 4);
+    let forward = failed(Strategy::OneForAll).stop_children(&[("a", 2), ("c", 4)]);
     assert_eq!(violated(forward), ["children_stop_in_reverse_order"]);
     let waiting = tree(Strategy::RestForOne)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 500, 1)
-        .stop_child(1, "c", 4)
-        .stop_child(1, "d", 5);
+        .b_awaits_restart(500)
+        .stop_children(&[("c", 4), ("d", 5)]);
     assert_eq!(violated(waiting), ["children_stop_in_reverse_order"]);
 }
 
@@ -159,8 +126,7 @@ fn partial_group_restart_is_reported() {
         .start_child(1, "b", 6);
     assert_eq!(violated(later), ["a_group_restarts_as_a_whole"]);
     let earlier = failed(Strategy::OneForAll)
-        .stop_child(1, "d", 5)
-        .stop_child(1, "c", 4)
+        .stop_children(&[("d", 5), ("c", 4)])
         .start_child(1, "b", 6);
     assert_eq!(violated(earlier), ["a_group_restarts_as_a_whole"]);
 }
@@ -169,16 +135,9 @@ fn partial_group_restart_is_reported() {
 fn group_start_in_wrong_order_is_reported() {
     let failed_first = one_for_all().start_child(1, "b", 6);
     assert_eq!(violated(failed_first), ["children_start_in_order"]);
-    let swapped = one_for_all()
-        .start_child(1, "a", 6)
-        .start_child(1, "b", 7)
-        .start_child(1, "d", 8)
-        .start_child(1, "c", 9);
+    let swapped = one_for_all().start_children(&["a", "b", "d", "c"], 6);
     assert_eq!(violated(swapped), ["children_start_in_order"]);
-    let later_first = one_for_all()
-        .start_child(1, "a", 6)
-        .start_child(1, "c", 7)
-        .start_child(1, "b", 8);
+    let later_first = one_for_all().start_children(&["a", "c", "b"], 6);
     assert_eq!(violated(later_first), ["children_start_in_order"]);
 }
 
@@ -195,11 +154,9 @@ fn stop_of_unaffected_sibling_is_reported() {
 #[test]
 fn calls_between_restarts_pass() {
     let waiting = tree(Strategy::OneForOne)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 500, 1)
+        .b_awaits_restart(500)
         .stop_child(1, "c", 4)
-        .start_child(1, "c", 6)
-        .start_child(1, "b", 7);
+        .start_children(&["c", "b"], 6);
     assert!(violated(waiting).is_empty());
     // The start of b fails, and a caller stops a before the next try.
     let between_tries = one_for_all()
@@ -207,10 +164,7 @@ fn calls_between_restarts_pass() {
         .start_failed(1, "b")
         .scheduled(1, "b", 0, 2)
         .stop_child(1, "a", 6)
-        .start_child(1, "a", 7)
-        .start_child(1, "b", 8)
-        .start_child(1, "c", 9)
-        .start_child(1, "d", 10)
+        .start_children(&["a", "b", "c", "d"], 7)
         .stop_child(1, "b", 8)
         .start_child(1, "b", 11);
     assert!(violated(between_tries).is_empty());
@@ -219,14 +173,12 @@ fn calls_between_restarts_pass() {
 #[test]
 fn cancelled_start_is_exempt_from_ordering() {
     let trace = one_for_all()
-        .start_child(1, "a", 6)
-        .start_child(1, "b", 7)
+        .start_children(&["a", "b"], 6)
         .spawned(8, 1, "top/c")
         .child_stopping(1, "c", 8, GRACEFUL)
         .exited(8, ExitReason::SHUTDOWN)
         .child_exited(1, "c", 8, ExitReason::SHUTDOWN, true)
-        .start_child(1, "d", 9)
-        .start_child(1, "c", 10);
+        .start_children(&["d", "c"], 9);
     assert!(violated(trace).is_empty());
 }
 
@@ -236,8 +188,7 @@ fn temporary_sibling_need_not_restart() {
         .supervisor(1, Strategy::OneForAll, 3, 5_000)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .child(1, "t", 1, Restart::Temporary, GRACEFUL)
-        .start_child(1, "a", 2)
-        .start_child(1, "t", 3)
+        .start_children(&["a", "t"], 2)
         .fail_child(1, "a", 2)
         .scheduled(1, "a", 0, 1)
         .stop_child(1, "t", 3)

@@ -23,35 +23,19 @@ fn tree(strategy: Strategy) -> Trace {
     Trace::tree(strategy, &["a", "b", "c", "d"])
 }
 
-fn valid() -> Trace {
+#[test]
+fn timely_restarts_pass() {
     tree(Strategy::OneForAll)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 500, 1)
-        .stop_child(1, "d", 5)
-        .stop_child(1, "c", 4)
-        .stop_child(1, "a", 2)
+        .b_awaits_restart(500)
+        .stop_children(&[("d", 5), ("c", 4), ("a", 2)])
         .after(500)
         .start_child(1, "a", 6)
         .start_failed(1, "b")
         .scheduled(1, "b", 900, 2)
         .stop_child(1, "a", 6)
         .after(900)
-        .start_child(1, "a", 7)
-        .start_child(1, "b", 8)
-        .start_child(1, "c", 9)
-        .start_child(1, "d", 10)
-}
-
-#[test]
-fn timely_restarts_pass() {
-    assert!(later(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        later(valid().shuffled(seed));
-    }
+        .start_children(&["a", "b", "c", "d"], 7)
+        .assert_valid_and_shuffle(later);
 }
 
 #[test]
@@ -64,11 +48,7 @@ fn failure_without_scheduled_restart_is_reported() {
 
 #[test]
 fn scheduled_restart_that_never_happens_is_reported() {
-    let scheduled = || {
-        tree(Strategy::OneForOne)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 5_000, 1)
-    };
+    let scheduled = || tree(Strategy::OneForOne).b_awaits_restart(5_000);
     assert_eq!(later(scheduled()), [LOST]);
     assert!(violated(scheduled().after(6_000).note("")).is_empty());
     assert!(later(scheduled().after(5_000).start_child(1, "b", 6)).is_empty());
@@ -78,8 +58,7 @@ fn scheduled_restart_that_never_happens_is_reported() {
 fn failed_start_keeps_restart_pending() {
     let failing = || {
         tree(Strategy::OneForOne)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 0, 1)
+            .b_awaits_restart(0)
             .spawned(6, 1, "top/b")
             .exit_child(1, "b", 6, ExitReason::Normal)
             .start_failed(1, "b")
@@ -94,11 +73,7 @@ fn failed_start_keeps_restart_pending() {
 
 #[test]
 fn every_way_of_resolving_a_restart_passes() {
-    let pending = || {
-        tree(Strategy::OneForOne)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 500, 1)
-    };
+    let pending = || tree(Strategy::OneForOne).b_awaits_restart(500);
     assert!(later(pending().ignored(1, "b")).is_empty());
     assert!(later(pending().removed(1, "b")).is_empty());
     assert!(later(pending().cancelled(1, "b")).is_empty());
@@ -128,8 +103,7 @@ fn exit_that_requires_no_restart_leaves_none_pending() {
 fn siblings_stopped_for_a_restart_must_restart_too() {
     let group = |strategy| {
         tree(strategy)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 0, 1)
+            .b_awaits_restart(0)
             .stop_child(1, "d", 5)
             .start_child(1, "b", 6)
     };
@@ -143,8 +117,7 @@ fn siblings_stopped_for_a_restart_must_restart_too() {
     }
     // With one_for_one, a caller must have requested that stop.
     let alone = tree(Strategy::OneForOne)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 500, 1)
+        .b_awaits_restart(500)
         .stop_child(1, "d", 5)
         .start_child(1, "b", 6);
     assert!(later(alone).is_empty());
@@ -153,8 +126,7 @@ fn siblings_stopped_for_a_restart_must_restart_too() {
 #[test]
 fn siblings_waiting_for_cancelled_restart_may_stay_down() {
     let cancelled = tree(Strategy::OneForAll)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 500, 1)
+        .b_awaits_restart(500)
         .stop_child(1, "d", 5)
         .cancelled(1, "b");
     assert!(later(cancelled).is_empty());
@@ -169,9 +141,7 @@ fn failure_during_group_restart_joins_that_restart() {
         .fail_child(1, "b", 3)
         .scheduled(1, "b", 8_000, 2)
         .after(8_000)
-        .start_child(1, "b", 6)
-        .start_child(1, "c", 7)
-        .start_child(1, "d", 8);
+        .start_children(&["b", "c", "d"], 6);
     assert!(later(restarting).is_empty());
 }
 
@@ -210,8 +180,7 @@ fn busy_dynamic_supervisor_gets_no_extension() {
 fn cancelled_start_resolves_restart_but_timed_out_start_does_not() {
     let stopped = || {
         tree(Strategy::OneForOne)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 0, 1)
+            .b_awaits_restart(0)
             .spawned(6, 1, "top/b")
             .child_stopping(1, "b", 6, ShutdownPolicy::Brutal)
             .exited(6, ExitReason::Killed)
@@ -235,8 +204,7 @@ fn pause_or_slowdown_extends_the_deadline() {
     let slow = Fault::Slow { factor: 10.0 };
     let slow = tree(Strategy::OneForOne)
         .fired(0, slow, Target::All)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 2_000, 1)
+        .b_awaits_restart(2_000)
         .after(19_900)
         .note("")
         .start_child(1, "b", 6);
@@ -262,15 +230,13 @@ fn dynamic_child_gets_time_only_for_its_own_start() {
 fn sibling_that_exits_early_waits_for_the_restart_of_its_group() {
     let waiting = || {
         tree(Strategy::OneForAll)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 5_000, 1)
+            .b_awaits_restart(5_000)
             .stop_child(1, "d", 5)
             .fail_child(1, "c", 4)
             .stop_child(1, "a", 2)
             .after(5_000)
-            .start_child(1, "a", 6)
-            .start_child(1, "b", 7)
+            .start_children(&["a", "b"], 6)
     };
-    assert!(later(waiting().start_child(1, "c", 8).start_child(1, "d", 9)).is_empty());
+    assert!(later(waiting().start_children(&["c", "d"], 8)).is_empty());
     assert_eq!(later(waiting().start_child(1, "d", 9)), [LOST]);
 }

@@ -28,7 +28,8 @@ fn twice() -> Trace {
     restart(restart(tree(), 2, 1).after(1_000), 3, 2)
 }
 
-fn valid() -> Trace {
+#[test]
+fn stop_after_exhausted_intensity_passes() {
     twice()
         .fail_child(1, "a", 4)
         .intensity_exceeded(1, "a", 3)
@@ -37,18 +38,7 @@ fn valid() -> Trace {
         .exited(1, ExitReason::SHUTDOWN)
         .after(9_000)
         .note("")
-}
-
-#[test]
-fn stop_after_exhausted_intensity_passes() {
-    assert!(violated(valid()).is_empty());
-}
-
-#[test]
-fn shuffled_records_cause_no_panic() {
-    for seed in 0..200 {
-        violated(valid().shuffled(seed));
-    }
+        .assert_valid_and_shuffle(violated);
 }
 
 #[test]

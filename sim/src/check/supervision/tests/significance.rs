@@ -38,10 +38,7 @@ fn tree(auto_shutdown: AutoShutdown) -> Trace {
             significant: index < 2,
         }));
     }
-    for (process, child) in (2..).zip(["a", "b", "c"]) {
-        trace = trace.start_child(1, child, process);
-    }
-    trace
+    trace.start_children(&["a", "b", "c"], 2)
 }
 
 fn ended(trace: Trace, child: &str, process: u64) -> Trace {

@@ -121,8 +121,7 @@ fn dependents_must_restart_after_their_dependency() {
 fn delayed_restart_uses_group_of_new_strategy() {
     let waiting = |strategy| {
         tree(Strategy::OneForOne)
-            .fail_child(1, "b", 3)
-            .scheduled(1, "b", 0, 1)
+            .b_awaits_restart(0)
             .reconfigured_to(1, strategy)
     };
     let early = |trace: Trace| {
@@ -142,8 +141,7 @@ fn delayed_restart_uses_group_of_new_strategy() {
 #[test]
 fn missing_or_late_acknowledgement_is_reported() {
     let again = tree(Strategy::OneForOne)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 0, 1)
+        .b_awaits_restart(0)
         .spawned(4, 1, "top/b");
     let started = |trace: Trace| trace.child_started(1, "b", 4);
     assert!(violated(started(ready(again.clone(), 4))).is_empty());
@@ -158,8 +156,7 @@ fn missing_or_late_acknowledgement_is_reported() {
 #[test]
 fn start_timeout_applies_while_supervisor_stops() {
     let starting = tree(Strategy::OneForOne)
-        .fail_child(1, "b", 3)
-        .scheduled(1, "b", 0, 1)
+        .b_awaits_restart(0)
         .after(400)
         .spawned(4, 1, "top/b");
     let stopping = calls(starting, SupervisorCall::Stop).supervisor_stopping(1);
@@ -186,8 +183,7 @@ fn after_first_exit(trace: Trace, rules: SupervisorRules) -> Trace {
         .supervisor(1, Strategy::OneForOne, 9, 9_000)
         .child(1, "a", 0, Restart::Transient, GRACEFUL)
         .child(1, "b", 1, Restart::Transient, GRACEFUL)
-        .start_child(1, "a", 2)
-        .start_child(1, "b", 3)
+        .start_children(&["a", "b"], 2)
         .exit_child(1, "a", 2, ExitReason::Normal)
 }
 
