@@ -3,7 +3,6 @@
 //! connections.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
@@ -168,16 +167,10 @@ struct Observed {
 }
 
 /// Writes its own keys and increments a shared counter.
-async fn writer(
-    world: &World,
-    store: Store,
-    name: &str,
-    observed: &Mutex<Observed>,
-    until: Duration,
-) {
+async fn writer(world: &World, store: Store, name: &str, observed: &Mutex<Observed>) {
     let store = store.within(Duration::from_secs(2));
     let mut number = 0_u64;
-    while world.time() < until {
+    while world.time() < WORKLOAD {
         number += 1;
         let key = format!("w/{name}/{number}");
         let put = store.put(key.as_str(), number.to_string()).await;
@@ -237,24 +230,16 @@ async fn watcher(world: &World, store: Store, observed: &Mutex<Observed>) -> Tes
 }
 
 /// Runs all writers to completion, and the watcher until it has received every event or
-/// `limit` is reached.
-async fn run_workload(
-    world: &World,
-    members: &[NodeId],
-    until: Duration,
-    limit: Duration,
-) -> Result<Observed, TestError> {
+/// [`DEADLINE`] is reached.
+async fn run_workload(world: &World, members: &[NodeId]) -> Result<Observed, TestError> {
     let client = world.node(CLIENT).ok_or("the client is down")?;
     let store = over(&client, members)?;
     let observed = Mutex::new(Observed::default());
     {
-        let mut writers: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = ["a", "b", "c"]
-            .map(|name| -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-                Box::pin(writer(world, store.clone(), name, &observed, until))
-            })
-            .into();
+        let start = |name| Box::pin(writer(world, store.clone(), name, &observed));
+        let mut writers = Vec::from(["a", "b", "c"].map(start));
         let mut watcher = Box::pin(watcher(world, store.clone(), &observed));
-        let mut end = Box::pin(world.sleep_until(limit));
+        let mut end = Box::pin(world.sleep_until(DEADLINE));
         std::future::poll_fn(|task| {
             if let Poll::Ready(error) = watcher.as_mut().poll(task) {
                 return Poll::Ready(Err(error));
@@ -277,6 +262,9 @@ async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestErro
     let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
     let counter = store.get("counter").await?;
     let observed = observed.lock().expect("the lock is not poisoned");
+    if observed.put.len() < 60 {
+        return Err(format!("only {} keys were put", observed.put.len()).into());
+    }
     let present: BTreeMap<_, _> = reading
         .entries
         .iter()
@@ -363,13 +351,7 @@ fn run_under_faults(name: &'static str, seeds: u64, members: &'static [NodeId]) 
     cluster_test(name, seeds)
         .boot(move |node| async move { boot(node, members).await })
         .faults(move |seed| random_faults(seed, members))
-        .run(move |world| async move {
-            let observed = run_workload(&world, members, WORKLOAD, DEADLINE).await?;
-            if observed.put.len() < 60 {
-                return Err(format!("only {} keys were put", observed.put.len()).into());
-            }
-            Ok(())
-        });
+        .run(move |world| async move { run_workload(&world, members).await.map(drop) });
 }
 
 #[test]
@@ -431,7 +413,7 @@ async fn run_workload_during(
     world: &World,
     change: impl Future<Output = ()>,
 ) -> Result<Observed, TestError> {
-    let mut run_workload = std::pin::pin!(run_workload(world, &MEMBERS, WORKLOAD, DEADLINE));
+    let mut run_workload = std::pin::pin!(run_workload(world, &MEMBERS));
     let mut change = std::pin::pin!(change);
     let mut changed = false;
     std::future::poll_fn(|task| {
@@ -454,13 +436,7 @@ fn writes_rejected_by_a_full_cluster_are_absent() {
             }
         };
         let observed = run_workload_during(&world, change).await?;
-        if observed.put.len() < 60 || observed.unknown.is_empty() {
-            let put = observed.put.len();
-            let unknown = observed.unknown.len();
-            return Err(
-                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
-            );
-        }
+        assert!(!observed.unknown.is_empty(), "no write is indeterminate");
         Ok(())
     });
 }
@@ -481,13 +457,7 @@ fn client_survives_auth_changes_and_demoted_members() {
             }
         };
         let observed = run_workload_during(&world, change).await?;
-        if observed.put.len() < 60 || !observed.unknown.is_empty() {
-            let put = observed.put.len();
-            let unknown = observed.unknown.len();
-            return Err(
-                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
-            );
-        }
+        assert_eq!(observed.unknown, [""; 0], "writes are indeterminate");
         Ok(())
     });
 }
