@@ -43,8 +43,7 @@ fn invalid_range_or_number_error_shows_the_syntax() {
 
 #[test]
 fn invalid_capsule_error_names_file_and_field() {
-    let steadfast = Steadfast::new();
-    steadfast.write("cut.json", "{\"format_version\": 1, \"build\"");
+    let steadfast = Steadfast::with_file("cut.json", "{\"format_version\": 1, \"build\"");
     steadfast.write("future.json", "{\"format_version\": 9}");
     steadfast.write("empty.json", "");
     steadfast.write("else.json", "{\"name\": \"something else\"}");
@@ -75,8 +74,7 @@ fn invalid_capsule_error_names_file_and_field() {
 
 #[test]
 fn unwritable_path_is_rejected_before_any_run() {
-    let steadfast = Steadfast::new();
-    steadfast.write("file", "mine");
+    let steadfast = Steadfast::with_file("file", "mine");
     steadfast.assert_rejected(
         "run node_crash --seeds 0..2 --out file",
         &["file", "hint: "],

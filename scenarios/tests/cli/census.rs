@@ -3,7 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use crate::harness::{CommandOutput, Steadfast};
-use crate::test_files::{HOST, assert_result, test_in};
+use crate::test_files::{HOST, test_in};
 
 /// A server that executes its argument for each connection. Its `kept` objects stay open. The
 /// limit in `leak` ends the repetitions early.
@@ -57,8 +57,8 @@ fn each_kind_of_leak_and_lost_error_is_a_warning() {
     let Some(output) = test(&Steadfast::new(), work, CALM) else {
         return;
     };
-    assert_result(&output, 0, &["passed"]);
-    for part in [
+    output.assert_result(0, &["passed"]);
+    output.assert_stderr_has_all(&[
         "python3/threads",
         "unjoined threads of python3 leak",
         "child processes of python3 leak",
@@ -71,9 +71,7 @@ fn each_kind_of_leak_and_lost_error_is_a_warning() {
         "was killed by SIGABRT",
         "Exception in thread",
         "`check_tasks = true` makes this a failure",
-    ] {
-        output.assert_stderr_contains(part);
-    }
+    ]);
 }
 
 #[test]
@@ -85,7 +83,7 @@ fn pools_timeouts_data_files_and_stopped_children_are_no_findings() {
     let Some(output) = test(&Steadfast::new(), work, CHECKED) else {
         return;
     };
-    assert_result(&output, 0, &["passed"]);
+    output.assert_result(0, &["passed"]);
     assert!(!output.stderr.contains("warning"), "{}", output.stderr);
     output.assert_stderr_contains("not checked: leaks within a client");
 }
@@ -97,25 +95,28 @@ fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
     let Some(allowed) = test(&steadfast, work, &format!("{allow}\n{CHECKED}")) else {
         return;
     };
-    assert_result(&allowed, 0, &["passed"]);
+    allowed.assert_result(0, &["passed"]);
     steadfast.write("t.toml", steadfast.read("t.toml").replace(allow, ""));
     let output = steadfast.run("test t.toml --seeds 0..1 --journal j");
-    assert_result(&output, 10, &["descriptors of python3 leak", allow]);
-    assert_result(&steadfast.run("merge j"), 10, &[]);
-    assert_result(&steadfast.run("replay t.toml --seed 0"), 10, &["leak"]);
+    output.assert_result(10, &["descriptors of python3 leak", allow]);
+    steadfast.run("merge j").assert_result(10, &[]);
+    steadfast
+        .run("replay t.toml --seed 0")
+        .assert_result(10, &["leak"]);
     // The sweep was killed in its census.
     let journal = steadfast.read("j");
     steadfast.write(
         "j",
         String::from_iter(journal.split_inclusive('\n').take(2)),
     );
-    assert_result(&steadfast.run("merge j"), 14, &[]);
+    steadfast.run("merge j").assert_result(14, &[]);
     let resumed = steadfast.run("test t.toml --seeds 0..1 --journal j --no-census");
-    assert_result(&resumed, 14, &[]);
+    resumed.assert_result(14, &[]);
     steadfast.write("t.toml", steadfast.read("t.toml").replace(CHECKED, CALM));
-    let mut capsules = steadfast.files().into_iter();
-    let capsule = capsules.find(|name| name.ends_with(".json")).unwrap();
-    assert_result(&steadfast.run(&format!("replay {capsule}")), 10, &["leak"]);
+    let capsule = steadfast.first_capsule();
+    steadfast
+        .run(&format!("replay {capsule}"))
+        .assert_result(10, &["leak"]);
 }
 
 #[test]
@@ -153,7 +154,7 @@ fn checked_test_whose_client_cannot_run_again_is_inconclusive() {
     steadfast.write("t.toml", file);
     for command in ["test t.toml --seeds 0 --journal j", "merge j"] {
         let output = steadfast.run(&format!("{command} --format json --junit x"));
-        assert_result(&output, 14, &[warning]);
+        output.assert_result(14, &[warning]);
         output.assert_stderr_contains(warning);
         assert!(steadfast.read("x").contains(warning));
     }
@@ -163,5 +164,5 @@ fn checked_test_whose_client_cannot_run_again_is_inconclusive() {
 fn wait_ends_when_an_idle_host_becomes_busy() {
     let host = "hosts.db.command = 'sleep 100000; while :; do sleep 0.01; done'";
     let file = format!("{host}\n[workload]\nclients = 'true'\n{CHECKED}");
-    assert_result(&test_in(&Steadfast::new(), &file), 0, &["passed"]);
+    test_in(&Steadfast::new(), &file).assert_result(0, &["passed"]);
 }

@@ -12,12 +12,14 @@ fn histories() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories")
 }
 
-fn check(steadfast: &Steadfast, options: &str, file: &Path) -> CommandOutput {
+fn check(options: &str, file: &Path) -> CommandOutput {
+    let steadfast = Steadfast::new();
     let mut command = steadfast.command(&format!("check {options}"));
     decode(&command.arg(file).output().unwrap())
 }
 
-fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> CommandOutput {
+fn check_text(options: &str, text: &str) -> CommandOutput {
+    let steadfast = Steadfast::new();
     let mut command = steadfast.command(&format!("check {options} -"));
     let mut process = command
         .stdin(Stdio::piped())
@@ -44,7 +46,6 @@ fn recorded_histories_get_the_expected_verdict() {
 
 /// Checks the histories that `verdicts.txt` in `directory` lists, and returns their number.
 fn check_verdicts(directory: &Path) -> usize {
-    let steadfast = Steadfast::new();
     let verdicts = fs::read_to_string(directory.join("verdicts.txt")).unwrap();
     let mut count = 0;
     for line in verdicts.lines() {
@@ -55,7 +56,7 @@ fn check_verdicts(directory: &Path) -> usize {
             ("register", "log")
         };
         let file = directory.join(format!("{name}.{extension}"));
-        let output = check(&steadfast, &format!("--model {model}"), &file);
+        let output = check(&format!("--model {model}"), &file);
         let word = verdict.replace("not-", "not ");
         let code = if verdict == "linearizable" { 0 } else { 10 };
         assert_eq!((output.code, output.stderr.as_str()), (code, ""), "{name}");
@@ -79,7 +80,6 @@ fn public_histories_of_transactions_and_sets_get_the_expected_verdict() {
         std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return;
     };
-    let steadfast = Steadfast::new();
     for (name, model, code, part) in [
         (
             "paper-example.edn",
@@ -110,11 +110,7 @@ fn public_histories_of_transactions_and_sets_get_the_expected_verdict() {
         // and a value for one element, and so does not find it valid.
         ("set_full.edn", "set", 0, "valid"),
     ] {
-        let output = check(
-            &steadfast,
-            &format!("--model {model}"),
-            &directory.join(name),
-        );
+        let output = check(&format!("--model {model}"), &directory.join(name));
         assert_eq!(output.code, code, "{name}: {output:?}");
         output.assert_stdout_contains(part);
     }
@@ -126,7 +122,6 @@ fn models_without_a_search_have_an_exit_code_for_each_verdict() {
     let queue = |options: &str, rest: &str| {
         let text = format!("0 :invoke :enqueue 1\n0 :ok :enqueue 1\n{rest}");
         check_text(
-            &steadfast,
             &format!("--model queue --delivery exactly-once {options}"),
             &text,
         )
@@ -171,9 +166,8 @@ fn json_verdict_includes_the_witness() {
     if is_packaged() {
         return;
     }
-    let steadfast = Steadfast::new();
     let file = histories().join("kv_stale.txt");
-    let output = check(&steadfast, "--model kv --format json", &file);
+    let output = check("--model kv --format json", &file);
     assert_eq!(output.code, 10);
     let report = output.json();
     assert_eq!(report["verdict"], "not linearizable");
@@ -185,7 +179,6 @@ fn json_verdict_includes_the_witness() {
     assert_eq!(report["witness"]["culprit"]["call"], "get");
     assert_eq!(report["witness"]["minimal"], true);
     let good = check(
-        &steadfast,
         "--model kv --format json",
         &histories().join("kv_concurrent.txt"),
     );
@@ -197,14 +190,13 @@ fn json_verdict_includes_the_witness() {
 
 #[test]
 fn reads_standard_input_and_the_native_format() {
-    let steadfast = Steadfast::new();
     let text = "\
 {\"history_version\":1}
 {\"process\":\"a\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":1}
 {\"process\":\"a\",\"type\":\"ok\",\"value\":1,\"time\":2}
 {\"process\":\"b\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":3}
 ";
-    let lock = |text: &str| check_text(&steadfast, "--model lock", text);
+    let lock = |text: &str| check_text("--model lock", text);
     let open = lock(text);
     assert_eq!(open.code, 0, "{open:?}");
     let both = lock(&format!(
@@ -220,15 +212,10 @@ fn reached_limit_is_reported_and_does_not_pass() {
     if is_packaged() {
         return;
     }
-    let steadfast = Steadfast::new();
     let file = histories().join("register_timeouts.log");
-    let few = check(&steadfast, "--model register --steps 20", &file);
+    let few = check("--model register --steps 20", &file);
     assert_eq!(few.code, 14, "{few:?}");
-    assert!(
-        few.stdout
-            .starts_with("unknown: the bound of 20 steps was hit"),
-        "{few:?}"
-    );
+    few.assert_stdout_starts_with("unknown: the bound of 20 steps was hit");
     few.assert_stdout_contains("--steps");
     // Rejecting the last read requires trying every order of the strings.
     let mut lines = String::new();
@@ -241,7 +228,7 @@ fn reached_limit_is_reported_and_does_not_pass() {
         lines += &format!("{writer} :ok :append [k t{writer}]\n");
     }
     lines += &format!("99 :invoke :get [k nil]\n99 :ok :get [k {seen}x]\n");
-    let small = check_text(&steadfast, "--model kv --memory 1 --format json", &lines);
+    let small = check_text("--model kv --memory 1 --format json", &lines);
     assert_eq!(small.code, 14, "{small:?}");
     let report = small.json();
     assert_eq!(report["verdict"], "unknown");
@@ -251,8 +238,7 @@ fn reached_limit_is_reported_and_does_not_pass() {
 
 #[test]
 fn invalid_history_error_has_file_line_and_reason() {
-    let steadfast = Steadfast::new();
-    steadfast.write(
+    let steadfast = Steadfast::with_file(
         "cut.log",
         "INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\t:ok\t:re",
     );
@@ -295,16 +281,14 @@ fn invalid_history_error_has_file_line_and_reason() {
 
 #[test]
 fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
-    let steadfast = Steadfast::new();
     let text = "4 :invoke :read nil\n4 :ok :read 0\n1 :invoke :write 3\n1 :ok :write 3\n";
-    let check = |options: &str, text: &str| check_text(&steadfast, options, text);
-    let wrong = check("--model register", text);
+    let wrong = check_text("--model register", text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
     wrong.assert_stdout_contains("if the registers start as 0: pass --initial 0\n");
-    assert_eq!(check("--model register --initial 0", text).code, 0);
+    assert_eq!(check_text("--model register --initial 0", text).code, 0);
     // With a second violation, the initial value does not change the verdict.
     let stale = format!("{text}1 :invoke :read nil\n1 :ok :read 0\n");
-    let stale = check("--model register", &stale);
+    let stale = check_text("--model register", &stale);
     assert_eq!(stale.code, 10, "{stale:?}");
     assert!(!stale.stdout.contains("hint: "), "{stale:?}");
     for (model, initial, read) in [
@@ -312,9 +296,9 @@ fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
         ("kv", "abc", "0 :invoke :get [k nil]\n0 :ok :get [k abc]"),
     ] {
         let initial = format!("--model {model} --initial {initial}");
-        assert_eq!(check(&initial, read).code, 0, "{initial}");
+        assert_eq!(check_text(&initial, read).code, 0, "{initial}");
         assert_eq!(
-            check(&format!("--model {model}"), read).code,
+            check_text(&format!("--model {model}"), read).code,
             10,
             "{initial}"
         );
@@ -324,7 +308,7 @@ fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
         "--model counter --initial x",
         "--model register --initial {",
     ] {
-        let rejected = check(options, text);
+        let rejected = check_text(options, text);
         assert_eq!(rejected.code, 2, "{options}: {rejected:?}");
         assert!(
             rejected.stderr.contains("--initial"),
@@ -335,7 +319,6 @@ fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
 
 #[test]
 fn empty_string_after_delete_fails_unless_empty_is_missing() {
-    let steadfast = Steadfast::new();
     let event = |fields: &str| format!("{{\"process\":0,{fields}}}\n");
     let mut text = String::new();
     for (op, value) in [("put", ",\"value\":\"a\""), ("delete", ""), ("get", "")] {
@@ -345,18 +328,14 @@ fn empty_string_after_delete_fails_unless_empty_is_missing() {
         let result = if op == "get" { ",\"value\":\"\"" } else { "" };
         text += &event(&format!("\"type\":\"ok\"{result}"));
     }
-    let wrong = check_text(&steadfast, "--model kv", &text);
+    let wrong = check_text("--model kv", &text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
     wrong.assert_stdout_contains("pass --empty-is-missing\n");
-    assert_eq!(
-        check_text(&steadfast, "--model kv --empty-is-missing", &text).code,
-        0
-    );
+    assert_eq!(check_text("--model kv --empty-is-missing", &text).code, 0);
 }
 
 #[test]
 fn every_non_linearizable_key_is_reported() {
-    let steadfast = Steadfast::new();
     let lines = |keys: std::ops::Range<u8>| -> String {
         keys.map(|key| {
             format!(
@@ -366,14 +345,12 @@ fn every_non_linearizable_key_is_reported() {
         })
         .collect()
     };
-    let two = check_text(&steadfast, "--model register", &lines(1..3));
+    let two = check_text("--model register", &lines(1..3));
     assert_eq!(two.code, 10, "{two:?}");
-    for key in ["key \"1\": no order", "key \"2\": no order"] {
-        two.assert_stdout_contains(key);
-    }
-    let many = check_text(&steadfast, "--model register", &lines(1..9));
+    two.assert_stdout_has_all(&["key \"1\": no order", "key \"2\": no order"]);
+    let many = check_text("--model register", &lines(1..9));
     many.assert_stdout_contains("and 3 more non-linearizable keys, starting with \"6\"");
-    let json = check_text(&steadfast, "--model register --format json", &lines(1..9));
+    let json = check_text("--model register --format json", &lines(1..9));
     let json = json.json();
     assert_eq!(json["witness"]["key"], "1");
     assert_eq!(json["more_witnesses"].as_array().unwrap().len(), 4);
@@ -382,18 +359,16 @@ fn every_non_linearizable_key_is_reported() {
 
 #[test]
 fn add_that_returns_its_operand_gets_a_hint() {
-    let steadfast = Steadfast::new();
     let mut text = String::new();
     for _ in 0..2 {
         text += "{\"process\":0,\"type\":\"invoke\",\"op\":\"add\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"value\":1}\n";
     }
-    let output = check_text(&steadfast, "--model counter", &text);
+    let output = check_text("--model counter", &text);
     assert_eq!(output.code, 10, "{output:?}");
     output.assert_stdout_contains("hint: every successful add");
     // The same, in the form in which Jepsen writes it.
     assert_eq!(
         check_text(
-            &steadfast,
             "--model counter",
             &text
                 .replace("\"op\"", "\"f\"")
@@ -406,9 +381,8 @@ fn add_that_returns_its_operand_gets_a_hint() {
 
 #[test]
 fn positions_count_events_if_a_line_has_several() {
-    let steadfast = Steadfast::new();
     let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
-    let output = check_text(&steadfast, "--model register --initial 5", text);
+    let output = check_text("--model register --initial 5", text);
     assert_eq!(output.code, 10, "{output:?}");
     output.assert_stdout_contains("up to event 2,");
 }

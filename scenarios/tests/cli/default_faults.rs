@@ -3,12 +3,11 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use crate::harness::{CommandOutput, Steadfast};
-use crate::test_files::{OPERATIONS, assert_result, test_in};
+use crate::test_files::{OPERATIONS, test_in};
 
 /// Runs one seed, and returns its result and its trace.
 fn run(file: &str, seed: u64) -> (CommandOutput, String) {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", file);
+    let steadfast = Steadfast::with_file("t.toml", file);
     let output = steadfast.run(&format!("test t.toml --seeds {seed}..={seed} --shrink 0"));
     (
         output,
@@ -24,7 +23,7 @@ fn each_replica_is_separated_from_its_peers_but_not_from_the_clients() {
         "hosts.r = {{ command = '{probe}; exec sleep 1000', replicas = 3 }}\nworkload.clients = '{probe}'"
     );
     let (output, trace) = run(&file, 3);
-    assert_result(&output, 0, &["faults left out: crash, ", " slow, reset, "]);
+    output.assert_result(0, &["faults left out: crash, ", " slow, reset, "]);
     for line in ["[r1] 1 124 124", "[r2] 124 1 124", "[r3] 124 124 1"] {
         assert!(trace.contains(line), "{line}: {trace}");
     }
@@ -41,24 +40,16 @@ faults.schedule = [
   { kind = "partition", host = "db", at = "3s", for = "1s" },
 ]"#;
     let steadfast = Steadfast::new();
-    assert_result(
-        &test_in(&steadfast, file),
-        0,
-        &["without effect: partition"],
-    );
+    test_in(&steadfast, file).assert_result(0, &["without effect: partition"]);
     let json = steadfast.run("test t.toml --seeds 0 --format json");
-    assert_result(
-        &json,
-        0,
-        &["no `partition` fault had an effect", "not checked"],
-    );
+    json.assert_result(0, &["no `partition` fault had an effect", "not checked"]);
 }
 
 #[test]
 fn host_that_exits_after_a_failed_write_or_sync_crashes_and_starts_again() {
     let file = "hosts.db.command = 'while :; do echo a >>/data/a; sync /data/a; sleep 0.5; done'\nworkload.check = 'true'";
     let (output, trace) = run(file, 9);
-    assert_result(&output, 0, &[]);
+    output.assert_result(0, &[]);
     for part in [
         "`write` of",
         "`fsync` of",
@@ -74,18 +65,15 @@ fn host_that_ignores_a_failed_write_fails() {
     let file = "hosts.db.command = '''cd /data; [ ! -e state ] || [ -s state ] || exit 7\n\
                 while :; do echo a >new || true; sync new; mv new state; sync .; sleep 0.5; done'''\n\
                 workload.check = 'true'";
-    assert_result(
-        &run(file, 9).0,
-        10,
-        &["exit code 7", "failed_write on db (then a crash)"],
-    );
+    run(file, 9)
+        .0
+        .assert_result(10, &["exit code 7", "failed_write on db (then a crash)"]);
 }
 
 #[test]
 fn client_may_exit_with_an_error_only_while_a_disk_fails() {
     for (seconds, code) in [(2, 0), (4, 10)] {
-        let steadfast = Steadfast::new();
-        steadfast.write("set.sh", OPERATIONS);
+        let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
         let file = format!(
             r#"
 hosts.db.command = "while :; do echo a >/data/a; sleep 0.5; done"
@@ -98,7 +86,7 @@ allow_unavailability = true
 "#
         );
         let output = test_in(&steadfast, &file);
-        assert_result(&output, code, &[]);
+        output.assert_result(code, &[]);
         let has_warning = output.stderr.contains("failed during a disk error");
         assert_eq!(has_warning, code == 0, "{}", output.stderr);
     }

@@ -123,8 +123,7 @@ fn report_explains_a_lost_restart() {
 #[test]
 fn diff_of_a_failing_run_finds_a_passing_one() {
     let steadfast = with_plans();
-    let output = steadfast.run("diff early_acknowledgement.json");
-    assert_eq!(output.code, 10, "{output:?}");
+    let output = steadfast.exits(10, "diff early_acknowledgement.json");
     output.assert_stdout_contains("it passes without fault 0: crash on n1");
     output.assert_stdout_contains("the first difference is record 111\n");
 }
@@ -133,23 +132,21 @@ fn diff_of_a_failing_run_finds_a_passing_one() {
 fn diff_reports_identical_and_diverging_traces() {
     let steadfast = Steadfast::new();
     steadfast.run("trace journal --seed 1 --format json --output a.jsonl");
-    let same = steadfast.run("diff journal a.jsonl --seed 1");
-    assert_eq!(same.code, 0, "{same:?}");
-    let other = steadfast.run("diff journal --seed 1 --seed 2");
-    assert_eq!(other.code, 10, "{other:?}");
+    steadfast.exits(0, "diff journal a.jsonl --seed 1");
+    let other = steadfast.exits(10, "diff journal --seed 1 --seed 2");
     other.assert_stdout_contains("journal seed 2:");
-    let passes = steadfast.run("diff journal --seed 1");
-    assert_eq!(passes.code, 2, "{passes:?}");
+    steadfast.exits(2, "diff journal --seed 1");
 }
 
 #[test]
 fn inevitable_failure_survives_reseeding() {
     let steadfast = with_plans();
-    let output = steadfast.run("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
-    assert_eq!(output.code, 0, "{output:?}");
+    let output = steadfast.exits(
+        0,
+        "replay early_acknowledgement.json --reseed-after +2.8s --runs 3",
+    );
     output.assert_stdout_contains("3 of 3");
     let curve = steadfast.run("replay early_acknowledgement.json --runs 2 --reseed-after");
     assert!(curve.stdout.lines().count() > 6, "{curve:?}");
-    let passes = steadfast.run("replay journal --seed 1 --reseed-after 1s");
-    assert_eq!(passes.code, 2, "{passes:?}");
+    steadfast.exits(2, "replay journal --seed 1 --reseed-after 1s");
 }

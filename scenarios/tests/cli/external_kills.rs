@@ -36,8 +36,7 @@ fn descendants(id: &str, depth: usize) -> Vec<String> {
 
 /// Spares the first two processes at `depth`, and kills the later ones until the sweep ends.
 fn assert_kill_is_an_error(depth: usize, victim: &str) {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", FILE);
+    let steadfast = Steadfast::with_file("t.toml", FILE);
     let mut sweep = steadfast.spawn(
         "test t.toml --seeds 0..1000 --jobs 1 --shrink 0 --fail-fast --journal j --format json",
     );

@@ -33,6 +33,13 @@ impl Steadfast {
         }
     }
 
+    /// Creates a working directory with one file.
+    pub(crate) fn with_file(name: &str, contents: impl AsRef<[u8]>) -> Self {
+        let steadfast = Self::new();
+        steadfast.write(name, contents);
+        steadfast
+    }
+
     pub(crate) fn path(&self) -> &Path {
         self.folder.path()
     }
@@ -49,6 +56,14 @@ impl Steadfast {
     /// Runs the command with these space-separated arguments.
     pub(crate) fn run(&self, line: &str) -> CommandOutput {
         decode(&self.command(line).output().unwrap())
+    }
+
+    /// Runs the command, which must exit with `code`.
+    #[track_caller]
+    pub(crate) fn exits(&self, code: i32, line: &str) -> CommandOutput {
+        let output = self.run(line);
+        assert_eq!(output.code, code, "{line}: {output:?}");
+        output
     }
 
     /// Runs an invalid command line. It must exit with 2, change no file, and print only an
@@ -88,6 +103,11 @@ impl Steadfast {
         self.run(line).json()
     }
 
+    pub(crate) fn first_capsule(&self) -> String {
+        let mut files = self.files().into_iter();
+        files.find(|name| name.ends_with(".json")).unwrap()
+    }
+
     /// Returns the sorted paths of all files and subdirectories.
     pub(crate) fn files(&self) -> Vec<String> {
         let mut names = Vec::new();
@@ -98,9 +118,40 @@ impl Steadfast {
 }
 
 impl CommandOutput {
+    /// Asserts the exit code and parts of standard output.
+    #[track_caller]
+    pub(crate) fn assert_result(&self, code: i32, parts: &[&str]) {
+        assert_eq!(self.code, code, "{}{}", self.stdout, self.stderr);
+        self.assert_stdout_has_all(parts);
+    }
+
     #[track_caller]
     pub(crate) fn assert_stdout_contains(&self, part: &str) {
         assert!(self.stdout.contains(part), "{part}: {self:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stdout_starts_with(&self, part: &str) {
+        assert!(self.stdout.starts_with(part), "{part}: {self:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stdout_ends_with(&self, part: &str) {
+        assert!(self.stdout.ends_with(part), "{part}: {self:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stdout_has_all(&self, parts: &[&str]) {
+        for part in parts {
+            self.assert_stdout_contains(part);
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stderr_has_all(&self, parts: &[&str]) {
+        for part in parts {
+            self.assert_stderr_contains(part);
+        }
     }
 
     #[track_caller]

@@ -23,8 +23,7 @@ pub(crate) const QUEUE: &str = "model = 'queue'\ndelivery = 'exactly-once'";
 
 /// Writes `t.toml`, with a client and a check that can use [`OPERATIONS`], before the lines `more`.
 pub(crate) fn prepare(client: &str, check: &str, more: &str) -> Steadfast {
-    let steadfast = Steadfast::new();
-    steadfast.write("ops.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("ops.sh", OPERATIONS);
     let file = format!(
         "[workload]\nclients = '''. ./ops.sh; {client} '''\ncheck = '''. ./ops.sh; {check} '''\n\
          duration = '1s'\ntimeout = '2s'\n{more}"

@@ -7,8 +7,7 @@ use crate::harness::{Steadfast, decode};
 
 #[test]
 fn junit_and_annotations_report_each_distinct_failure() {
-    let steadfast = Steadfast::new();
-    steadfast.write("result.xml", "an old one");
+    let steadfast = Steadfast::with_file("result.xml", "an old one");
     let mut command =
         steadfast.command("run journal unsupervised_spawn --seeds 0..3 --junit result.xml");
     let output = decode(&command.env("GITHUB_ACTIONS", "true").output().unwrap());
@@ -40,7 +39,7 @@ fn junit_and_annotations_report_each_distinct_failure() {
 fn incomplete_sweep_is_a_junit_error() {
     let steadfast = Steadfast::new();
     let line = "run unsupervised_spawn --seeds 0..9 --fail-fast --shrink 0 --junit result.xml";
-    assert_eq!(steadfast.run(line).code, 10);
+    steadfast.exits(10, line);
     let xml = steadfast.read("result.xml");
     assert!(
         xml.contains("<error message=\"stopped after 1 of 9 runs\">"),
@@ -80,13 +79,11 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
     steadfast.write("steadfast.toml", "\nsedes = '0..3'");
     let output = steadfast.run("run");
     assert_eq!((output.code, &*output.stdout), (2, ""), "{output:?}");
-    for part in [
+    output.assert_stderr_has_all(&[
         "steadfast.toml: ",
         "line 2, column 1",
         "unknown field `sedes`",
-    ] {
-        output.assert_stderr_contains(part);
-    }
+    ]);
 }
 
 #[test]
@@ -100,23 +97,18 @@ fn generates_completions_and_man_pages() {
     let completed = bash.args(["-c", complete]).current_dir(steadfast.path());
     let completed = decode(&completed.output().unwrap());
     assert_eq!(completed.stdout, "storm_one_for_all\n", "{completed:?}");
-    assert!(
-        steadfast
-            .run("completions zsh")
-            .stdout
-            .starts_with("#compdef steadfast")
-    );
-    assert!(
-        steadfast
-            .run("completions fish")
-            .stdout
-            .contains("complete -c steadfast")
-    );
+    steadfast
+        .run("completions zsh")
+        .assert_stdout_starts_with("#compdef steadfast");
+    steadfast
+        .run("completions fish")
+        .assert_stdout_contains("complete -c steadfast");
     let page = steadfast.run("man run");
     page.assert_stdout_contains(".TH steadfast-run 1");
-    assert!(steadfast.run("man").stdout.contains(".TH steadfast 1"));
-    let unknown = steadfast.run("man rnu");
-    assert_eq!(unknown.code, 2, "{unknown:?}");
+    steadfast
+        .run("man")
+        .assert_stdout_contains(".TH steadfast 1");
+    let unknown = steadfast.exits(2, "man rnu");
     unknown.assert_stderr_contains("completions");
 }
 
@@ -140,15 +132,13 @@ fn tables_fit_eighty_columns() {
 #[test]
 fn certificates_reuse_the_authority_and_are_never_overwritten() {
     let steadfast = Steadfast::new();
-    let output = steadfast.run("certificates --cluster shop --nodes 1,2 --out tls");
-    assert_eq!(output.code, 0, "{output:?}");
+    let output = steadfast.exits(0, "certificates --cluster shop --nodes 1,2 --out tls");
     output.assert_stdout_contains("tls/n2.pem: n2.shop");
     output.assert_stdout_contains("authority = \"tls/authority.pem\"");
     let authority = fs::read(steadfast.path().join("tls/authority.pem")).unwrap();
-    let rejected = steadfast.run("certificates --cluster shop --nodes 3,2 --out tls");
-    assert_eq!(rejected.code, 2, "{rejected:?}");
+    let rejected = steadfast.exits(2, "certificates --cluster shop --nodes 3,2 --out tls");
     rejected.assert_stderr_contains("tls/n2.pem already exists");
-    assert_eq!(steadfast.run("certificates --nodes 3 --out tls").code, 0);
+    steadfast.exits(0, "certificates --nodes 3 --out tls");
     let rejected = steadfast.run("certificates --cluster a_b --nodes 4");
     rejected.assert_stderr_contains("letters, digits");
     let same = fs::read(steadfast.path().join("tls/authority.pem")).unwrap();

@@ -23,8 +23,7 @@ kinds = []
 const SWEEP: &str = "test t.toml --seeds 0..2 --jobs 1 --shrink 0";
 
 fn project() -> Steadfast {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", FILE);
+    let steadfast = Steadfast::with_file("t.toml", FILE);
     steadfast.write("host.sh", "sleep 1000");
     for name in ["prepare.sh", "client.sh", "target.sh", "db.conf", "data"] {
         steadfast.write(name, "true");
@@ -36,8 +35,7 @@ fn project() -> Steadfast {
 
 #[track_caller]
 fn assert_exit(steadfast: &Steadfast, options: &str, code: i32, message: &str) {
-    let output = steadfast.run(&format!("{SWEEP} {options}"));
-    assert_eq!(output.code, code, "{output:?}");
+    let output = steadfast.exits(code, &format!("{SWEEP} {options}"));
     output.assert_stderr_contains(message);
 }
 
@@ -83,7 +81,7 @@ fn shards_with_different_scripts_are_not_merged() {
     assert_exit(&steadfast, "--shard 2/2 --journal 2.j", 0, "");
     steadfast.write("client.sh", "# edited");
     assert_exit(&steadfast, "--shard 2/2 --journal edited.j", 0, "");
-    assert_eq!(steadfast.run("merge 1.j 2.j").code, 0);
+    steadfast.exits(0, "merge 1.j 2.j");
     steadfast.assert_rejected("merge 1.j edited.j", &["client.sh", "edited.j"]);
 }
 

@@ -12,19 +12,10 @@ faults.schedule = [{ kind = "kill", host = "db", at = "500ms", for = "100ms" }]
 
 #[test]
 fn failing_capsule_with_another_schedule_gets_a_remark() {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", FILE);
+    let steadfast = Steadfast::with_file("t.toml", FILE);
     steadfast.run("test t.toml --seeds 0..1 --shrink 0");
-    let mut capsules = steadfast
-        .path()
-        .join("capsules")
-        .read_dir()
-        .unwrap()
-        .map(|it| it.unwrap().path());
-    let capsule = capsules
-        .find(|it| it.extension() == Some("json".as_ref()))
-        .unwrap();
+    let capsule = steadfast.first_capsule();
     steadfast.write("t.toml", FILE.replace("500ms", "900ms"));
-    let replay = steadfast.run(&format!("replay {}", capsule.display()));
+    let replay = steadfast.run(&format!("replay {capsule}"));
     replay.assert_stdout_contains("other scheduled faults");
 }

@@ -9,27 +9,15 @@ use crate::harness::{Steadfast, is_packaged};
 /// Returns the capsule of a failed seed.
 fn capsule(steadfast: &Steadfast) -> Value {
     steadfast.run("run unsupervised_spawn --seeds 0..3");
-    let capsules = steadfast.files();
-    let first = capsules
-        .iter()
-        .find(|name| name.ends_with(".json"))
-        .unwrap();
-    serde_json::from_str(&steadfast.read(first)).unwrap()
+    serde_json::from_str(&steadfast.read(&steadfast.first_capsule())).unwrap()
 }
 
 #[test]
 fn passing_seed_replays_with_the_same_digest() {
     let steadfast = Steadfast::new();
-    let output = steadfast.run("replay node_crash --seed 5");
-    assert_eq!(output.code, 0, "{output:?}");
-    assert!(
-        output.stdout.starts_with("same digest in two processes: "),
-        "{output:?}"
-    );
-    assert!(
-        output.stdout.ends_with("node_crash seed 5: passed\n"),
-        "{output:?}"
-    );
+    let output = steadfast.exits(0, "replay node_crash --seed 5");
+    output.assert_stdout_starts_with("same digest in two processes: ");
+    output.assert_stdout_ends_with("node_crash seed 5: passed\n");
     assert_eq!(
         steadfast.run("replay node_crash --seed 5").stdout,
         output.stdout
@@ -41,15 +29,9 @@ fn capsule_replays_with_its_recorded_digest() {
     let steadfast = Steadfast::new();
     let capsule = capsule(&steadfast);
     steadfast.write("same.json", capsule.to_string());
-    let output = steadfast.run("replay same.json");
-    assert_eq!(output.code, 10, "{output:?}");
+    let output = steadfast.exits(10, "replay same.json");
     let digest = capsule["digest"].as_str().unwrap();
-    assert!(
-        output
-            .stdout
-            .starts_with(&format!("same digest in two processes: {digest}")),
-        "{output:?}"
-    );
+    output.assert_stdout_starts_with(&format!("same digest in two processes: {digest}"));
 }
 
 #[test]
@@ -59,8 +41,7 @@ fn capsule_of_a_timeout_does_not_diverge_if_its_run_ends_in_time() {
     capsule["outcome"] = json!("stalled");
     capsule["digest"] = Value::Null;
     steadfast.write("killed.json", capsule.to_string());
-    let output = steadfast.run("replay killed.json");
-    assert_eq!(output.code, 10, "{output:?}");
+    let output = steadfast.exits(10, "replay killed.json");
     output.assert_stdout_contains("the watchdog killed the capsule's run");
 }
 
@@ -70,8 +51,7 @@ fn diverging_replay_reports_the_first_different_event() {
     let mut capsule = capsule(&steadfast);
     capsule["digest"] = json!("0".repeat(32));
     steadfast.write("other.json", capsule.to_string());
-    let output = steadfast.run("replay other.json");
-    assert_eq!(output.code, 12, "{output:?}");
+    let output = steadfast.exits(12, "replay other.json");
     output.assert_stdout_contains("diverged");
     output.assert_stdout_contains("two runs diverged at record ");
     assert!(!output.stdout.contains("same digest"), "{output:?}");
@@ -83,7 +63,7 @@ fn edited_plan_diverges_from_its_capsule() {
     let mut capsule = capsule(&steadfast);
     capsule["plan"]["scheduler_seed"] = json!(987_654);
     steadfast.write("other.json", capsule.to_string());
-    assert_eq!(steadfast.run("replay other.json").code, 12);
+    steadfast.exits(12, "replay other.json");
 }
 
 #[test]
@@ -93,29 +73,23 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
     capsule["build"]["executable"] = json!("0".repeat(32));
     capsule["digest"] = json!("1".repeat(32));
     steadfast.write("foreign.json", capsule.to_string());
-    let output = steadfast.run("replay foreign.json");
-    assert_eq!(output.code, 10, "{output:?}");
+    let output = steadfast.exits(10, "replay foreign.json");
     let outcome = capsule["outcome"].as_str().unwrap();
-    for word in [
+    output.assert_stderr_has_all(&[
         "foreign.json: build.executable is 0000",
         "digest may differ",
         outcome,
-    ] {
-        output.assert_stderr_contains(word);
-    }
+    ]);
     let quiet = steadfast.run("replay --any-build --watchdog 70 foreign.json");
     assert_eq!((quiet.code, quiet.stderr.as_str()), (10, ""), "{quiet:?}");
     // The suggested command works as printed.
     let again = " replay foreign.json --any-build --watchdog 70\n";
-    assert!(quiet.stdout.ends_with(again), "{quiet:?}");
+    quiet.assert_stdout_ends_with(again);
     // A plan that this build cannot read is reported with the build that wrote it.
     capsule["plan"]["weather"] = json!("fine");
     steadfast.write("later.json", capsule.to_string());
-    let output = steadfast.run("replay later.json");
-    assert_eq!(output.code, 2, "{output:?}");
-    for word in ["build.executable is 0000", "weather", "hint: "] {
-        output.assert_stderr_contains(word);
-    }
+    let output = steadfast.exits(2, "replay later.json");
+    output.assert_stderr_has_all(&["build.executable is 0000", "weather", "hint: "]);
 }
 
 #[test]
@@ -127,17 +101,13 @@ fn bare_plan_is_replayed() {
     let plan = repository("capsules/boot-71.json");
     let output = steadfast.run(&format!("replay {plan}"));
     assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
-    assert!(
-        output.stdout.ends_with("boot seed 71: passed\n"),
-        "{output:?}"
-    );
+    output.assert_stdout_ends_with("boot seed 71: passed\n");
     let mut plan = capsule(&steadfast)["plan"].clone();
     steadfast.write("plan.json", plan.to_string());
-    assert_eq!(steadfast.run("replay plan.json").code, 10);
+    steadfast.exits(10, "replay plan.json");
     plan["topology"]["nodes"] = json!(0);
     steadfast.write("empty.json", plan.to_string());
-    let output = steadfast.run("trace empty.json");
-    assert_eq!(output.code, 2, "{output:?}");
+    let output = steadfast.exits(2, "trace empty.json");
     output.assert_stderr_contains("empty.json: plan: a plan needs");
 }
 
@@ -148,8 +118,10 @@ fn released_files_are_still_readable() {
         return;
     }
     let steadfast = Steadfast::new();
-    let replayed = steadfast.run(&format!("replay {}", repository("released/capsule.json")));
-    assert_eq!(replayed.code, 10, "{replayed:?}");
+    let replayed = steadfast.exits(
+        10,
+        &format!("replay {}", repository("released/capsule.json")),
+    );
     replayed.assert_stdout_contains("double_grant seed 0: violated");
     let trace = repository("released/trace.jsonl");
     let shown = steadfast.run(&format!("trace {trace}"));
@@ -174,8 +146,8 @@ fn files_are_read_in_any_supported_encoding() {
     saved("capsule.json", &text("released/capsule.json"));
     saved("trace.jsonl", &text("released/trace.jsonl"));
     saved("plan.json", &text("capsules/boot-71.json"));
-    assert_eq!(steadfast.run("replay capsule.json").code, 10);
-    assert_eq!(steadfast.run("replay plan.json").code, 0);
+    steadfast.exits(10, "replay capsule.json");
+    steadfast.exits(0, "replay plan.json");
     let plain = steadfast.run(&format!("trace {}", repository("released/trace.jsonl")));
     assert_eq!(steadfast.run("trace trace.jsonl").stdout, plain.stdout);
 }
@@ -188,8 +160,7 @@ fn repository(file: &str) -> String {
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn capsule_of_a_test_file_passes_only_if_its_neighbours_do() {
-    let steadfast = Steadfast::new();
-    steadfast.write(
+    let steadfast = Steadfast::with_file(
         "t.toml",
         "[workload]\nclients = 'sh client.sh'\n[faults]\nkinds = []\n",
     );
@@ -208,8 +179,7 @@ fn capsule_of_a_test_file_passes_only_if_its_neighbours_do() {
         ("-ge 0", 0, "nearby runs"),
     ] {
         steadfast.write("client.sh", script(comparison));
-        let output = steadfast.run(&format!("replay {command}"));
-        assert_eq!(output.code, code, "{output:?}");
+        let output = steadfast.exits(code, &format!("replay {command}"));
         assert!(
             output.stdout.contains(text) && output.stdout.contains("client.sh"),
             "{output:?}"

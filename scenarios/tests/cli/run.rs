@@ -11,8 +11,7 @@ const LINES_MAX: usize = 40;
 #[test]
 fn passing_sweep_writes_no_files() {
     let steadfast = Steadfast::new();
-    let output = steadfast.run("run storm_one_for_all journal --seeds 0..4");
-    assert_eq!(output.code, 0, "{output:?}");
+    let output = steadfast.exits(0, "run storm_one_for_all journal --seeds 0..4");
     output.assert_stdout_contains("\npassed\n");
     assert!(output.stderr.is_empty(), "{output:?}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
@@ -30,8 +29,8 @@ fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
 
 #[test]
 fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
-    let steadfast = Steadfast::new();
-    steadfast.write("steadfast.toml", "scenarios = ['journal']\nseeds = '0..1'");
+    let steadfast =
+        Steadfast::with_file("steadfast.toml", "scenarios = ['journal']\nseeds = '0..1'");
     let summary = steadfast.run("run --quick").stdout;
     let domains = "DOMAIN supervision cluster membership registry store coordination runtime all";
     assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
@@ -73,8 +72,7 @@ fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
         ["SCENARIO", "journal", "failure_model", "all"]
     );
     assert!(few.contains("checked in 1 of 2 runs"), "{few}");
-    let failed = steadfast.run("run journal unsupervised_spawn --seeds 0..3 --shrink 0");
-    assert_eq!(failed.code, 10, "{failed:?}");
+    let failed = steadfast.exits(10, "run journal unsupervised_spawn --seeds 0..3 --shrink 0");
     assert!(!failed.stdout.contains("checked in"), "{failed:?}");
 }
 
@@ -88,8 +86,7 @@ fn suggested_command_prints_a_failure_report() {
         let stdout = steadfast.run(line).stdout;
         rows_on_one_screen(&stdout);
         let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
-        let failed = steadfast.run(suggested.lines().next().unwrap());
-        assert_eq!(failed.code, 10, "{failed:?}");
+        let failed = steadfast.exits(10, suggested.lines().next().unwrap());
         failed.assert_stdout_contains("reproduce with:");
     }
 }
@@ -161,12 +158,8 @@ fn failure_report_is_short_and_ends_with_the_replay_command() {
     let line = command
         .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
         .unwrap();
-    let again = steadfast.run(line);
-    assert_eq!(again.code, 10, "{again:?}");
-    assert!(
-        again.stdout.starts_with("same digest in two processes: "),
-        "{again:?}"
-    );
+    let again = steadfast.exits(10, line);
+    again.assert_stdout_starts_with("same digest in two processes: ");
     assert_eq!(again.stdout.lines().last(), Some(command));
 }
 
@@ -210,11 +203,9 @@ fn specimen_search_passes_only_if_every_search_catches() {
     }
     let once = steadfast.json("run --specimens unsupervised_spawn --searches 1 --format json");
     assert_eq!(once[0]["hunts"], 1, "{once}");
-    let output = steadfast.run("run --specimens unsupervised_spawn");
-    assert_eq!(output.code, 0, "{output:?}");
+    steadfast.exits(0, "run --specimens unsupervised_spawn");
     // Some searches need more than one seed to catch this specimen.
-    let output = steadfast.run("run --specimens swallowed_send_error --seeds 0..1");
-    assert_eq!(output.code, 10, "{output:?}");
+    let output = steadfast.exits(10, "run --specimens swallowed_send_error --seeds 0..1");
     output.assert_stdout_contains("not caught");
     assert!(steadfast.files().is_empty());
 }
@@ -265,7 +256,7 @@ fn sweep_without_a_completed_run_does_not_pass() {
     let output = decode(&sweep.wait_with_output().unwrap());
     assert_eq!(output.code, 130, "{output:?}");
     let end = "INTERRUPTED after 0 of 1 runs\nno run has completed\n";
-    assert!(output.stdout.ends_with(end), "{output:?}");
+    output.assert_stdout_ends_with(end);
 }
 
 /// Waits until the process has a handler for the signal.
@@ -294,7 +285,7 @@ fn interrupted_specimen_search_prints_partial_results() {
     let output = decode(&search.wait_with_output().unwrap());
     assert_eq!(output.code, 130, "{output:?}");
     output.assert_stdout_contains("INTERRUPTED after ");
-    assert!(output.stdout.ends_with(" searches\n"), "{output:?}");
+    output.assert_stdout_ends_with(" searches\n");
 }
 
 #[test]
@@ -310,13 +301,11 @@ fn unwritable_capsule_does_not_hide_a_failure() {
         .output();
     let full = decode(&full.unwrap());
     assert_eq!(full.code, 10, "{full:?}");
-    for part in [
+    full.assert_stderr_has_all(&[
         "capsules/unsupervised_spawn-",
         "cannot be written",
         "hint: ",
-    ] {
-        full.assert_stderr_contains(part);
-    }
+    ]);
     let free = steadfast.run(line);
     let failed = |stdout: &str| stdout.lines().last().map(str::to_owned);
     assert_eq!(failed(&full.stdout), failed(&free.stdout));

@@ -38,8 +38,7 @@ fn merged_shards_equal_the_whole_sweep() {
         runs += part["total"]["runs"].as_u64().unwrap();
     }
     assert_eq!(whole["total"]["runs"], runs);
-    let merged = steadfast.run("merge 3.journal 1.journal 2.journal --format json");
-    assert_eq!(merged.code, 10, "{merged:?}");
+    let merged = steadfast.exits(10, "merge 3.journal 1.journal 2.journal --format json");
     let merged = merged.json();
     assert_eq!(result(&merged), result(&whole));
     let rejected = |line: &str, reason: &str| steadfast.assert_rejected(line, &[reason]);
@@ -120,8 +119,7 @@ fn sweep_resumes_after_a_signal() {
         wait_for_lines(&path, lines);
         // The journal is locked against a second sweep.
         if signal == "-INT" {
-            let other = steadfast.run(&line);
-            assert_eq!(other.code, 2, "{other:?}");
+            let other = steadfast.exits(2, &line);
             other.assert_stderr_contains("locked by another sweep");
         }
         send_signal(&sweep, signal);
@@ -283,10 +281,9 @@ fn time_limited_shards_are_merged_although_they_end_at_different_seeds() {
     // Each shard runs only its first seed, and ends before its second.
     for shard in 1..=2 {
         let line = format!("run journal --for 1ns --shard {shard}/2 --journal {shard}.j");
-        assert_eq!(steadfast.run(&line).code, 0);
+        steadfast.exits(0, &line);
     }
-    let merged = steadfast.run("merge 1.j 2.j --format json");
-    assert_eq!(merged.code, 0, "{merged:?}");
+    let merged = steadfast.exits(0, "merge 1.j 2.j --format json");
     merged.assert_stderr_contains("some runs from seed 2 on are missing");
     let whole = steadfast.json("run journal --seeds 0..2 --format json");
     assert_eq!(merged.json()["digest"], whole["digest"]);
@@ -298,26 +295,19 @@ fn time_limited_shards_are_merged_although_they_end_at_different_seeds() {
 fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
     let steadfast = Steadfast::new();
     // One run cannot reach every fence of the store.
-    let output = steadfast.run("run lock_model --seeds 1 --require-assertions");
-    assert_eq!(output.code, 14, "{output:?}");
+    let output = steadfast.exits(14, "run lock_model --seeds 1 --require-assertions");
     output.assert_stderr_contains("held in no run");
-    assert_eq!(
-        steadfast
-            .run("run journal --seeds 1 --require-assertions")
-            .code,
-        0
-    );
+    steadfast.exits(0, "run journal --seeds 1 --require-assertions");
 }
 
 #[test]
 fn named_assertion_that_was_never_evaluated_makes_a_sweep_inconclusive() {
     let steadfast = Steadfast::new();
     for line in ["run journal --seeds 1 --journal j", "merge j"] {
-        let output = steadfast.run(&format!("{line} --require-assertions=rare"));
-        assert_eq!(output.code, 14, "{output:?}");
+        let output = steadfast.exits(14, &format!("{line} --require-assertions=rare"));
         output.assert_stderr_contains("\"rare\" held in no run");
     }
-    assert_eq!(steadfast.run("merge --require-assertions j").code, 0);
+    steadfast.exits(0, "merge --require-assertions j");
 }
 
 #[test]
@@ -331,8 +321,7 @@ fn assertions_are_required_of_resumed_and_merged_journals() {
     steadfast.run(&format!("{line} --shard 2/2 --journal 2.j"));
     for line in [&*first, "merge 2.j 1.j --format json"] {
         assert_eq!(steadfast.run(line).code, 0, "{line}");
-        let output = steadfast.run(&format!("{line} --require-assertions"));
-        assert_eq!(output.code, 14, "{output:?}");
+        let output = steadfast.exits(14, &format!("{line} --require-assertions"));
         assert_eq!(output.json()["assertions_never_held"], never_held);
     }
 
@@ -343,11 +332,11 @@ fn assertions_are_required_of_resumed_and_merged_journals() {
     let second = steadfast.read("2.j");
     steadfast.write("2.j", second.replace(r#"{"runs":{"#, &batch));
     let merge = "merge 1.j 2.j --require-assertions";
-    assert_eq!(steadfast.run(merge).code, 0);
+    steadfast.exits(0, merge);
 
     steadfast.write("2.j", second.replace(r#","has_assertions":true"#, ""));
     steadfast.assert_rejected(merge, &["2.j is from a release that did not record"]);
-    assert_eq!(steadfast.run("merge 1.j 2.j").code, 0);
+    steadfast.exits(0, "merge 1.j 2.j");
 }
 
 #[test]

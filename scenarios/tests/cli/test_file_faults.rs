@@ -3,7 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use crate::harness::{CommandOutput, Steadfast};
-use crate::test_files::{HOST, OPERATIONS, assert_result, test, test_in};
+use crate::test_files::{HOST, OPERATIONS, assert_in_order, replay_command, test, test_in};
 
 const REPLICAS: &str = "hosts.r = { command = 'sleep 1000', replicas = 3 }";
 
@@ -12,36 +12,23 @@ const NEVER_HELD: &str = "held in no run";
 /// Runs a file that passes, with all of its assertions, and whose trace has `parts` in this order.
 #[track_caller]
 fn assert_trace(file: &str, parts: &[&str]) -> String {
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     let output = test_in(&steadfast, file);
-    assert_result(&output, 0, &[]);
+    output.assert_result(0, &[]);
     assert!(!output.stdout.contains(NEVER_HELD), "{}", output.stdout);
     let trace = steadfast.run("trace t.toml --seed 0").stdout;
-    let mut rest = trace.as_str();
-    for part in parts {
-        let split = rest.split_once(part);
-        (_, rest) = split.unwrap_or_else(|| panic!("{part}: {trace}"));
-    }
+    assert_in_order(&trace, parts);
     trace
 }
 
 /// Shrinks the first failure of a file, and checks that its capsule replays it.
 #[track_caller]
 fn shrink(file: &str) -> CommandOutput {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", file);
+    let steadfast = Steadfast::with_file("t.toml", file);
     let sweep = steadfast.run("test t.toml --fail-fast --shrink 1h");
-    assert_result(&sweep, 10, &["(shrunk run)"]);
-    let (_, command) = sweep.stdout.split_once("reproduce with:\n").unwrap();
-    let (_, capsule) = command
-        .lines()
-        .next()
-        .unwrap()
-        .split_once(" replay ")
-        .unwrap();
-    let replay = steadfast.run(&format!("replay {capsule}"));
-    assert_result(&replay, 10, &["same digest in two processes"]);
+    sweep.assert_result(10, &["(shrunk run)"]);
+    let replay = steadfast.run(&replay_command(&sweep));
+    replay.assert_result(10, &["same digest in two processes"]);
     sweep
 }
 
@@ -89,7 +76,7 @@ hosts.db.command = "echo a >/data/a; sync; sleep 2; cat /data/a; exec sleep 1000
 workload.check = "true"
 faults.schedule = [{ kind = "corrupt", host = "db", strength = "remove_file", at = "1s" }]
 "#;
-    assert_result(&test(file), 10, &["/data/a: No such file"]);
+    test(file).assert_result(10, &["/data/a: No such file"]);
 }
 
 #[test]
@@ -100,7 +87,7 @@ fn scheduled_fault_without_an_effect_is_listed_although_its_kind_had_one() {
          {{ kind = 'kill', host = ['r1', 'r2'], at = '2s', for = '1s' }}]"
     );
     let listed = "held in no run:\n  entry 2 of `schedule` (kill of r1) has an effect";
-    assert_result(&test(&file), 0, &[listed]);
+    test(&file).assert_result(0, &[listed]);
 }
 
 /// Returns a file that kills the host of a selector at 1 s and 5 s.
@@ -141,10 +128,10 @@ fn selector_that_names_no_host_does_not_pass() {
         ("true", 10, "the selector leader named no host"),
         ("sleep 1000", 14, "by the selector `leader`"),
     ] {
-        assert_result(&test(&selecting(command)), code, &[part]);
+        test(&selecting(command)).assert_result(code, &[part]);
     }
     let masked = test(&selecting("false").replacen("'leader'", "'r1'", 1));
-    assert_result(&masked, 14, &[]);
+    masked.assert_result(14, &[]);
     masked.assert_stderr_contains("a selector named no host in any run");
 }
 
@@ -156,7 +143,7 @@ workload = { check = "true", duration = "1s" }
 faults = { kinds = ["kill"], hosts = ["leader"], select.leader = "echo r2" }
 "#;
     let parts = ["faults: 1 planned", "kill on the selected host at "];
-    assert_result(&shrink(file), 10, &parts);
+    shrink(file).assert_result(10, &parts);
 }
 
 #[test]
@@ -197,9 +184,9 @@ clients = [
 [faults]
 schedule = [{ kind = "pause", host = "client1", at = "1500ms" }, { kind = "crash", host = "client2", at = "1s", for = "1s" }]
 "#;
-    assert_result(&test(file), 0, &[]);
+    test(file).assert_result(0, &[]);
     let failing = test(&file.replace("done", "done; exit 3"));
-    assert_result(&failing, 10, &["client1 failed: exit code 3"]);
+    failing.assert_result(10, &["client1 failed: exit code 3"]);
 }
 
 #[test]
@@ -225,8 +212,7 @@ fn random_faults_before_the_start_of_a_late_host_have_no_effect() {
         "workload.clients = 'sleep 10'\nfaults = {{ kinds = ['kill'], hosts = ['late'] }}\n\
          hosts.late = {{ command = 'sleep 1000', start_at = '9990ms' }}\n{HOST}"
     );
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", file);
+    let steadfast = Steadfast::with_file("t.toml", file);
     let trace = steadfast.run("trace t.toml --seed 0").stdout;
     let (before, _) = trace.split_once("late joins").unwrap();
     assert!(!before.contains("healed after"), "{trace}");
@@ -253,7 +239,7 @@ fn late_host_starts_at_its_time_once_its_dependencies_are_ready() {
     );
     assert_trace(&file, &["] early", "[a] up", "] late", "[db] up", "[b] up"]);
     let silent = test(&file.replacen("'echo up; ", "'", 1));
-    assert_result(&silent, 10, &["a was not ready"]);
+    silent.assert_result(10, &["a was not ready"]);
 }
 
 #[test]
@@ -279,7 +265,7 @@ fn host_may_exit_only_with_its_codes_and_then_stays_down() {
             "a host exits with one of its",
         ),
     ] {
-        assert_result(&test(&file(command)), code, &[part]);
+        test(&file(command)).assert_result(code, &[part]);
     }
 }
 
@@ -309,13 +295,9 @@ upgrades = [{ at = "5500ms" }, { at = "1s", command = "echo new; sleep 1; echo u
     ];
     assert_trace(file, &parts);
     let unseen = test(&file.replace("sleep 9", "sleep 5"));
-    assert_result(
-        &unseen,
-        0,
-        &["held in no run:\n  the rollback of r1 at 5.5s"],
-    );
+    unseen.assert_result(0, &["held in no run:\n  the rollback of r1 at 5.5s"]);
     let stuck = test(&file.replace("new; sleep 1;", "new; sleep 1000;"));
-    assert_result(&stuck, 10, &["r1 was not ready 60s after its upgrade"]);
+    stuck.assert_result(10, &["r1 was not ready 60s after its upgrade"]);
 }
 
 #[test]
@@ -323,7 +305,7 @@ fn exit_code_does_not_excuse_an_upgrade_that_is_never_ready() {
     let file = "workload.clients = 'sleep 2'\nfaults.kinds = []\n[hosts.a]\nready.log = 'up'\n\
                 command = 'echo up; exec sleep 1000'\nexit_codes = [0]\n\
                 upgrades = [{ at = '1s', command = 'echo help' }]";
-    assert_result(&test(file), 10, &["exited before it was ready"]);
+    test(file).assert_result(10, &["exited before it was ready"]);
 }
 
 #[test]
@@ -337,7 +319,7 @@ command = "[ ! -e /data/r2 ]; echo up; exec sleep 1000"
 ready.log = "up"
 upgrades = [{ at = "0", command = ": >/data/{name}; echo up; exec sleep 1000" }, { at = "0" }]
 "#;
-    assert_result(&shrink(file), 10, &["4 operations (2 rollback, 2 upgrade)"]);
+    shrink(file).assert_result(10, &["4 operations (2 rollback, 2 upgrade)"]);
 }
 
 #[test]
@@ -412,8 +394,9 @@ clients = ". ./set.sh; sleep 3; add 1 ok"
 check = ". ./set.sh; list 1"
 model = "SET"
 "#;
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     steadfast.write("t.TOML", file);
-    assert_result(&steadfast.run("test t.TOML --seeds 0..1"), 0, &["passed"]);
+    steadfast
+        .run("test t.TOML --seeds 0..1")
+        .assert_result(0, &["passed"]);
 }

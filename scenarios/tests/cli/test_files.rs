@@ -34,8 +34,7 @@ pub(crate) fn test(file: &str) -> CommandOutput {
 /// Runs a client and a check, unless that is empty, before the lines `more`. Both can use
 /// [`OPERATIONS`].
 fn test_history(client: &str, check: &str, more: &str) -> CommandOutput {
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     let mut lines = vec![format!("[workload]\nclients = '''. ./set.sh; {client} '''")];
     if !check.is_empty() {
         lines.push(format!("check = '''. ./set.sh; {check} '''"));
@@ -45,11 +44,19 @@ fn test_history(client: &str, check: &str, more: &str) -> CommandOutput {
 }
 
 #[track_caller]
-pub(crate) fn assert_result(output: &CommandOutput, code: i32, parts: &[&str]) {
-    assert_eq!(output.code, code, "{}{}", output.stdout, output.stderr);
+pub(crate) fn assert_in_order(trace: &str, parts: &[&str]) {
+    let mut rest = trace;
     for part in parts {
-        output.assert_stdout_contains(part);
+        let split = rest.split_once(part);
+        (_, rest) = split.unwrap_or_else(|| panic!("{part}: {trace}"));
     }
+}
+
+/// Returns the arguments with which a report says to reproduce its failure.
+pub(crate) fn replay_command(sweep: &CommandOutput) -> String {
+    let (_, rest) = sweep.stdout.split_once("reproduce with:\n").unwrap();
+    let command = rest.lines().next().unwrap();
+    format!("replay {}", command.split_once(" replay ").unwrap().1)
 }
 
 #[test]
@@ -69,14 +76,9 @@ duration = "2s"
 [faults]
 schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
 "#;
-    assert_result(
-        &test_in(&steadfast, &format!("{HOST}{file}")),
-        0,
-        &["passed"],
-    );
+    test_in(&steadfast, &format!("{HOST}{file}")).assert_result(0, &["passed"]);
     let trace = steadfast.run("trace t.toml --seed 0").stdout;
-    let mut rest = trace.as_str();
-    for part in [
+    let parts = [
         "[db] up",
         "[api2] api2 is number 2",
         "[setup] set up",
@@ -86,22 +88,17 @@ schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
         "probing api1",
         "[client3] late",
         "[check] checking",
-    ] {
-        let (_, after) = rest
-            .split_once(part)
-            .unwrap_or_else(|| panic!("{part}: {trace}"));
-        rest = after;
-    }
+    ];
+    assert_in_order(&trace, &parts);
 }
 
 #[test]
 fn report_has_the_warnings_of_its_run() {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", "[workload]\nclients = 'kill -ABRT $$'");
+    let steadfast = Steadfast::with_file("t.toml", "[workload]\nclients = 'kill -ABRT $$'");
     let mut command = steadfast.command("test t.toml --seeds 0..1 --shrink 0");
     command.env("STEADFAST_CORE_DIR", steadfast.path());
     let output = crate::harness::decode(&command.output().unwrap());
-    assert_result(&output, 10, &["warning: wrote a core file: gdb "]);
+    output.assert_result(10, &["warning: wrote a core file: gdb "]);
 }
 
 #[test]
@@ -131,7 +128,7 @@ fn failure_of_any_program_fails_the_run() {
         ),
         (host("echo 1 >/run/db/pid"), "missing directories: /run/db;"),
     ] {
-        assert_result(&test(&file), 10, &[part]);
+        test(&file).assert_result(10, &[part]);
     }
 }
 
@@ -144,8 +141,8 @@ ready.log = "up"
 [faults]
 schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }, { kind = "crash", host = "db", at = "5s", for = "1s" }]
 "#;
-    assert_result(&test(file), 10, &["set `restart_on_failure`"]);
-    assert_result(&test(&format!("{file}restart_on_failure = 1")), 0, &[]);
+    test(file).assert_result(10, &["set `restart_on_failure`"]);
+    test(&format!("{file}restart_on_failure = 1")).assert_result(0, &[]);
 }
 
 #[test]
@@ -157,7 +154,7 @@ ready.log = "up"
 [faults]
 schedule = [{ kind = "stop", host = "db", at = "1s", for = "1s" }]
 "#;
-    assert_result(&test(file), 0, &[]);
+    test(file).assert_result(0, &[]);
 }
 
 /// Runs a host with a handler for `SIGTERM` in its first incarnation, after the lines `more`.
@@ -186,17 +183,16 @@ fn abort_or_hang_in_a_stop_fails_the_run() {
                 "db had not exited 2s after the signal to stop",
             ),
         ] {
-            assert_result(&test_stop(handler, &more), 10, &[part]);
+            test_stop(handler, &more).assert_result(10, &[part]);
         }
     }
     let restarted = format!("{STOP}\nfaults.restart_on_failure = 1");
-    assert_result(&test_stop("kill -ABRT $$", &restarted), 0, &[]);
+    test_stop("kill -ABRT $$", &restarted).assert_result(0, &[]);
 }
 
 #[test]
 fn host_behind_a_shell_is_stopped_as_if_it_were_started_directly() {
-    let steadfast = Steadfast::new();
-    steadfast.write("outer.sh", "sh db.sh\nsleep 1000");
+    let steadfast = Steadfast::with_file("outer.sh", "sh db.sh\nsleep 1000");
     for command in [
         "cd . && sh db.sh",
         "sh db.sh | cat",
@@ -215,7 +211,7 @@ fn host_behind_a_shell_is_stopped_as_if_it_were_started_directly() {
             steadfast.write("db.sh", script);
             let host = format!("hosts.db = {{ command = '{command}', ready.log = 'up' }}");
             let file = format!("{host}\n{STOP}\nworkload.timeout = '2s'");
-            assert_result(&test_in(&steadfast, &file), code, &[part]);
+            test_in(&steadfast, &file).assert_result(code, &[part]);
         }
     }
     let trace = steadfast.run("trace t.toml --seed 0");
@@ -231,7 +227,7 @@ faults.schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
 "#;
     for more in ["", "faults.restart_on_failure = 3"] {
         let output = test(&format!("{file}{more}"));
-        assert_result(&output, 10, &["set `restart_on_failure`"]);
+        output.assert_result(10, &["set `restart_on_failure`"]);
     }
 }
 
@@ -255,7 +251,7 @@ fn check_that_observes_no_write_of_a_client_is_inconclusive() {
         (format!("{}; {}", write("a"), read("a")), 14),
     ] {
         let output = test_history(&client, &check, "model = 'register'");
-        assert_result(&output, code, &[]);
+        output.assert_result(code, &[]);
     }
 }
 
@@ -303,22 +299,21 @@ fn assert_passes_as_on_linux(script: &str) {
         return;
     };
     assert!(real.success());
-    let steadfast = Steadfast::new();
-    steadfast.write("options.py", script);
+    let steadfast = Steadfast::with_file("options.py", script);
     let file = "workload.check = '/usr/bin/python3 -S options.py'";
-    assert_result(&test_in(&steadfast, file), 0, &[]);
+    test_in(&steadfast, file).assert_result(0, &[]);
 }
 
 #[test]
 fn stop_may_take_as_long_as_the_timeout() {
     let more = "faults.kinds = []\nworkload.timeout = '3m'";
-    assert_result(&test_stop("sleep 125; exit", more), 0, &[]);
+    test_stop("sleep 125; exit", more).assert_result(0, &[]);
 }
 
 #[test]
 fn stop_may_interrupt_an_assertion() {
     let output = test_stop("printf { >$ANTITHESIS_SDK_LOCAL_OUTPUT; exit", STOP);
-    assert_result(&output, 0, &[]);
+    output.assert_result(0, &[]);
 }
 
 #[test]
@@ -327,7 +322,7 @@ fn ready_text_needs_no_newline_and_may_span_writes() {
     let file = format!(
         "faults.kinds = []\nhosts.db = {{ command = '{command}', ready.log = 'listening' }}"
     );
-    assert_result(&test(&file), 0, &[]);
+    test(&file).assert_result(0, &[]);
 }
 
 #[test]
@@ -364,18 +359,18 @@ fn set_model_accepts_only_a_complete_final_read() {
         ("list 1,2; add 5 ok", 10, "of the set after its last `add`"),
         ("true", 10, "check printed no successful `read`"),
     ] {
-        assert_result(&test_history(client, check, ONLY_SET), code, &[part]);
+        test_history(client, check, ONLY_SET).assert_result(code, &[part]);
     }
 }
 
 #[test]
 fn read_of_a_client_may_be_stale_but_not_invented() {
     let run = |client: &str| test_history(client, "list 1,2", ONLY_SET);
-    assert_result(&run("add 1 ok; add 2 ok; list 1,1"), 0, &[]);
-    assert_result(&run("add 1 ok; add 2 ok; list 9"), 10, &["never added: 9"]);
+    run("add 1 ok; add 2 ok; list 1,1").assert_result(0, &[]);
+    run("add 1 ok; add 2 ok; list 9").assert_result(10, &["never added: 9"]);
     let early = run("add 1 ok; list 1,2; add 2 ok");
-    assert_result(&early, 10, &["client1 read the value 2 before"]);
-    assert_result(&run("add 1 ok; add 2 ok; add 3 info; list 3"), 0, &[]);
+    early.assert_result(10, &["client1 read the value 2 before"]);
+    run("add 1 ok; add 2 ok; add 3 info; list 3").assert_result(0, &[]);
 }
 
 #[test]
@@ -387,27 +382,26 @@ fn check_without_a_successful_operation_fails_the_run() {
             "the last result: reset",
             "no response (reset)",
         ];
-        assert_result(&test_history("add 1 ok", refused, model), 10, &parts);
+        test_history("add 1 ok", refused, model).assert_result(10, &parts);
     }
     let retried = test_history(
         "add 1 ok",
         &format!("{refused}; list 1; {refused}"),
         "model = 'set'",
     );
-    assert_result(&retried, 0, &[]);
+    retried.assert_result(0, &[]);
 }
 
 #[test]
 fn operations_are_counted_once_in_every_format() {
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     let file = "[workload]\nclients = '. ./set.sh; add 1 fail; add 2 info; add 3 ok'\n\
                 check = '. ./set.sh; list'\nmodel = 'set'";
     steadfast.write("t.toml", file);
     // Each run fails, and is therefore repeated.
     let line = "test t.toml --seeds 0..2 --shrink 0 --journal t.j --junit t.xml";
     let counts = "operations: 4 ok, 2 fail, 2 info";
-    assert_result(&steadfast.run(line), 10, &[counts]);
+    steadfast.run(line).assert_result(10, &[counts]);
     assert!(steadfast.read("t.xml").contains(counts));
     let merged = steadfast.run("merge t.j --format json").json();
     let expected = serde_json::json!({ "ok": 4, "fail": 2, "info": 2 });
@@ -421,9 +415,9 @@ fn event_of_a_host_is_rejected_and_that_of_a_probe_is_ignored() {
         test_history("add 1 ok", "list 1", &more)
     };
     let printing = host("command = '. ./set.sh; list; exec sleep 1000'");
-    assert_result(&printing, 10, &["only `setup`, clients and `check`"]);
+    printing.assert_result(10, &["only `setup`, clients and `check`"]);
     let probed = host("command = 'sleep 1000'\nready.command = '. ./set.sh; list'");
-    assert_result(&probed, 0, &[]);
+    probed.assert_result(0, &[]);
 }
 
 #[test]
@@ -434,7 +428,7 @@ fn final_read_may_be_longer_than_a_line_of_output() {
         "list $(seq -s, 1000 1400) | sed 's/^/ /'",
         "model = 'set'",
     );
-    assert_result(&output, 0, &[]);
+    output.assert_result(0, &[]);
 }
 
 #[test]
@@ -462,13 +456,9 @@ fn history_that_proves_nothing_fails_the_run() {
             "exceeds 1 MiB",
         ),
     ] {
-        assert_result(&test_history(client, "list", "model = 'set'"), 10, &[part]);
+        test_history(client, "list", "model = 'set'").assert_result(10, &[part]);
     }
-    assert_result(
-        &test_history("add 1 ok", "list", ""),
-        10,
-        &["no `model` is set"],
-    );
+    test_history("add 1 ok", "list", "").assert_result(10, &["no `model` is set"]);
 }
 
 #[test]
@@ -477,16 +467,12 @@ fn printed_history_is_checked_for_linearizability() {
         format!(r#"echo '{{"type":"invoke","op":"read"}}'; echo '{{"type":"ok","value":{value}}}'"#)
     };
     let model = "model = 'counter'";
-    assert_result(&test_history("add 2 ok", &read(2), model), 0, &[]);
-    assert_result(
-        &test_history("add 2 ok", &read(0), model),
-        10,
-        &["linearizable"],
-    );
+    test_history("add 2 ok", &read(2), model).assert_result(0, &[]);
+    test_history("add 2 ok", &read(0), model).assert_result(10, &["linearizable"]);
     let sums = r#"for sum in 1 2; do add 1 "ok\",\"value\":$sum,\"node\":\"a"; done"#;
-    assert_result(&test_history(sums, "", model), 0, &[]);
+    test_history(sums, "", model).assert_result(0, &[]);
     let buffered = test_history("add 2 ok >/tmp/all; cat /tmp/all", &read(2), model);
-    assert_result(&buffered, 10, &["flush standard output"]);
+    buffered.assert_result(10, &["flush standard output"]);
 }
 
 #[test]
@@ -496,22 +482,21 @@ fn sweep_that_exercises_nothing_is_inconclusive() {
         format!("model = 'set'\n{HOST}[faults]\nschedule = [{entry}]")
     };
     let harmless = test_history("add 1 ok", "list 1", &fault("disk_full"));
-    assert_result(&harmless, 14, &["INCONCLUSIVE"]);
+    harmless.assert_result(14, &["INCONCLUSIVE"]);
     harmless.assert_stderr_contains("no fault had an effect");
     let idle = test_history("add 1 ok", "list 1", &fault("partition"));
     idle.assert_stderr_contains("no `partition` fault had an effect");
     let refused = test_history("add 1 info", "list", &fault("crash"));
-    assert_result(&refused, 14, &["INCONCLUSIVE"]);
+    refused.assert_result(14, &["INCONCLUSIVE"]);
     refused.assert_stderr_contains("no operation of a client succeeded");
 
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     steadfast.write(
         "t.toml",
         "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }",
     );
     let unread = steadfast.run("test t.toml --seeds 0..1 --format json --junit report.xml");
-    assert_result(&unread, 14, &["inconclusive"]);
+    unread.assert_result(14, &["inconclusive"]);
     unread.assert_stderr_contains("no read succeeded");
     assert!(steadfast.read("report.xml").contains("INCONCLUSIVE"));
 }
@@ -541,10 +526,10 @@ fn history_that_could_hide_a_loss_is_inconclusive() {
         ),
     ] {
         let output = test_history(client, check, more);
-        assert_result(&output, 14, &["INCONCLUSIVE"]);
+        output.assert_result(14, &["INCONCLUSIVE"]);
         output.assert_stderr_contains(part);
     }
-    assert_result(&test_history(read, "", &setup("add 0 ok")), 0, &[]);
+    test_history(read, "", &setup("add 0 ok")).assert_result(0, &[]);
 }
 
 #[test]
@@ -553,20 +538,19 @@ fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
     let harmless =
         "hosts.db.command = 'sleep 1000'\nworkload.check = 'true'\nfaults.kinds = ['torn_tail']";
     for (file, code) in [(unread, 14), (harmless, 14), ("workload.check = 'true'", 0)] {
-        let steadfast = Steadfast::new();
-        steadfast.write("set.sh", OPERATIONS);
+        let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
         steadfast.write("t.toml", file);
         let shard = |number: u32| {
             steadfast.run(&format!(
                 "test t.toml --seeds 0..1 --shard {number}/2 --journal {number}.j"
             ))
         };
-        assert_result(&shard(1), code, &[]);
-        assert_result(&shard(1), code, &[]);
+        shard(1).assert_result(code, &[]);
+        shard(1).assert_result(code, &[]);
         let empty = shard(2);
-        assert_result(&empty, 14, &[]);
+        empty.assert_result(14, &[]);
         empty.assert_stderr_contains("the shard has no runs");
-        assert_result(&steadfast.run("merge 2.j 1.j"), code, &[]);
+        steadfast.run("merge 2.j 1.j").assert_result(code, &[]);
         steadfast.write("t.toml", "workload.check = 'false'");
         let edited = shard(1);
         assert_eq!(edited.code, 2, "{edited:?}");
@@ -576,15 +560,14 @@ fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
 
 #[test]
 fn history_that_is_too_hard_to_check_is_inconclusive() {
-    let steadfast = Steadfast::new();
-    steadfast.write("set.sh", OPERATIONS);
+    let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     let client = r#". ./set.sh; add 1 "ok\",\"value\":7,\"node\":\"a""#;
     steadfast.write(
         "t.toml",
         format!("workload = {{ clients = '{client}', model = 'counter' }}"),
     );
     let sweep = "test t.toml --seeds 0..1 --shrink 0 --journal t.j";
-    assert_result(&steadfast.run(sweep), 10, &[]);
+    steadfast.run(sweep).assert_result(10, &[]);
     // Reaching the limits of the search would take seconds.
     let journal = steadfast.read("t.j");
     steadfast.write(
@@ -593,7 +576,7 @@ fn history_that_is_too_hard_to_check_is_inconclusive() {
     );
     for command in [sweep, "merge t.j"] {
         let output = steadfast.run(command);
-        assert_result(&output, 14, &["INCONCLUSIVE"]);
+        output.assert_result(14, &["INCONCLUSIVE"]);
         output.assert_stderr_contains("use fewer clients");
     }
 }
@@ -613,7 +596,7 @@ fn assertion_counts_in_a_ready_command_and_is_rejected_under_another_key() {
     ] {
         let command = format!(r#"echo '{{"{key}":{assertion}}}' >$ANTITHESIS_SDK_LOCAL_OUTPUT"#);
         let file = format!("[hosts.db]\ncommand = 'sleep 1000'\nready.command = '''{command}'''");
-        assert_result(&test(&file), 10, &[part]);
+        test(&file).assert_result(10, &[part]);
     }
 }
 
@@ -634,7 +617,7 @@ fn assertions_of_antithesis_decide_the_run() {
         let file = format!(
             "workload.check = 'true'\nfaults.kinds = []\nhosts.db.command = '''{command}'''"
         );
-        assert_result(&test(&file), code, &[part]);
+        test(&file).assert_result(code, &[part]);
     }
 }
 
@@ -645,8 +628,7 @@ fn text_of_an_assertion_cannot_control_a_terminal_or_a_log() {
         "hit": true, "must_hit": true, "assert_type": "always", "condition": false,
         "message": text, "details": text, "location": {"file": text},
     }});
-    let steadfast = Steadfast::new();
-    steadfast.write("line", format!("{line}\n"));
+    let steadfast = Steadfast::with_file("line", format!("{line}\n"));
     steadfast.write("t.toml", "workload.check = 'cat line'");
     for line in [
         "test t.toml --seeds 0..1 --shrink 0",
@@ -671,15 +653,14 @@ fn summary_names_a_program_that_is_killed_before_it_flushes_its_assertions() {
     let output = test(&format!(
         "workload.check = 'true'\nfaults.kinds = []\n{host}"
     ));
-    assert_result(&output, 0, &["has flushed its assertions"]);
+    output.assert_result(0, &["has flushed its assertions"]);
 }
 
 #[test]
 fn replay_command_of_a_file_that_looks_like_an_option_has_its_directory() {
-    let steadfast = Steadfast::new();
-    steadfast.write("-n.toml", "workload.check = 'false'");
+    let steadfast = Steadfast::with_file("-n.toml", "workload.check = 'false'");
     let output = steadfast.run("test ./-n.toml --seeds 0..1 --shrink 0");
-    assert_result(&output, 10, &["replay ./-n.toml"]);
+    output.assert_result(10, &["replay ./-n.toml"]);
 }
 
 #[test]
@@ -695,18 +676,14 @@ ready.log = "first"
     steadfast.write("seed.txt", "first\n");
     for is_cached in [false, true] {
         let output = test_in(&steadfast, file);
-        assert_result(&output, 0, &[]);
+        output.assert_result(0, &[]);
         assert_eq!(output.stderr.contains("running cp to prepare"), !is_cached);
     }
     let failed = test_in(&steadfast, &file.replace("cp seed", "false seed"));
-    assert_result(&failed, 2, &[]);
+    failed.assert_result(2, &[]);
     failed.assert_stderr_contains("line 3: cannot add db: its preparation failed");
     steadfast.write("seed.txt", "second\n");
-    assert_result(
-        &test_in(&steadfast, file),
-        10,
-        &["it has not printed \"first\""],
-    );
+    test_in(&steadfast, file).assert_result(10, &["it has not printed \"first\""]);
 }
 
 #[test]
@@ -719,9 +696,9 @@ fn preparation_is_repeated_when_a_file_appears() {
         );
         std::fs::create_dir(steadfast.path().join("sql")).unwrap();
         steadfast.write("sql/1", "first\n");
-        assert_result(&test_in(&steadfast, &file), 10, &["it has not printed"]);
+        test_in(&steadfast, &file).assert_result(10, &["it has not printed"]);
         steadfast.write("sql/2", "second\n");
-        assert_result(&test_in(&steadfast, &file), 0, &[]);
+        test_in(&steadfast, &file).assert_result(0, &[]);
     }
 }
 
@@ -740,8 +717,7 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
         "[hosts.db]\ncommand = 'sh db.sh'\nready.log = 'up'",
     );
     let sweep = steadfast.run("test sub/t.toml --fail-fast --junit report.xml --shrink 1h");
-    assert_result(
-        &sweep,
+    sweep.assert_result(
         10,
         &[
             "(shrunk run)",
@@ -751,21 +727,14 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
         ],
     );
     assert!(steadfast.read("report.xml").contains("<failure"));
-    let (_, command) = sweep.stdout.split_once("reproduce with:\n").unwrap();
-    let (_, arguments) = command
-        .lines()
-        .next()
-        .unwrap()
-        .split_once(" replay ")
-        .unwrap();
-    let replay = format!("replay {arguments}");
-    assert_result(
-        &steadfast.run(&replay),
-        10,
-        &["same digest in two processes"],
-    );
+    let replay = replay_command(&sweep);
+    steadfast
+        .run(&replay)
+        .assert_result(10, &["same digest in two processes"]);
     steadfast.write("sub/db.sh", script("sync"));
-    assert_result(&steadfast.run(&replay), 0, &["differs from the capsule's"]);
+    steadfast
+        .run(&replay)
+        .assert_result(0, &["differs from the capsule's"]);
 }
 
 /// Sweeps a host that must always find its state, and runs `save` once in 20 appends to its log.
@@ -790,7 +759,7 @@ fn kill_is_aimed_between_a_rare_truncation_and_its_write() {
         "--fail-fast --shrink 1h",
     );
     let moment = "0 kill on db after truncate of /data/state (number ";
-    assert_result(&sweep, 10, &["faults: 1 planned", moment]);
+    sweep.assert_result(10, &["faults: 1 planned", moment]);
 }
 
 #[test]
@@ -802,7 +771,7 @@ fn moments_are_counted_in_text_and_in_a_merged_journal() {
         "moments: crashes and kills hit",
         "db after rename of /data/new.* (",
     ];
-    assert_result(&sweep, 0, &parts);
+    sweep.assert_result(0, &parts);
     let merged = steadfast.json("merge t.j --format json");
     let appends = &merged["moments"]["db after write of /data/log"];
     assert!(
@@ -818,8 +787,7 @@ fn crash_at(host: &str, at: &str) -> String {
 
 #[test]
 fn mistake_is_reported_with_its_line_and_a_suggestion() {
-    let steadfast = Steadfast::new();
-    steadfast.write("plain.sh", "true");
+    let steadfast = Steadfast::with_file("plain.sh", "true");
     for (line, part) in [
         ("hosts.a.comand = 'true'", "did you mean `command`?"),
         ("hosts.a.replicas = 2", "either `command` or `server`"),
@@ -904,8 +872,7 @@ fn files_that_do_not_fit_into_memory_are_rejected() {
 
 #[test]
 fn unusable_file_or_option_is_rejected() {
-    let steadfast = Steadfast::new();
-    steadfast.write("t.toml", "");
+    let steadfast = Steadfast::with_file("t.toml", "");
     steadfast.assert_rejected("test t.toml", &["nothing would be tested"]);
     steadfast.assert_rejected("test t.toml --guided", &["test --help"]);
     steadfast.assert_rejected("test missing.toml", &["cannot read missing.toml"]);
@@ -958,7 +925,7 @@ fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> 
 fn nats_example_loses_acknowledged_messages() {
     let requirement = "PATH=$PATH:/usr/sbin; command -v nats-server && test -x /usr/bin/python3";
     if let Some(output) = example("nats/nats.toml", requirement, "0..2") {
-        assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
+        output.assert_result(10, &["the final read lacks", "-> acknowledged"]);
     }
 }
 
@@ -967,7 +934,7 @@ fn sentinel_example_loses_acknowledged_writes() {
     // Redis replays only without address randomization, which containers may enforce.
     let requirement = "command -v redis-server && setarch -R /usr/bin/python3 -c 'import redis'";
     if let Some(output) = example("sentinel/sentinel.toml", requirement, "3..4") {
-        assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
+        output.assert_result(10, &["the final read lacks", "-> acknowledged"]);
     }
 }
 
@@ -977,9 +944,9 @@ fn orders_example_stores_an_order_twice_until_it_is_fixed() {
     let requirement =
         "test -d /usr/lib/postgresql && setarch -R /usr/bin/python3 -c 'import psycopg2'";
     if let Some(output) = example("orders/orders.toml", requirement, "2..3") {
-        assert_result(&output, 10, &["values that are repeated"]);
+        output.assert_result(10, &["values that are repeated"]);
     }
     if let Some(output) = example("orders/fixed.toml", requirement, "0..2") {
-        assert_result(&output, 0, &[]);
+        output.assert_result(0, &[]);
     }
 }

@@ -8,8 +8,7 @@ use crate::harness::{Steadfast, decode};
 #[test]
 fn trace_is_deterministic_and_story_filter_shortens_it() {
     let steadfast = Steadfast::new();
-    let full = steadfast.run("trace node_crash --seed 5");
-    assert_eq!(full.code, 0, "{full:?}");
+    let full = steadfast.exits(0, "trace node_crash --seed 5");
     assert_eq!(
         steadfast.run("trace node_crash --seed 5").stdout,
         full.stdout
@@ -51,8 +50,7 @@ fn trace_file_renders_like_its_run() {
     assert_eq!(steadfast.run("trace trace.json --format json").stdout, text);
     // A truncated file is rejected.
     steadfast.write("cut.json", &text[..text.len() / 2]);
-    let cut = steadfast.run("trace cut.json");
-    assert_eq!(cut.code, 2, "{cut:?}");
+    let cut = steadfast.exits(2, "trace cut.json");
     cut.assert_stderr_contains("trace file cut.json: line ");
 }
 
@@ -61,8 +59,7 @@ fn no_file_is_overwritten() {
     let steadfast = Steadfast::new();
     let path = steadfast.path().join("mine.txt");
     fs::write(&path, "mine").unwrap();
-    let output = steadfast.run("trace node_crash --seed 5 --output mine.txt");
-    assert_eq!(output.code, 2, "{output:?}");
+    let output = steadfast.exits(2, "trace node_crash --seed 5 --output mine.txt");
     output.assert_stderr_contains("mine.txt cannot be written");
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
 }
@@ -70,8 +67,7 @@ fn no_file_is_overwritten() {
 #[test]
 fn failed_export_leaves_no_file() {
     let steadfast = Steadfast::new();
-    let output = steadfast.run("trace nothing_like_it --seed 5 --output new.txt");
-    assert_eq!(output.code, 2, "{output:?}");
+    steadfast.exits(2, "trace nothing_like_it --seed 5 --output new.txt");
     assert!(steadfast.files().is_empty());
 }
 

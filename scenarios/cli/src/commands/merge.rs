@@ -243,7 +243,8 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sweep::runs::Division;
+
+    use crate::sweep::runs::tests::runs;
 
     fn checked(parts: &[(&str, &str)]) -> Result<(), String> {
         let parts = parts
@@ -251,12 +252,7 @@ mod tests {
             .enumerate()
             .map(|(index, (seeds, shard))| Part {
                 name: format!("file {index}"),
-                runs: RunSet {
-                    scenarios: 3,
-                    seeds: seeds.parse().unwrap(),
-                    shard: shard.parse().unwrap(),
-                    division: Division::Equal,
-                },
+                runs: runs(3, seeds, shard),
             });
         check(parts.collect())
     }

@@ -155,39 +155,22 @@ pub(crate) fn counter(total: u64) -> ProgressBar {
 
 #[cfg(test)]
 mod tests {
-    use steadfast_sim::sweep::PlannedRun;
-    use steadfast_sim::{Plan, Run, RunReport};
 
     use super::*;
+    use crate::sweep::results::tests::result;
 
     #[test]
     fn log_lines_report_progress_and_failures() {
-        let result = |scenario, outcome| SeedResult {
-            scenario,
-            seed: 0,
-            planned: PlannedRun {
-                plan: Plan::new("any", 0, 3),
-                run: Run {
-                    report: RunReport::lost(outcome),
-                    trace: Vec::new(),
-                    prefix_digests: Vec::new(),
-                },
-            },
-        };
-        let stalled = || Outcome::Stalled {
-            bound: "liveness".to_owned(),
-            live: Vec::new(),
-        };
         let mut progress = Progress::of_runs(2_000, 1_000);
-        progress.record(&result(0, Outcome::Passed));
+        progress.record(&result(0, 1));
         assert_eq!(progress.line(), "1,001 of 2,000 runs done");
-        progress.record(&result(0, stalled()));
+        progress.record(&result(0, 0));
         assert_eq!(
             progress.line(),
             "1,002 of 2,000 runs done, 1 FAILED in 1 way"
         );
-        progress.record(&result(0, stalled()));
-        progress.record(&result(1, stalled()));
+        progress.record(&result(0, 0));
+        progress.record(&result(1, 3));
         assert_eq!(
             progress.line(),
             "1,004 of 2,000 runs done, 3 FAILED in 2 ways"

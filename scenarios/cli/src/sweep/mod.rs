@@ -112,12 +112,7 @@ mod tests {
     use super::*;
 
     fn is_satisfied(held: &[&str], builtins: &Builtins) -> bool {
-        let runs = runs::RunSet {
-            scenarios: 1,
-            seeds: "0..1".parse().unwrap(),
-            shard: shard::Shard::WHOLE,
-            division: runs::Division::Equal,
-        };
+        let runs = runs::tests::runs(1, "0..1", "1/1");
         let mut totals = Totals::of(vec![results::Results::new(runs, ["scenario"])]);
         totals.scenarios[0].runs = 1;
         totals.assertions = held.iter().map(|name| ((*name).to_owned(), true)).collect();

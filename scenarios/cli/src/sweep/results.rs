@@ -516,17 +516,19 @@ impl<'de> Deserialize<'de> for Digests {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use steadfast_sim::sweep::PlannedRun;
     use steadfast_sim::{Plan, Run, RunReport};
 
     use super::*;
-    use crate::sweep::runs::Division;
+
+    use crate::sweep::runs::tests::runs;
 
     const NAMES: [&str; 3] = ["a", "b", "c"];
 
-    fn result(run: RunId) -> SeedResult {
-        let outcome = match (run.seed + run.scenario as u64) % 4 {
+    /// Returns a run that stalls if the sum of its scenario and its seed is a multiple of 4.
+    pub(crate) fn result(scenario: usize, seed: u64) -> SeedResult {
+        let outcome = match (seed + scenario as u64) % 4 {
             0 => Outcome::Stalled {
                 bound: "liveness".to_owned(),
                 live: Vec::new(),
@@ -534,15 +536,15 @@ mod tests {
             _ => Outcome::Passed,
         };
         let report = RunReport {
-            digest: Digest(u128::from(run.seed) * 1_000 + run.scenario as u128),
-            messages: run.seed,
+            digest: Digest(u128::from(seed) * 1_000 + scenario as u128),
+            messages: seed,
             ..RunReport::lost(outcome)
         };
         SeedResult {
-            scenario: run.scenario,
-            seed: run.seed,
+            scenario,
+            seed,
             planned: PlannedRun {
-                plan: Plan::new(NAMES[run.scenario], run.seed, 3),
+                plan: Plan::new(NAMES[scenario], seed, 3),
                 run: Run {
                     report,
                     trace: Vec::new(),
@@ -554,17 +556,9 @@ mod tests {
 
     #[test]
     fn failure_out_of_order_is_reported_but_not_resumed_from() {
-        let runs = RunSet {
-            scenarios: NAMES.len(),
-            seeds: Seeds::new(0..100).unwrap(),
-            shard: Shard::WHOLE,
-            division: Division::Equal,
-        };
+        let runs = runs(NAMES.len(), "0..100", "1/1");
         let mut results = Results::new(runs, NAMES);
-        let stalled = result(RunId {
-            scenario: 0,
-            seed: 8,
-        });
+        let stalled = result(0, 8);
         results.add_out_of_order(&stalled, FailedRun::new(&stalled.planned, true));
         assert!(results.last().is_none());
         results.drop_unstarted_seeds();
@@ -584,7 +578,7 @@ mod tests {
         let mut results = Results::new(runs, NAMES);
         let mut builder = BatchBuilder::new(NAMES.to_vec());
         for run in runs.after(None) {
-            let result = result(run);
+            let result = result(run.scenario, run.seed);
             let has_failed = result.planned.run.report.outcome != Outcome::Passed;
             let failed = has_failed.then(|| FailedRun::new(&result.planned, true));
             builder.add(&result, failed);
@@ -605,16 +599,11 @@ mod tests {
 
     #[test]
     fn digest_is_independent_of_sharding_and_execution_order() {
-        let runs = |shard: &str| RunSet {
-            scenarios: NAMES.len(),
-            seeds: "5..16".parse().unwrap(),
-            shard: shard.parse().unwrap(),
-            division: Division::Equal,
-        };
+        let runs = |shard: &str| runs(NAMES.len(), "5..16", shard);
         let mut figures = Figures::new(NAMES);
         for scenario in 0..NAMES.len() {
             for seed in 5..16 {
-                figures.add(&result(RunId { seed, scenario }));
+                figures.add(&result(scenario, seed));
             }
         }
         let whole = Totals::of(vec![completed(runs("1/1"))]);
@@ -635,21 +624,10 @@ mod tests {
 
     #[test]
     fn batch_of_another_sweep_is_rejected() {
-        let runs = RunSet {
-            scenarios: NAMES.len(),
-            seeds: "0..1".parse().unwrap(),
-            shard: Shard::WHOLE,
-            division: Division::Equal,
-        };
+        let runs = runs(NAMES.len(), "0..1", "1/1");
         let mut results = completed(runs);
         let mut builder = BatchBuilder::new(NAMES.to_vec());
-        builder.add(
-            &result(RunId {
-                seed: 1,
-                scenario: 0,
-            }),
-            None,
-        );
+        builder.add(&result(0, 1), None);
         assert!(
             results
                 .add_batch(builder.take_batch(Duration::ZERO))

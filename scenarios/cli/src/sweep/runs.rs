@@ -127,10 +127,10 @@ impl RunSet {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn runs(scenarios: usize, seeds: &str, shard: &str) -> RunSet {
+    pub(crate) fn runs(scenarios: usize, seeds: &str, shard: &str) -> RunSet {
         RunSet {
             scenarios,
             seeds: seeds.parse().unwrap(),
