@@ -615,6 +615,7 @@ fn offline_commands_warn_of_a_default_name_and_of_other_files() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> ActorResult {
+    const ALARM: &str = "steadfast-cluster/alarms/wallet/ann";
     for table in [None, Some(Table::default())] {
         let site = Site::new();
         let system = site.start(table).await;
@@ -624,10 +625,7 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
             .await?;
         let has_reminder = async || {
             let listed = site.run("actor reminders wallet/ann --format json").json();
-            let alarm = system
-                .store()?
-                .get("steadfast-cluster/alarms/wallet/ann")
-                .await?;
+            let alarm = system.store()?.get(ALARM).await?;
             assert_eq!(
                 listed["reminders"][0]["name"] == "interest",
                 alarm.is_some()
@@ -650,13 +648,7 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
         assert!(has_reminder().await?);
         assert_eq!(add(&system, "ann", 0).await?, 5);
         site.run("actor delete wallet/ann -y").expect(0, "");
-        assert_eq!(
-            system
-                .store()?
-                .get("steadfast-cluster/alarms/wallet/ann")
-                .await?,
-            None
-        );
+        assert_eq!(system.store()?.get(ALARM).await?, None);
         system.stop().await;
     }
     Ok(())

@@ -82,6 +82,12 @@ impl Service {
         run
     }
 
+    /// Runs a command that must succeed and print `part`.
+    #[track_caller]
+    fn succeeds(&self, line: &str, part: &str) {
+        self.run(line).expect(0, part);
+    }
+
     /// Returns the result of a command, or `Null` if it fails.
     fn query(&self, node: u64, line: &str) -> Value {
         let line = format!("-s {node}.sock --format json {line}");
@@ -167,15 +173,13 @@ fn replace_a_node(service: &mut Service) {
         service.scheduler(own).0 != lost
     });
     service.await_job(own);
-    service
-        .run(&format!("-s {own}.sock status"))
-        .expect(0, "ready");
+    service.succeeds(&format!("-s {own}.sock status"), "ready");
     let remove = |node| format!("-s {own}.sock member remove {node}");
     service.run(&(remove(other) + " --yes")).expect(4, "quorum");
     service
         .run(&remove(lost))
         .expect(4, "2 voters, and tolerate 0 failures");
-    service.run(&(remove(lost) + " --yes")).expect(0, "removed");
+    service.succeeds(&(remove(lost) + " --yes"), "removed");
     let audit = service.log(own);
     let uid = std::os::unix::fs::MetadataExt::uid(&service.path("").metadata().unwrap());
     assert!(
@@ -185,7 +189,7 @@ fn replace_a_node(service: &mut Service) {
     assert!(audit.contains(&format!(" uid={uid} ")), "{audit}");
     service.start(lost);
     service.await_health();
-    service.run("-s 1.sock member list").expect(0, "leader");
+    service.succeeds("-s 1.sock member list", "leader");
 }
 
 /// Makes n3 hang while it holds the lock, as a hung file system would.
@@ -203,43 +207,39 @@ fn break_a_lock(service: &Service) {
         lock = service.query(1, "lock list journal")["locks"][0].clone();
         lock["holders"][0]["node"] == 3 && lock["waiting"][1].is_object()
     });
-    service.run("-s 1.sock lock list").expect(0, "app/worker");
+    service.succeeds("-s 1.sock lock list", "app/worker");
     service
         .run("-s 1.sock lock break journal")
         .expect(4, "app/worker on n3");
     let token = &lock["holders"][0]["token"];
-    service
-        .run(&format!(
-            "-s 1.sock lock break journal --token {token} --yes"
-        ))
-        .expect(0, "ended");
+    service.succeeds(
+        &format!("-s 1.sock lock break journal --token {token} --yes"),
+        "ended",
+    );
     service.await_job(1);
     service.await_job(2);
     println!("# the journal of n3 recovers");
     fs::remove_file(service.path("3.txt")).unwrap();
     fs::read(service.path("fifo")).unwrap();
     service.await_job(3);
-    service.run("-s 3.sock incidents").expect(0, "worker");
+    service.succeeds("-s 3.sock incidents", "worker");
 }
 
 fn upgrade_a_node(service: &mut Service) {
-    service
-        .run("-s 1.sock child move tally worker-1 2 --yes")
-        .expect(0, "moved");
-    service.run("-s 1.sock child list").expect(0, "worker-3");
+    service.succeeds("-s 1.sock child move tally worker-1 2 --yes", "moved");
+    service.succeeds("-s 1.sock child list", "worker-3");
     let leader = service.leader();
-    service
-        .run(&format!("-s {leader}.sock member transfer 1"))
-        .expect(0, "n1 is the leader");
-    service.run("-s 1.sock drain 2").expect(0, "drained n2");
+    service.succeeds(
+        &format!("-s {leader}.sock member transfer 1"),
+        "n1 is the leader",
+    );
+    service.succeeds("-s 1.sock drain 2", "drained n2");
     assert_eq!(service.query(1, "child list --node 2")["total"], 0);
     assert!(service.signal(2, Signal::SIGTERM));
     service.start(2);
     service.await_health();
-    service.run("-s 1.sock status").expect(0, "0 (drained)");
-    service
-        .run("-s 1.sock undrain 2")
-        .expect(0, "accepts children");
+    service.succeeds("-s 1.sock status", "0 (drained)");
+    service.succeeds("-s 1.sock undrain 2", "accepts children");
     until("the child returns to n2", || {
         service.query(1, "child find tally worker-1")["node"] == 2
     });
@@ -259,24 +259,16 @@ fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
     }
     let mut service = Service::new();
     let new_cluster = "--cluster jobs --node 1 --data 1";
-    service
-        .run(&format!("bootstrap {new_cluster}"))
-        .expect(0, "bootstrapped");
+    service.succeeds(&format!("bootstrap {new_cluster}"), "bootstrapped");
     for node in 1..=3 {
         service.start(node);
     }
     service.await_health();
-    service
-        .run("-s 1.sock key put settings/mode fast")
-        .expect(0, "wrote");
+    service.succeeds("-s 1.sock key put settings/mode fast", "wrote");
     let backed_up = *service.totals(1).last().unwrap();
-    service
-        .run("-s 2.sock backup jobs.backup")
-        .expect(0, "backed up");
-    service.run("verify jobs.backup").expect(0, "intact");
-    service
-        .run("-s 1.sock key put settings/later lost")
-        .expect(0, "wrote");
+    service.succeeds("-s 2.sock backup jobs.backup", "backed up");
+    service.succeeds("verify jobs.backup", "intact");
+    service.succeeds("-s 1.sock key put settings/later lost", "wrote");
 
     replace_a_node(&mut service);
     break_a_lock(&service);
@@ -289,21 +281,15 @@ fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
     service
         .run("-s 1.sock key get settings/mode --timeout 1s")
         .expect(5, "quorum");
-    service
-        .run("-s 1.sock key list settings/ --local")
-        .expect(0, "fast");
+    service.succeeds("-s 1.sock key list settings/ --local", "fast");
     service.destroy(1);
-    service
-        .run(&format!("restore jobs.backup {new_cluster}"))
-        .expect(0, "restored");
+    service.succeeds(&format!("restore jobs.backup {new_cluster}"), "restored");
     for node in 1..=3 {
         service.start(node);
     }
     service.await_health();
-    service.run("-s 1.sock status").expect(0, "ready");
-    service
-        .run("-s 3.sock key list settings/")
-        .expect(0, "fast");
+    service.succeeds("-s 1.sock status", "ready");
+    service.succeeds("-s 3.sock key list settings/", "fast");
     assert_eq!(service.query(3, "key list settings/")["total"], 1);
     assert!(service.totals(1)[0] > backed_up);
     assert!(service.scheduler(1).1 > old_token);
