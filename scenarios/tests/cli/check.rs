@@ -261,7 +261,7 @@ fn invalid_history_error_has_file_line_and_reason() {
         ),
         (
             "check --model kv kv.json",
-            ["kv.json: line 1: ", "requires a key"],
+            ["kv.json: line 1: ", "get requires a key"],
         ),
         ("check --model kv binary", ["binary: line 1: ", "Jepsen"]),
         (

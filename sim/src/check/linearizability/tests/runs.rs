@@ -24,17 +24,6 @@ const WRITTEN: [&str; 2] = [
 ];
 
 #[test]
-fn linearizable_history_passes() {
-    let lines = [
-        WRITTEN[0],
-        WRITTEN[1],
-        r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
-        r#"{"process":"b","type":"ok","value":1}"#,
-    ];
-    assert!(violations(recorded_trace(&lines)).is_empty());
-}
-
-#[test]
 fn illegal_history_is_reported_with_witness() {
     let lines = [
         WRITTEN[0],

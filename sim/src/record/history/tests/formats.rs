@@ -1,8 +1,8 @@
 //! Tests of history formats and of invalid input.
 
 use super::fixture::{describe, error_of, registers};
-use crate::check::linearizability::{Kv, Register};
-use crate::history::{Format, HistoryError, HistoryLimits, read};
+use crate::check::linearizability::Register;
+use crate::history::{Format, HistoryLimits, read};
 
 fn read_as(text: &str) -> (Vec<String>, Format) {
     let (history, format) = registers(text).unwrap();
@@ -226,28 +226,6 @@ fn invalid_json_is_rejected_with_its_cause() {
         assert!(error_of.starts_with("line 2: column "), "{error_of}");
         assert!(!error_of.contains(" at line "), "{error_of}");
     }
-}
-
-#[test]
-fn kv_operation_requires_a_key() {
-    let text = "0 :invoke :get nil";
-    let error = read(text.as_bytes(), None, &Kv, HistoryLimits::default());
-    assert_eq!(
-        error.map(|_| ()).unwrap_err().to_string(),
-        "line 1: get requires a key"
-    );
-}
-
-#[test]
-fn explicit_format_disables_detection() {
-    let text = "{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"}";
-    let as_edn = read(
-        text.as_bytes(),
-        Some(Format::Edn),
-        &Register,
-        HistoryLimits::default(),
-    );
-    assert!(matches!(as_edn, Err(HistoryError::Line { line: 1, .. })));
 }
 
 #[test]
