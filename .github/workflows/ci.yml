@@ -78,4 +78,4 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler
       # Each version reads the rustdoc output of only a few Rust releases.
       - run: cargo install --locked cargo-semver-checks@0.51.0
-      - run: cargo semver-checks --workspace --baseline-rev fe92937e
+      - run: cargo semver-checks --workspace --baseline-rev 38e21f36

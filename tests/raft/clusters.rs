@@ -271,6 +271,7 @@ fn directory_and_backup_of_format_2_are_read_completely() {
     read_release("b4793d89", &[("steadfast-actors/", 200)]);
     read_release("b29f9f03", &[("steadfast-actors/", 200)]);
     read_release("fe92937e", &[("steadfast-actors/", 200)]);
+    read_release("38e21f36", &[("steadfast-actors/", 201)]);
 }
 
 /// Opens the files of a release, and compares the number of keys under each prefix.
