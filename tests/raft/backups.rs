@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::store::{Backup, KeyRange, RaftStore};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{NODES, ensure, leader, options, replica_of, simulation};
+use crate::fixture::{another, ensure, leader, options, simulation, store_of};
 
 /// Part of every key and value that is deleted or overwritten.
 const OBSOLETE: &str = "obsolete";
@@ -16,10 +16,7 @@ fn check(backup: &Backup) -> Result<(), TestError> {
     ensure!(!text.contains(OBSOLETE), "old data in {text:?}");
     ensure!(text.contains("current"), "no live value in {text:?}");
     ensure!(backup.key_count() == 1, "{} keys", backup.key_count());
-    ensure!(
-        Backup::from_bytes(&bytes)? == *backup,
-        "it decodes differently"
-    );
+    assert_eq!(Backup::from_bytes(&bytes)?, *backup);
     Ok(())
 }
 
@@ -28,15 +25,14 @@ async fn back_up_after_changes(world: World) -> Result<(), TestError> {
     let store = replica.raft.store();
     store.put("kept", OBSOLETE).await?;
     // The cached response to the last write of another node has the previous value.
-    let other = NODES.into_iter().find(|node| *node != replica.node());
-    let other = replica_of(&world, other.ok_or("no follower")?)?;
-    other.raft.store().put("kept", "current").await?;
+    let other = store_of(&world, another(&[replica.node()]))?;
+    other.put("kept", "current").await?;
     // A compaction would keep the key that the last revision has deleted.
     store.put(OBSOLETE, OBSOLETE).await?;
     store.delete(KeyRange::key(OBSOLETE)).await?;
     check(&replica.raft.backup(Duration::from_secs(5)).await?)?;
 
-    replica.supervisor.terminate_child("store").await?;
+    replica.stop_store().await?;
     check(&RaftStore::backup_stopped(replica.node.runtime(), &options()).await?)
 }
 

@@ -18,15 +18,11 @@ use steadfast::store::{
 };
 use tempfile::TempDir;
 
-use crate::fixture::{NODES, block_on, lock};
+use crate::fixture::{NODES, lock};
 
 type Failure = Box<dyn std::error::Error>;
 
 const LIMIT: Duration = Duration::from_secs(20);
-
-fn run(test: impl Future<Output = Result<(), Failure>>) {
-    block_on(test).expect("the test failed");
-}
 
 /// A node that runs on a directory.
 struct Started {
@@ -107,8 +103,8 @@ async fn stop(nodes: [Started; 3]) {
     }
 }
 
-#[test]
-fn lock_can_be_acquired_right_after_the_store_starts() {
+#[tokio::test]
+async fn lock_can_be_acquired_right_after_the_store_starts() -> Result<(), Failure> {
     async fn acquire(started: &Started) -> Result<(), Failure> {
         let node = &started.node;
         let store = started.raft.store();
@@ -119,93 +115,83 @@ fn lock_can_be_acquired_right_after_the_store_starts() {
         held.release().await?;
         Ok(session.close().await?)
     }
-    run(async {
-        let root = TempDir::new()?;
-        let nodes = start(root.path(), ["1", "2", "3"])?;
-        let (a, b, c) = tokio::join!(acquire(&nodes[0]), acquire(&nodes[1]), acquire(&nodes[2]));
-        a.and(b).and(c)?;
-        stop(nodes).await;
-        Ok(())
-    });
+    let root = TempDir::new()?;
+    let nodes = start(root.path(), ["1", "2", "3"])?;
+    let (a, b, c) = tokio::join!(acquire(&nodes[0]), acquire(&nodes[1]), acquire(&nodes[2]));
+    a.and(b).and(c)?;
+    stop(nodes).await;
+    Ok(())
 }
 
-#[test]
-fn stopped_store_fails_immediately() {
-    run(async {
-        let root = TempDir::new()?;
-        let network = LocalNetwork::default();
-        let started = Started::new((NodeId(1), root.path()), &[NodeId(1)], &network)?;
-        let store = started.raft.store().within(Duration::from_secs(3_600));
-        store.put("a", "1").await?;
-        started.stop().await;
-        let clock = TokioRuntime::builder(NodeId(2)).build()?;
-        let response = timeout(&clock, LIMIT, store.get("a")).await?;
-        assert_eq!(response, Err(ReadError::from(Unavailable::NotRunning)));
-        Ok(())
-    });
+#[tokio::test]
+async fn stopped_store_fails_immediately() -> Result<(), Failure> {
+    let root = TempDir::new()?;
+    let network = LocalNetwork::default();
+    let started = Started::new((NodeId(1), root.path()), &[NodeId(1)], &network)?;
+    let store = started.raft.store().within(Duration::from_secs(3_600));
+    store.put("a", "1").await?;
+    started.stop().await;
+    let clock = TokioRuntime::builder(NodeId(2)).build()?;
+    let response = timeout(&clock, LIMIT, store.get("a")).await?;
+    assert_eq!(response, Err(ReadError::from(Unavailable::NotRunning)));
+    Ok(())
 }
 
-#[test]
-fn node_with_data_of_another_cluster_is_rejected_without_disruption() {
-    run(async {
-        let root = TempDir::new()?;
-        let mut clusters = Vec::new();
-        for (name, writes) in [("first", 1), ("second", 50)] {
-            let directories = [1, 2, 3].map(|node| format!("{name}{node}"));
-            let nodes = start(root.path(), directories.each_ref().map(String::as_str))?;
-            let store = nodes[0].raft.store();
-            for _ in 0..writes {
-                store.put("whose", name).await?;
-            }
-            for node in &nodes {
-                node.until(|node| node.cluster().is_some()).await?;
-            }
-            clusters.push(nodes[0].cluster().ok_or("no cluster ID")?);
-            assert!(
-                nodes
-                    .iter()
-                    .all(|node| node.cluster() == Some(clusters[clusters.len() - 1]))
-            );
-            stop(nodes).await;
+#[tokio::test]
+async fn node_with_data_of_another_cluster_is_rejected_without_disruption() -> Result<(), Failure> {
+    let root = TempDir::new()?;
+    let mut clusters = Vec::new();
+    for (name, writes) in [("first", 1), ("second", 50)] {
+        let directories = [1, 2, 3].map(|node| format!("{name}{node}"));
+        let nodes = start(root.path(), directories.each_ref().map(String::as_str))?;
+        let store = nodes[0].raft.store();
+        for _ in 0..writes {
+            store.put("whose", name).await?;
         }
-        let [first, second] = clusters[..] else {
-            return Err("expected two clusters".into());
-        };
-        assert_ne!(first, second);
-
-        // Two nodes of the first cluster, and one on a directory of the second.
-        let nodes = start(root.path(), ["first1", "first2", "second3"])?;
-        for node in &nodes[..2] {
-            let found = node.raft.store().get("whose").await?;
-            assert_eq!(found.map(|entry| entry.value), Some("first".into()));
+        for node in &nodes {
+            node.until(|node| node.cluster().is_some()).await?;
+            assert_eq!(node.cluster(), nodes[0].cluster());
         }
-        nodes[0].raft.store().put("goes on", "1").await?;
-        let first_id = first.to_string();
-        let second_id = second.to_string();
-        let foreign = &nodes[2];
-        let reported_by_own =
-            |node: &Started| node.reported(&["n3 has data of", &first_id, &second_id]);
-        let reported_by_foreign = |node: &Started| {
-            ["n1", "n2"].iter().any(|other| {
-                let holds = format!("{other} has data of");
-                node.reported(&[&holds, &first_id, &second_id])
-            })
-        };
-        foreign.until(reported_by_foreign).await?;
-        nodes[0]
-            .until(|node| reported_by_own(node) || reported_by_own(&nodes[1]))
-            .await?;
-        let store = foreign.raft.store().within(Duration::from_millis(300));
-        assert!(store.get("whose").await.is_err());
+        clusters.push(nodes[0].cluster().ok_or("no cluster ID")?);
         stop(nodes).await;
+    }
+    let [first, second] = clusters[..] else {
+        return Err("expected two clusters".into());
+    };
+    assert_ne!(first, second);
 
-        // Nothing of the second cluster was replaced.
-        let nodes = start(root.path(), ["second1", "second2", "second3"])?;
-        let found = nodes[2].raft.store().get("whose").await?;
-        assert_eq!(found.map(|entry| entry.value), Some("second".into()));
-        stop(nodes).await;
-        Ok(())
-    });
+    // Two nodes of the first cluster, and one on a directory of the second.
+    let nodes = start(root.path(), ["first1", "first2", "second3"])?;
+    for node in &nodes[..2] {
+        let found = node.raft.store().get("whose").await?;
+        assert_eq!(found.map(|entry| entry.value), Some("first".into()));
+    }
+    nodes[0].raft.store().put("goes on", "1").await?;
+    let first_id = first.to_string();
+    let second_id = second.to_string();
+    let foreign = &nodes[2];
+    let reported_by_own =
+        |node: &Started| node.reported(&["n3 has data of", &first_id, &second_id]);
+    let reported_by_foreign = |node: &Started| {
+        ["n1", "n2"].iter().any(|other| {
+            let holds = format!("{other} has data of");
+            node.reported(&[&holds, &first_id, &second_id])
+        })
+    };
+    foreign.until(reported_by_foreign).await?;
+    nodes[0]
+        .until(|node| reported_by_own(node) || reported_by_own(&nodes[1]))
+        .await?;
+    let store = foreign.raft.store().within(Duration::from_millis(300));
+    assert!(store.get("whose").await.is_err());
+    stop(nodes).await;
+
+    // Nothing of the second cluster was replaced.
+    let nodes = start(root.path(), ["second1", "second2", "second3"])?;
+    let found = nodes[2].raft.store().get("whose").await?;
+    assert_eq!(found.map(|entry| entry.value), Some("second".into()));
+    stop(nodes).await;
+    Ok(())
 }
 
 /// The data directory of a store with one voter, written by the first release.
@@ -221,173 +207,166 @@ fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
     Ok(copy)
 }
 
-#[test]
-fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
-    run(async {
-        let directory = released(RELEASED)?;
-        let mut identities = Vec::new();
-        let mut tokens = vec![30_011];
-        for start in 1..=2 {
-            let network = LocalNetwork::default();
-            let started = Started::new((NodeId(1), directory.path()), &[NodeId(1)], &network)?;
-            let store = started.raft.store();
-            let reading = store.read(Read::new(KeyRange::prefix("k/"))).await?;
-            assert_eq!(reading.entries.len(), 489, "start {start}");
-            for entry in &reading.entries {
-                let key = entry.key.to_string();
-                let value = entry.value.to_string();
-                let number: u64 = key.trim_start_matches("k/").parse()?;
-                assert!(number < 500 && !key.starts_with("k/49"), "{key}");
-                assert_eq!(value, (29_500 + number).to_string(), "{key}");
-            }
-            let options = CoordinatorOptions::default();
-            let node = &started.node;
-            let coordinator = Coordinator::start(node, "coordination", store, options).await?;
-            let orders = Counter::new(&coordinator, "orders");
-            assert_eq!(orders.load(LIMIT).await?, 21);
-            let session = coordinator.session(SessionOptions::default()).await?;
-            let held = Lock::new(&session, "archive").lock(LIMIT).await?;
-            assert!(Some(&held.token().0.0) > tokens.last(), "{}", held.token());
-            tokens.push(held.token().0.0);
-            held.release().await?;
-            session.close().await?;
-            started.until(|started| started.cluster().is_some()).await?;
-            identities.push(started.cluster());
-            started.stop().await;
+#[tokio::test]
+async fn data_of_the_first_release_is_complete_and_gets_a_stable_id() -> Result<(), Failure> {
+    let directory = released(RELEASED)?;
+    let mut identities = Vec::new();
+    let mut tokens = vec![30_011];
+    for start in 1..=2 {
+        let network = LocalNetwork::default();
+        let started = Started::new((NodeId(1), directory.path()), &[NodeId(1)], &network)?;
+        let store = started.raft.store();
+        let reading = store.read(Read::new(KeyRange::prefix("k/"))).await?;
+        assert_eq!(reading.entries.len(), 489, "start {start}");
+        for entry in &reading.entries {
+            let key = entry.key.to_string();
+            let value = entry.value.to_string();
+            let number: u64 = key.trim_start_matches("k/").parse()?;
+            assert!(number < 500 && !key.starts_with("k/49"), "{key}");
+            assert_eq!(value, (29_500 + number).to_string(), "{key}");
         }
-        assert_eq!(identities[0], identities[1]);
-        Ok(())
-    });
+        let options = CoordinatorOptions::default();
+        let node = &started.node;
+        let coordinator = Coordinator::start(node, "coordination", store, options).await?;
+        let orders = Counter::new(&coordinator, "orders");
+        assert_eq!(orders.load(LIMIT).await?, 21);
+        let session = coordinator.session(SessionOptions::default()).await?;
+        let held = Lock::new(&session, "archive").lock(LIMIT).await?;
+        assert!(Some(&held.token().0.0) > tokens.last(), "{}", held.token());
+        tokens.push(held.token().0.0);
+        held.release().await?;
+        session.close().await?;
+        started.until(|started| started.cluster().is_some()).await?;
+        identities.push(started.cluster());
+        started.stop().await;
+    }
+    assert_eq!(identities[0], identities[1]);
+    Ok(())
 }
 
-#[test]
-fn directory_and_backup_of_format_1_are_read_completely() {
-    read_release("fa4f1cb", &[("a/", 5_200), ("b/", 40)]);
+#[tokio::test]
+async fn directory_and_backup_of_format_1_are_read_completely() -> Result<(), Failure> {
+    read_release("fa4f1cb", &[("a/", 5_200), ("b/", 40)]).await
 }
 
-#[test]
-fn directory_and_backup_of_format_2_are_read_completely() {
-    read_release("6771922a", &[("k/", 450), ("big/", 12)]);
-    read_release("b4793d89", &[("steadfast-actors/", 200)]);
-    read_release("b29f9f03", &[("steadfast-actors/", 200)]);
-    read_release("fe92937e", &[("steadfast-actors/", 200)]);
-    read_release("38e21f36", &[("steadfast-actors/", 201)]);
+#[tokio::test]
+async fn directory_and_backup_of_format_2_are_read_completely() -> Result<(), Failure> {
+    read_release("6771922a", &[("k/", 450), ("big/", 12)]).await?;
+    read_release("b4793d89", &[("steadfast-actors/", 200)]).await?;
+    read_release("b29f9f03", &[("steadfast-actors/", 200)]).await?;
+    read_release("fe92937e", &[("steadfast-actors/", 200)]).await?;
+    read_release("38e21f36", &[("steadfast-actors/", 201)]).await
 }
 
 /// Opens the files of a release, and compares the number of keys under each prefix.
-fn read_release(commit: &str, counts: &[(&str, usize)]) {
+async fn read_release(commit: &str, counts: &[(&str, usize)]) -> Result<(), Failure> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("released/{commit}"));
-    run(async {
-        let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
-        let member = released(root.join("n1"))?;
-        let restored = TempDir::new()?;
-        let runtime = TokioRuntime::builder(NodeId(1))
-            .storage(restored.path())
-            .build()?;
-        RaftStore::restore(&runtime, &RaftOptions::new(NODES), &backup).await?;
-        runtime.close().await;
-        // The first start converts the files.
-        for directory in [&member, &member, &restored] {
-            let network = LocalNetwork::default();
-            let started = Started::new((NodeId(1), directory.path()), &NODES, &network)?;
-            let store = started.raft.store().within(LIMIT);
-            for &(prefix, count) in counts {
-                let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
-                assert_eq!(store.read(read).await?.count, count, "{prefix}");
-            }
-            assert_eq!(
-                started.raft.status().and_then(|status| status.problem),
-                None
-            );
-            started.stop().await;
-        }
-        Ok(())
-    });
-}
-
-#[test]
-fn upgraded_members_get_the_same_id_even_if_one_starts_late() {
-    run(async {
-        let root = TempDir::new()?;
-        let names = ["1", "2", "3"];
-        let nodes = start(root.path(), names)?;
-        nodes[0].raft.store().put("a", "1").await?;
-        for node in &nodes {
-            node.until(|node| node.cluster().is_some()).await?;
-        }
-        stop(nodes).await;
-        // The first release did not write these files.
-        for name in names {
-            fs::remove_file(root.path().join(name).join("store+mark"))?;
-            fs::remove_file(root.path().join(name).join("store+cluster"))?;
-        }
-
+    let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
+    let member = released(root.join("n1"))?;
+    let restored = TempDir::new()?;
+    let runtime = TokioRuntime::builder(NodeId(1))
+        .storage(restored.path())
+        .build()?;
+    RaftStore::restore(&runtime, &RaftOptions::new(NODES), &backup).await?;
+    runtime.close().await;
+    // The first start converts the files.
+    for directory in [&member, &member, &restored] {
         let network = LocalNetwork::default();
-        let start = |index: usize| {
-            let directory = root.path().join(names[index]);
-            Started::new((NODES[index], &directory), &NODES, &network)
-        };
-        let one = start(0)?;
-        let two = start(1)?;
-        for number in 0..20 {
-            one.raft.store().put("b", number.to_string()).await?;
+        let started = Started::new((NodeId(1), directory.path()), &NODES, &network)?;
+        let store = started.raft.store().within(LIMIT);
+        for &(prefix, count) in counts {
+            let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
+            assert_eq!(store.read(read).await?.count, count, "{prefix}");
         }
-        // If they already had a cluster ID, the absent member would be treated as an
-        // unknown peer.
-        assert_eq!((one.cluster(), two.cluster()), (None, None));
-        let nodes = [one, two, start(2)?];
-        for node in &nodes {
-            node.until(|node| node.cluster().is_some()).await?;
-            assert_eq!(node.cluster(), nodes[0].cluster());
-            let found = node.raft.store().get("b").await?;
-            assert_eq!(found.map(|entry| entry.value), Some("19".into()));
-        }
-        stop(nodes).await;
-        Ok(())
-    });
+        assert_eq!(
+            started.raft.status().and_then(|status| status.problem),
+            None
+        );
+        started.stop().await;
+    }
+    Ok(())
 }
 
-#[test]
-fn store_waits_after_losing_a_majority_of_disks_and_resumes_from_copies() {
-    run(async {
-        let root = TempDir::new()?;
-        let names = ["1", "2", "3"];
-        let nodes = start(root.path(), names)?;
-        nodes[0].raft.store().put("a", "1").await?;
-        assert!(nodes[2].raft.store().get("a").await?.is_some());
-        nodes[2].until(|node| node.cluster().is_some()).await?;
-        let cluster = nodes[2].cluster();
-        stop(nodes).await;
-        for name in &names[..2] {
-            fs::remove_dir_all(root.path().join(name))?;
-        }
+#[tokio::test]
+async fn upgraded_members_get_the_same_id_even_if_one_starts_late() -> Result<(), Failure> {
+    let root = TempDir::new()?;
+    let names = ["1", "2", "3"];
+    let nodes = start(root.path(), names)?;
+    nodes[0].raft.store().put("a", "1").await?;
+    for node in &nodes {
+        node.until(|node| node.cluster().is_some()).await?;
+    }
+    stop(nodes).await;
+    // The first release did not write these files.
+    for name in names {
+        fs::remove_file(root.path().join(name).join("store+mark"))?;
+        fs::remove_file(root.path().join(name).join("store+cluster"))?;
+    }
 
-        let nodes = start(root.path(), names)?;
-        let id = cluster.ok_or("no cluster ID")?.to_string();
-        let waits = |node: &Started| node.reported(&["n3 has data of cluster", &id]);
-        nodes[0].until(waits).await?;
-        for node in &nodes {
-            let store = node.raft.store().within(Duration::from_millis(300));
-            assert!(store.put("b", "1").await.is_err());
-        }
-        stop(nodes).await;
+    let network = LocalNetwork::default();
+    let start = |index: usize| {
+        let directory = root.path().join(names[index]);
+        Started::new((NODES[index], &directory), &NODES, &network)
+    };
+    let one = start(0)?;
+    let two = start(1)?;
+    for number in 0..20 {
+        one.raft.store().put("b", number.to_string()).await?;
+    }
+    // If they already had a cluster ID, the absent member would be treated as an
+    // unknown peer.
+    assert_eq!((one.cluster(), two.cluster()), (None, None));
+    let nodes = [one, two, start(2)?];
+    for node in &nodes {
+        node.until(|node| node.cluster().is_some()).await?;
+        assert_eq!(node.cluster(), nodes[0].cluster());
+        let found = node.raft.store().get("b").await?;
+        assert_eq!(found.map(|entry| entry.value), Some("19".into()));
+    }
+    stop(nodes).await;
+    Ok(())
+}
 
-        for name in &names[..2] {
-            for file in fs::read_dir(root.path().join("3"))? {
-                let file = file?;
-                if file.file_name().to_string_lossy().starts_with("store") {
-                    let copy = root.path().join(name).join(file.file_name());
-                    fs::copy(file.path(), copy)?;
-                }
+#[tokio::test]
+async fn store_waits_after_losing_a_majority_of_disks_and_resumes_from_copies()
+-> Result<(), Failure> {
+    let root = TempDir::new()?;
+    let names = ["1", "2", "3"];
+    let nodes = start(root.path(), names)?;
+    nodes[0].raft.store().put("a", "1").await?;
+    assert!(nodes[2].raft.store().get("a").await?.is_some());
+    nodes[2].until(|node| node.cluster().is_some()).await?;
+    let cluster = nodes[2].cluster();
+    stop(nodes).await;
+    for name in &names[..2] {
+        fs::remove_dir_all(root.path().join(name))?;
+    }
+
+    let nodes = start(root.path(), names)?;
+    let id = cluster.ok_or("no cluster ID")?.to_string();
+    let waits = |node: &Started| node.reported(&["n3 has data of cluster", &id]);
+    nodes[0].until(waits).await?;
+    for node in &nodes {
+        let store = node.raft.store().within(Duration::from_millis(300));
+        assert!(store.put("b", "1").await.is_err());
+    }
+    stop(nodes).await;
+
+    for name in &names[..2] {
+        for file in fs::read_dir(root.path().join("3"))? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with("store") {
+                let copy = root.path().join(name).join(file.file_name());
+                fs::copy(file.path(), copy)?;
             }
         }
-        let nodes = start(root.path(), names)?;
-        for node in &nodes {
-            assert!(node.raft.store().get("a").await?.is_some());
-            assert_eq!(node.cluster(), cluster);
-        }
-        nodes[1].raft.store().put("b", "1").await?;
-        stop(nodes).await;
-        Ok(())
-    });
+    }
+    let nodes = start(root.path(), names)?;
+    for node in &nodes {
+        assert!(node.raft.store().get("a").await?.is_some());
+        assert_eq!(node.cluster(), cluster);
+    }
+    nodes[1].raft.store().put("b", "1").await?;
+    stop(nodes).await;
+    Ok(())
 }

@@ -8,10 +8,10 @@ use steadfast::store::contract::Harness as _;
 use steadfast::store::{
     Compare, KeyRange, Operation, Read, Revision, Store, TransactError, Transaction,
 };
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{Cluster, NODES, SimReplicas, ensure, simulation};
+use crate::fixture::{CRASH, Cluster, NODES, SimReplicas, simulation};
 
 /// Client timeout, since the node may have crashed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -87,10 +87,7 @@ async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestErro
         for (key, revision) in &log.put {
             let found = entries.iter().find(|entry| entry.key.to_string() == *key);
             let found = found.map(|entry| entry.mod_revision.0);
-            ensure!(
-                found == Some(*revision),
-                "{key} was put at r{revision}, found {found:?}"
-            );
+            assert_eq!(found, Some(*revision), "the revision of {key}");
         }
     }
     let counter = entries.iter().find(|entry| &*entry.key == b"counter");
@@ -124,7 +121,7 @@ fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
     ];
     for (event, count) in steps {
         let crash = Episode {
-            fault: Fault::Crash { wipe_disk: false },
+            fault: CRASH,
             target: Target::Leader,
             start: Start::On { event, count },
             duration: Some(Duration::from_millis(700)),
@@ -138,12 +135,8 @@ fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
                         .incarnation(node)
                         .map_or(0, |incarnation| incarnation.0)
                 });
-                match starts.iter().sum::<u32>() {
-                    4 => Ok(()),
-                    _ => Err(
-                        format!("expected one restart, but the incarnations are {starts:?}").into(),
-                    ),
-                }
+                assert_eq!(starts.iter().sum::<u32>(), 4, "one restart: {starts:?}");
+                Ok(())
             });
     }
 }

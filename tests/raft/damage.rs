@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
+use steadfast::runtime::{FileName, Identity as _, Storage as _};
 use steadfast::store::{RaftOptions, RaftStatus, ReadError, Unavailable};
 use steadfast_sim::check::standard;
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, ensure, leader, make_leader, options, put, replicas, simulation,
-    until_status,
+    NODES, Replica, boot_with, delay, ensure, leader, make_leader, options, put, replicas,
+    simulation, until_joined, until_problem, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -32,17 +32,13 @@ where
         if node.runtime().node() == NODES[2] {
             options.limits.bytes_max = bytes_max;
         }
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, options).await?);
-        Ok::<(), TestError>(())
+        boot_with(node, options).await
     };
     simulation(name, 0..3)
         .boot(boot)
         .faults(|_| {
             // With these disks, one client keeps the logs busy.
-            let min = Duration::from_millis(2);
-            let max = Duration::from_millis(3);
-            let slow = Fault::Delay(Delay::Uniform { min, max });
+            let slow = delay(Duration::from_millis(2), Duration::from_millis(3));
             let on = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..LIMIT * 12);
             NODES.map(on).into()
         })
@@ -62,21 +58,9 @@ async fn with_first_as_leader(world: &World) -> Result<[SimReplica; 3], TestErro
     put(world, NODES[0], "first").await?;
     for replica in replicas(world)? {
         replica.raft.store().get("first").await?;
-        until_status(world, replica.node(), "data", |status| {
-            status.cluster.is_some()
-        })
-        .await?;
+        until_joined(world, replica.node()).await?;
     }
     replicas(world)
-}
-
-async fn stop(replica: &SimReplica) -> Result<(), TestError> {
-    Ok(replica.supervisor.terminate_child("store").await?)
-}
-
-async fn start(replica: &SimReplica) -> Result<(), TestError> {
-    replica.supervisor.restart_child("store").await?;
-    Ok(())
 }
 
 async fn copy(replica: &SimReplica, prefix: &str) -> Result<Files, TestError> {
@@ -107,20 +91,10 @@ async fn damaged_log(replica: &SimReplica) -> Result<Files, TestError> {
 
 /// Returns a consistent copy of a replica's files.
 async fn backup_files(replica: &SimReplica) -> Result<Files, TestError> {
-    stop(replica).await?;
+    replica.stop_store().await?;
     let files = copy(replica, "store/").await?;
-    start(replica).await?;
+    replica.restart_store().await?;
     Ok(files)
-}
-
-async fn until_problem(world: &World, node: NodeId, words: &str) -> Result<(), TestError> {
-    until_status(world, node, words, |status| {
-        status
-            .problem
-            .as_ref()
-            .is_some_and(|problem| problem.contains(words))
-    })
-    .await
 }
 
 async fn expect_write_everywhere(world: &World) -> Result<(), TestError> {
@@ -141,19 +115,19 @@ fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
             put(&world, NODES[0], "busy").await?;
         }
         let lagging_mark = copy(&second, "store/mark").await?;
-        stop(&third).await?;
+        third.stop_store().await?;
         put(&world, NODES[0], "paid").await?;
-        stop(&second).await?;
-        stop(&first).await?;
+        second.stop_store().await?;
+        first.stop_store().await?;
         let log = damaged_log(&second).await?;
         overwrite(&second, &[log, lagging_mark].concat()).await?;
-        start(&second).await?;
-        start(&third).await?;
+        second.restart_store().await?;
+        third.restart_store().await?;
         until_problem(&world, NODES[1], "incomplete write").await?;
         if let Ok(revision) = put(&world, NODES[2], "other").await {
             return Err(format!("{revision} was committed without the first node").into());
         }
-        start(&first).await?;
+        first.restart_store().await?;
         expect_write_everywhere(&world).await
     });
 }
@@ -166,9 +140,9 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
         put(&world, NODES[0], "paid").await?;
         second.raft.store().get("paid").await?;
         world.sleep(LIMIT / 10).await;
-        stop(&second).await?;
+        second.stop_store().await?;
         overwrite(&second, &older).await?;
-        start(&second).await?;
+        second.restart_store().await?;
         until_status(&world, NODES[1], "a snapshot", |status| {
             status.snapshot_index.is_some()
         })
@@ -181,20 +155,15 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
 fn single_voter_that_has_lost_marked_data_does_not_start() {
     simulation("raft_unrepairable", 0..3)
         .nodes(1)
-        .boot(|node| async move {
-            let replicas = node.runtime().shared_state::<SimReplicas>();
-            replicas.add(Replica::start(node, RaftOptions::new([NODES[0]])).await?);
-            Ok::<(), TestError>(())
-        })
+        .boot(|node| boot_with(node, RaftOptions::new([NODES[0]])))
         .run(|world| async move {
             let only = leader(&world).await?;
             put(&world, NODES[0], "paid").await?;
             // Even a lagging mark covers the write after this time.
             world.sleep(LIMIT / 10).await;
-            stop(&only).await?;
+            only.stop_store().await?;
             overwrite(&only, &damaged_log(&only).await?).await?;
-            let error = start(&only).await.err().ok_or("the store has started")?;
-            let message = error.to_string();
+            let message = only.restart_store().await.unwrap_err().to_string();
             for words in [
                 "n1 has lost synced data: the log is damaged",
                 "It has no other member to get a snapshot from: restore a backup",
@@ -214,12 +183,9 @@ async fn expect_halted(world: &World, replica: &SimReplica, words: &str) -> Resu
     // The running node writes the file again.
     replica.node.runtime().remove(file).await?;
     world.sleep(LIMIT / 5).await;
-    ensure!(
-        copy(replica, "store/halted").await? == halted,
-        "the reason is lost"
-    );
-    stop(replica).await?;
-    start(replica).await?;
+    assert_eq!(copy(replica, "store/halted").await?, halted);
+    replica.stop_store().await?;
+    replica.restart_store().await?;
     match replica.raft.store().get("paid").await {
         Err(ReadError::Unavailable(Unavailable::Failed { reason })) if reason.contains(words) => {}
         other => return Err(format!("a read returns {other:?}").into()),
@@ -245,15 +211,15 @@ fn node_whose_committed_entries_would_be_replaced_stops_serving() {
         for _ in 0..10 {
             put(&world, NODES[0], "paid").await?;
         }
-        stop(&first).await?;
+        first.stop_store().await?;
         for (replica, older) in [&second, &third].into_iter().zip(&older) {
-            stop(replica).await?;
+            replica.stop_store().await?;
             overwrite(replica, older).await?;
         }
-        start(&second).await?;
-        start(&third).await?;
+        second.restart_store().await?;
+        third.restart_store().await?;
         put(&world, NODES[1], "other").await?;
-        start(&first).await?;
+        first.restart_store().await?;
         expect_halted(&world, &first, "would replace entry").await
     });
 }

@@ -9,9 +9,10 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::run_clients;
-use crate::fixture::{NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation};
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::fixture::{
+    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, another, cut, ensure, leader, put, simulation,
+    store_of,
+};
 
 fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episode {
     Episode::during(Fault::Crash { wipe_disk }, Target::Node(node), begin..end)
@@ -24,22 +25,10 @@ async fn cluster(world: &World) -> Result<ClusterId, TestError> {
         let known = replicas.statuses();
         let first = known.first()?.1.cluster;
         let same = known.iter().all(|(_, status)| status.cluster == first);
-        if same && known.len() == NODES.len() {
-            first
-        } else {
-            None
-        }
+        first.filter(|_| same && known.len() == NODES.len())
     };
-    if world.until(SECOND * 10, || common().is_some()).await
-        && let Some(cluster) = common()
-    {
-        return Ok(cluster);
-    }
-    Err(format!(
-        "the nodes have no common cluster: {:?}",
-        replicas.statuses()
-    )
-    .into())
+    world.until(SECOND * 10, || common().is_some()).await;
+    common().ok_or_else(|| format!("no common cluster: {:?}", replicas.statuses()).into())
 }
 
 /// Retries a put at one node until it is acknowledged.
@@ -65,8 +54,7 @@ async fn wipe_one_while_another_lags(world: World) -> Result<(), TestError> {
     }
     world.sleep_until(SECOND * 7).await;
     for node in [NODES[1], NODES[2]] {
-        let replica = replica_of(&world, node)?;
-        let store = replica.raft.store().within(SECOND * 2);
+        let store = store_of(&world, node)?.within(SECOND * 2);
         if let Ok(revision) = store.put("forgotten", "1").await {
             return Err(format!("{node} acknowledged {revision} after {last}").into());
         }
@@ -75,17 +63,15 @@ async fn wipe_one_while_another_lags(world: World) -> Result<(), TestError> {
     for node in NODES {
         let next = put_with_retries(&world, node, "goes on").await?;
         ensure!(next > last, "{next} at {node} after {last}");
-        let store = replica_of(&world, node)?.raft.store();
+        let store = store_of(&world, node)?;
         for number in 0..20 {
             if store.get(format!("k{number}")).await?.is_none() {
                 return Err(format!("k{number} is lost at {node}").into());
             }
         }
     }
-    match cluster(&world).await? {
-        again if again == first => Ok(()),
-        again => Err(format!("the cluster ID changed from {first} to {again}").into()),
-    }
+    assert_eq!(cluster(&world).await?, first);
+    Ok(())
 }
 
 #[test]
@@ -135,10 +121,7 @@ async fn bootstrap_again(world: World) -> Result<(), TestError> {
 #[test]
 fn losing_all_disks_bootstraps_a_new_cluster() {
     simulation("raft_all_disks_lost", 0..4)
-        .faults(|_| {
-            let fault = Fault::Crash { wipe_disk: true };
-            vec![Episode::during(fault, Target::All, SECOND * 3..SECOND * 4)]
-        })
+        .faults(|_| vec![Episode::during(WIPE, Target::All, SECOND * 3..SECOND * 4)])
         .plan(|plan| plan.limits.safety = SECOND * 30)
         .checkers(|| {
             let mut checkers = standard();
@@ -162,19 +145,15 @@ fn majority_bootstraps_and_a_late_voter_joins() {
         })
         .run(|world| async move {
             let late = NODES[(world.plan().seed % 3) as usize];
-            let early = NODES.into_iter().find(|node| *node != late);
-            let early = early.ok_or("no other node")?;
+            let early = another(&[late]);
             world.sleep(SECOND / 10).await;
             // Within the handle's default timeout.
             let written = put(&world, early, "a").await?;
             world.sleep_until(SECOND * 7).await;
             let found = put_with_retries(&world, late, "b").await?;
             cluster(&world).await?;
-            if found > written {
-                Ok(())
-            } else {
-                Err(format!("{found} after {written}").into())
-            }
+            ensure!(found > written, "{found} after {written}");
+            Ok(())
         });
 }
 
@@ -184,11 +163,11 @@ fn bootstrap_faults(seed: u64) -> Vec<Episode> {
     let episodes = (0..4_u64).map(|number| {
         let draw = |what: &str, bound: u64| key.with_text(what).with(number).below(bound);
         let fault = match draw("fault", 5) {
-            0 => Fault::Crash { wipe_disk: true },
-            1 => Fault::Crash { wipe_disk: false },
+            0 => WIPE,
+            1 => CRASH,
             2 => Fault::Drop { probability: 0.5 },
             3 => Fault::Pause,
-            _ => Fault::Cut { in_flight: true },
+            _ => CUT,
         };
         let target = Target::Node(NODES[draw("node", 3) as usize]);
         let begin = Duration::from_millis(draw("at", 1_200) * draw("soon", 2));

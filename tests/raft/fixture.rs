@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use steadfast::System;
 use steadfast::process::Node;
 use steadfast::runtime::{NodeId, Runtime};
 use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Delay, Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
 /// Timeout for one seed on a loaded machine.
@@ -21,6 +22,11 @@ pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// The time by which a lease may outlast its TTL.
 pub(crate) const SLACK: Duration = Duration::from_millis(500);
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const CRASH: Fault = Fault::Crash { wipe_disk: false };
+pub(crate) const WIPE: Fault = Fault::Crash { wipe_disk: true };
+pub(crate) const CUT: Fault = Fault::Cut { in_flight: true };
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -46,6 +52,14 @@ impl<R: Runtime> Replica<R> {
     /// Returns the ID of its node.
     pub(crate) fn node(&self) -> NodeId {
         self.node.runtime().node()
+    }
+
+    pub(crate) async fn stop_store(&self) -> Result<(), TestError> {
+        Ok(self.supervisor.terminate_child("store").await?)
+    }
+
+    pub(crate) async fn restart_store(&self) -> Result<(), TestError> {
+        Ok(self.supervisor.restart_child("store").await.map(drop)?)
     }
 
     /// Starts a supervised replica.
@@ -102,6 +116,10 @@ impl<R: Runtime> Replicas<R> {
     }
 }
 
+/// The latest system of each node.
+#[derive(Default)]
+pub(crate) struct Systems(pub(crate) Mutex<BTreeMap<NodeId, System>>);
+
 /// A short history and a short log, so that snapshots are made and sent.
 pub(crate) fn options() -> RaftOptions {
     RaftOptions::new(NODES)
@@ -109,28 +127,36 @@ pub(crate) fn options() -> RaftOptions {
         .snapshot_after(60, 20)
 }
 
-/// The boot function of every simulated node.
-pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+/// Starts the replica of a simulated node.
+pub(crate) async fn boot_with(
+    node: Node<SimRuntime>,
+    options: RaftOptions,
+) -> Result<(), TestError> {
     let replicas = node.runtime().shared_state::<SimReplicas>();
-    let replica = Replica::start(node, options()).await?;
+    let replica = Replica::start(node, options).await?;
     replicas.add(replica);
     Ok(())
 }
 
-/// Returns a test of nodes that run [`boot`], with a safety limit of one minute. By default, it
+/// Returns a test of nodes with [`options`], with a safety limit of one minute. By default, it
 /// runs only the first few of `seeds`.
 #[track_caller]
 pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
         .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
-        .boot(boot)
+        .boot(|node| boot_with(node, options()))
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
 }
 
 /// Returns an episode that isolates the target, and loses the messages in flight.
 pub(crate) fn cut(target: Target, time: Range<Duration>) -> Episode {
-    Episode::during(Fault::Cut { in_flight: true }, target, time)
+    Episode::during(CUT, target, time)
+}
+
+/// Returns a fault that delays each message or disk operation.
+pub(crate) const fn delay(min: Duration, max: Duration) -> Fault {
+    Fault::Delay(Delay::Uniform { min, max })
 }
 
 /// Returns an episode that starts when the test emits `note`.
@@ -159,20 +185,23 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs a test on a single-threaded executor.
-pub(crate) fn block_on<F: Future>(test: F) -> F::Output {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    executor
-        .expect("failed to build an executor")
-        .block_on(test)
-}
-
 /// Returns the replica of a node.
 pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRuntime>, TestError> {
     let replica = world.shared_state::<SimReplicas>().get(node);
     replica.ok_or_else(|| format!("{node} has not booted").into())
+}
+
+/// Returns the client of a node's replica.
+pub(crate) fn store_of(world: &World, node: NodeId) -> Result<Store, TestError> {
+    Ok(replica_of(world, node)?.raft.store())
+}
+
+/// Returns the first voter that is not in `than`.
+pub(crate) fn another(than: &[NodeId]) -> NodeId {
+    NODES
+        .into_iter()
+        .find(|node| !than.contains(node))
+        .expect("no other node")
 }
 
 /// Returns the status of a node's replica.
@@ -286,17 +315,13 @@ pub(crate) async fn leader(world: &World) -> Result<Replica<SimRuntime>, TestErr
         knows.then_some(replica)
     };
     let limit = Duration::from_secs(5);
-    if world.until(limit, || led().is_some()).await
-        && let Some(replica) = led()
-    {
-        return Ok(replica);
-    }
-    Err("no leader".into())
+    world.until(limit, || led().is_some()).await;
+    Ok(led().ok_or("no leader")?)
 }
 
 /// Puts a key at one node.
 pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    Ok(replica_of(world, node)?.raft.store().put(key, "1").await?)
+    Ok(store_of(world, node)?.put(key, "1").await?)
 }
 
 /// Returns the replicas of the three nodes.
@@ -318,4 +343,15 @@ pub(crate) async fn until_status(
         return Ok(());
     }
     Err(format!("{node} never had {what}: {:?}", replicas.statuses()).into())
+}
+
+/// Waits until a node has the data of a cluster.
+pub(crate) async fn until_joined(world: &World, node: NodeId) -> Result<(), TestError> {
+    until_status(world, node, "data", |status| status.cluster.is_some()).await
+}
+
+/// Waits until a node has a problem that contains `text`.
+pub(crate) async fn until_problem(world: &World, id: NodeId, text: &str) -> Result<(), TestError> {
+    let has_problem = |status: &RaftStatus| status.problem.as_deref().unwrap_or("").contains(text);
+    until_status(world, id, text, has_problem).await
 }

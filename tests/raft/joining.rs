@@ -12,12 +12,12 @@ use steadfast::store::{
     Backup, ChangeMembersError, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus,
     RaftStore, WatchError,
 };
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, TestError, World, test};
 
 use crate::fixture::{
-    Replica, SimReplicas, WATCHDOG, ensure, leader, lock, make_leader, on_note, put, replica_of,
-    simulation, status, until_status,
+    CUT, WATCHDOG, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, put, replica_of,
+    simulation, status, store_of, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -44,7 +44,6 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 
 async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let replicas = node.runtime().shared_state::<SimReplicas>();
     let shared = runtime.shared_state::<SharedState>();
     let mut options = RaftOptions::join((1..=seeds).map(NodeId))
         .limits(Limits::default().history_len_max(150))
@@ -70,8 +69,7 @@ async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError>
             lock(&shared.clusters).push(cluster);
         }
     }
-    replicas.add(Replica::start(node, options).await?);
-    Ok(())
+    boot_with(node, options).await
 }
 
 fn nodes(nodes: impl IntoIterator<Item = u32>) -> BTreeSet<NodeId> {
@@ -88,14 +86,13 @@ async fn until(
     until_status(world, NodeId(node), what, holds).await
 }
 
-fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
+pub(crate) fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
     move |status| status.voters == *voters && status.changing_to.is_none()
 }
 
 /// Returns an episode that wipes and restarts a node when the test emits `note`.
 fn replaced(target: Target, note: &'static str) -> Episode {
-    let wipe = Fault::Crash { wipe_disk: true };
-    on_note(note, wipe, target, Duration::from_millis(500))
+    on_note(note, WIPE, target, Duration::from_millis(500))
 }
 
 async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
@@ -196,15 +193,13 @@ fn removal_keeps_a_node_that_joins_at_the_same_time() {
         .nodes(5)
         .boot(boot)
         .faults(|_| {
-            let crash = Fault::Crash { wipe_disk: true };
-            let cut = Fault::Cut { in_flight: true };
-            let late = Episode::during(crash, Target::Node(NodeId(5)), Duration::ZERO..LATE);
+            let late = Episode::during(WIPE, Target::Node(NodeId(5)), Duration::ZERO..LATE);
             let link = |to| Target::Link {
                 from: FIRST,
                 to: NodeId(to),
             };
             let cuts = [("cut n3", 3), ("cut n4", 4)];
-            let cuts = cuts.map(|(note, to)| on_note(note, cut, link(to), LIMIT / 10));
+            let cuts = cuts.map(|(note, to)| on_note(note, CUT, link(to), LIMIT / 10));
             [late].into_iter().chain(cuts).collect()
         })
         .run(remove_during_a_join);
@@ -228,17 +223,14 @@ async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     );
 
     let clusters = lock(&shared.clusters).clone();
-    ensure!(
-        backup.cluster() == Some(clusters[0]) && clusters[0] != clusters[1],
-        "{clusters:?} from {backup:?}"
-    );
+    assert_eq!(backup.cluster(), Some(clusters[0]));
+    assert_ne!(clusters[0], clusters[1]);
     let restored = nodes(1..=3);
     until(&world, 2, "three voters of the new cluster", |status| {
         status.cluster == Some(clusters[1]) && votes(&restored)(status)
     })
     .await?;
-    let replica = replica_of(&world, NodeId(2))?;
-    let store = replica.raft.store();
+    let store = store_of(&world, NodeId(2))?;
     let kept = store.get("kept").await?;
     let lost = store.get("lost").await?;
     ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");

@@ -4,15 +4,13 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Delay, Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, cut, ensure, leader, make_leader, simulation, status,
+    NODES, SECOND, boot_with, cut, delay, ensure, leader, make_leader, simulation, status,
 };
 use crate::incidents::Incidents;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The time for which the third node is isolated.
 const LAG: std::ops::Range<Duration> = SECOND..Duration::from_secs(3);
@@ -30,9 +28,7 @@ fn slow_follower(name: &'static str, slow: Fault, target: Target, incidents: Inc
         let options = RaftOptions::new(NODES)
             .snapshot_after(60, 20)
             .snapshot_bytes(64 << 10);
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, options).await?);
-        Ok::<(), TestError>(())
+        boot_with(node, options).await
     };
     simulation(name, 0..2)
         .boot(boot)
@@ -59,10 +55,7 @@ async fn write_until(world: &World, end: Duration) -> Result<(), TestError> {
 #[test]
 fn follower_with_slow_syncs_catches_up_while_writes_continue() {
     // Installing a snapshot takes longer than an election timeout, and an append less than two.
-    let slow = Fault::Delay(Delay::Uniform {
-        min: Duration::from_millis(35),
-        max: Duration::from_millis(45),
-    });
+    let slow = delay(Duration::from_millis(35), Duration::from_millis(45));
     let incidents = Incidents::default().without(FALLING_BEHIND);
     slow_follower("raft_slow_syncs", slow, Target::disk(NODES[2]), incidents).run(
         |world| async move {

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Delay, Episode, ExtendedFault, Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+use steadfast_sim::{TestError, World};
 
-use crate::fixture::{NODES, Replica, SimReplicas, ensure, leader, make_leader, put, simulation};
+use crate::fixture::{NODES, boot_with, delay, ensure, leader, make_leader, put, simulation};
 
 /// The duration of a synced append on a simulated disk.
 const FSYNC: Duration = Duration::from_micros(550);
@@ -47,11 +46,7 @@ async fn median(
 #[track_caller]
 fn check(name: &'static str, node: NodeId, delay: Duration, idle: Duration, busy: Duration) {
     // The default options take no snapshot during the test.
-    let boot = |node: Node<SimRuntime>| async move {
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, RaftOptions::new(NODES)).await?);
-        Ok::<(), TestError>(())
-    };
+    let boot = |node| boot_with(node, RaftOptions::new(NODES));
     simulation(name, 0..1)
         .boot(boot)
         .plan(move |plan| {
@@ -97,10 +92,7 @@ fn write_to_distant_followers_waits_for_the_previous_commit_notification() {
 fn remaining_ttl_excludes_the_round_trip_that_confirms_the_leader() {
     const TTL: Duration = Duration::from_secs(10);
     const DELAY: Duration = Duration::from_millis(20);
-    let delay = Fault::Delay(Delay::Uniform {
-        min: DELAY,
-        max: DELAY,
-    });
+    let delay = delay(DELAY, DELAY);
     let slow = Episode::during(delay, Target::All, Duration::ZERO..TTL);
     let test = simulation("raft_remaining_ttl", 0..2).end_early();
     test.faults(move |_| vec![slow.clone()]).run(async |world| {

@@ -1,22 +1,19 @@
 //! Nodes with the setting `learner`, which stay out of the quorum.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use steadfast::System;
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, timeout};
 use steadfast::store::{KeyRange, RaftOptions, RaftStatus, RaftStore};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{ensure, lock, on_note, simulation};
+use crate::fixture::{CRASH, SECOND, Systems, ensure, lock, on_note, simulation};
 use crate::incidents::Incidents;
 
-const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(15);
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 /// The way in which the servers 1 to 3 and the gateways 4 and 5 are configured.
 #[derive(Clone, Copy, PartialEq)]
@@ -30,9 +27,6 @@ enum Setup {
     /// All nodes found the cluster, and the gateways get the setting at their first restart.
     Reconfigured,
 }
-
-#[derive(Default)]
-struct Systems(Mutex<BTreeMap<NodeId, System>>);
 
 async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
     let runtime = node.runtime();

@@ -6,11 +6,11 @@ use steadfast::process::Node;
 use steadfast::runtime::Identity as _;
 use steadfast::store::{LeaseError, TransactError};
 use steadfast_sim::fault::Target;
-use steadfast_sim::{SimRuntime, TestError, test};
+use steadfast_sim::{SimRuntime, test};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, WATCHDOG, boot, cut, leader, make_leader, options, replicas,
-    simulation, until_status,
+    NODES, WATCHDOG, boot_with, cut, leader, make_leader, options, replicas, simulation, store_of,
+    until_problem, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -20,9 +20,7 @@ fn quota_of_the_leader_applies_to_all_nodes() {
     let boot = |node: Node<SimRuntime>| async move {
         let mut options = options();
         options.quota = Some(100 * node.runtime().node().0 as usize);
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, options).await?);
-        Ok::<(), TestError>(())
+        boot_with(node, options).await
     };
     test("raft_quota")
         .seeds(0..2)
@@ -37,11 +35,7 @@ fn quota_of_the_leader_applies_to_all_nodes() {
                     })
                     .await?;
                 }
-                let put = replicas(&world)?[1]
-                    .raft
-                    .store()
-                    .put("a", vec![0; 200])
-                    .await;
+                let put = store_of(&world, NODES[1])?.put("a", vec![0; 200]).await;
                 if matches!(put, Err(TransactError::Full { .. })) != (quota < 200) {
                     return Err(format!("with a quota of {quota}: {put:?}").into());
                 }
@@ -59,21 +53,15 @@ fn removed_node_reports_its_removal_after_a_restart_and_can_read_large_values() 
             .remove_node(NODES[2], LIMIT)
             .await?;
         let [first, _, removed] = replicas(&world)?;
-        removed.supervisor.terminate_child("store").await?;
-        removed.supervisor.restart_child("store").await?;
+        removed.stop_store().await?;
+        removed.restart_store().await?;
         let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
         first.raft.store().put("a", value.clone()).await?;
         let found = removed.raft.store().get("a").await?;
         if found.map(|entry| entry.value) != Some(value.into()) {
             return Err("the removed node reads another value".into());
         }
-        until_status(&world, NODES[2], "a problem", |status| {
-            status
-                .problem
-                .as_ref()
-                .is_some_and(|problem| problem.contains("n3 was removed"))
-        })
-        .await
+        until_problem(&world, NODES[2], "n3 was removed").await
     });
 }
 
@@ -82,11 +70,11 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
     test("raft_lease_query")
         .seeds(0..2)
         .watchdog(WATCHDOG)
-        .boot(boot)
+        .boot(|node| boot_with(node, options()))
         .faults(|_| vec![cut(Target::Node(NODES[2]), LIMIT / 2..LIMIT)])
         .run(|world| async move {
             make_leader(&world, NODES[0]).await?;
-            let store = replicas(&world)?[2].raft.store().within(LIMIT / 5);
+            let store = store_of(&world, NODES[2])?.within(LIMIT / 5);
             let lease = store.grant(LIMIT * 9).await?.lease;
             world.sleep_until(LIMIT * 3 / 5).await;
             match store.lease(lease).await {

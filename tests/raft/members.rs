@@ -3,15 +3,16 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::ChangeMembersError;
-use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::fault::{Episode, Target};
+use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, cut, ensure, leader, on_note, options, put, replica_of,
-    simulation, status,
+    CRASH, NODES, Replica, SimReplicas, boot_with, cut, ensure, leader, on_note, options, put,
+    simulation, status, store_of,
 };
 
 const LIMIT: Duration = Duration::from_secs(3);
@@ -19,14 +20,18 @@ const LIMIT: Duration = Duration::from_secs(3);
 /// The first node that is not an initial voter.
 const NEW: NodeId = NodeId(4);
 
-pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let replicas = node.runtime().shared_state::<SimReplicas>();
+async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let mut options = options();
     if node.runtime().node() >= NEW {
         options.voters.clear();
     }
-    replicas.add(Replica::start(node, options).await?);
-    Ok(())
+    boot_with(node, options).await
+}
+
+/// Returns a test of the three voters and `spares` nodes that are not members.
+#[track_caller]
+pub(crate) fn with_spares(name: &'static str, seeds: u64, spares: u32) -> Test {
+    simulation(name, 0..seeds).nodes(3 + spares).boot(boot)
 }
 
 async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
@@ -68,18 +73,13 @@ async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
     world.sleep(Duration::from_secs(3)).await;
     put(&world, rest[0], "d").await?;
     let later = status(&world, rest[0])?;
-    if later.term != term || later.voters != rest.iter().copied().collect() {
-        return Err(format!("in term {term} before, and then {later:?}").into());
-    }
+    assert_eq!((later.term, Vec::from_iter(later.voters)), (term, rest));
     Ok(())
 }
 
 #[test]
 fn learner_is_promoted_and_removed_leader_does_not_disrupt() {
-    simulation("raft_members", 0..3)
-        .nodes(4)
-        .boot(boot)
-        .run(add_and_remove_nodes);
+    with_spares("raft_members", 3, 1).run(add_and_remove_nodes);
 }
 
 async fn change_without_quorum(world: World) -> Result<(), TestError> {
@@ -99,12 +99,9 @@ async fn change_without_quorum(world: World) -> Result<(), TestError> {
     if !matches!(next, Err(ChangeMembersError::Refused { .. })) {
         return Err(format!("while a change is uncommitted: {next:?}").into());
     }
-    let message = next.err().map(|error| error.to_string());
+    let message = next.expect_err("accepted").to_string();
     let why = "to n1, n2, n3, n4 is in progress";
-    ensure!(
-        message.iter().any(|message| message.contains(why)),
-        "unexpected error {message:?}"
-    );
+    ensure!(message.contains(why), "{message}");
     world.sleep_until(Duration::from_secs(9)).await;
     // The next leader determines the outcome; then another change can proceed.
     let second = leader(&world).await?;
@@ -115,9 +112,7 @@ async fn change_without_quorum(world: World) -> Result<(), TestError> {
 
 #[test]
 fn uncommitted_change_blocks_the_next() {
-    simulation("raft_members_alone", 0..3)
-        .nodes(4)
-        .boot(boot)
+    with_spares("raft_members_alone", 3, 1)
         .faults(|_| {
             let time = Duration::from_millis(3_900)..Duration::from_millis(6_900);
             vec![cut(Target::All, time)]
@@ -135,20 +130,11 @@ fn settled(world: &World) -> Option<Vec<NodeId>> {
 
 /// Starts a voter change at the leader and cancels it between its two steps.
 async fn cancel_midway(world: &World, first: &Replica<SimRuntime>, voters: &[NodeId]) {
-    let mut change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
+    let change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
     let midway = || status(world, first.node()).is_ok_and(|status| status.changing_to.is_some());
-    let mut midway = pin!(world.until(LIMIT, midway));
-    std::future::poll_fn(|task| {
-        assert!(
-            change.as_mut().poll(task).is_pending(),
-            "the change completed before it was cancelled"
-        );
-        midway
-            .as_mut()
-            .poll(task)
-            .map(|found| assert!(found, "the change did not begin"))
-    })
-    .await;
+    let midway = pin!(world.until(LIMIT, midway));
+    let first = select(change, midway).await;
+    assert!(matches!(first, Either::Right((true, _))), "not midway");
 }
 
 /// The outcome of an abandoned change.
@@ -186,11 +172,7 @@ async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
         Ending::Reverted => {
             first.raft.change_voters(NODES, LIMIT).await?;
             world.sleep(Duration::from_secs(1)).await;
-            let voters = settled(&world);
-            ensure!(
-                voters.as_deref() == Some(&NODES),
-                "the change was reverted, but the voters are {voters:?}"
-            );
+            assert_eq!(settled(&world), Some(NODES.into()));
             return Ok(());
         }
     }
@@ -208,29 +190,22 @@ async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
 
 #[test]
 fn abandoned_change_is_completed() {
-    simulation("raft_members_unfinished", 0..5)
-        .nodes(4)
-        .boot(boot)
+    with_spares("raft_members_unfinished", 5, 1)
         .run(|world| abandon_change(world, Ending::Completed));
 }
 
 #[test]
 fn unfinished_change_can_be_reverted() {
-    simulation("raft_members_taken_back", 0..5)
-        .nodes(4)
-        .boot(boot)
+    with_spares("raft_members_taken_back", 5, 1)
         .run(|world| abandon_change(world, Ending::Reverted));
 }
 
 #[test]
 fn change_of_a_crashed_leader_is_completed_by_the_next() {
-    simulation("raft_members_orphaned", 0..5)
-        .nodes(4)
-        .boot(boot)
+    with_spares("raft_members_orphaned", 5, 1)
         .faults(|_| {
-            let crash = Fault::Crash { wipe_disk: false };
             let time = Duration::from_secs(10);
-            vec![on_note("crash", crash, Target::Leader, time)]
+            vec![on_note("crash", CRASH, Target::Leader, time)]
         })
         .run(|world| abandon_change(world, Ending::Inherited));
 }
@@ -275,16 +250,10 @@ fn leads(world: &World, nodes: &[NodeId]) -> bool {
 
 /// Writes, reads and keeps a lease alive through one node.
 async fn use_through(world: &World, node: NodeId) -> Result<(), TestError> {
-    let replica = replica_of(world, node)?;
-    let store = replica.raft.store().within(LIMIT);
+    let store = store_of(world, node)?.within(LIMIT);
     let put = store.put("outside", node.to_string()).await?;
     let found = store.get("outside").await?;
-    ensure!(
-        found
-            .as_ref()
-            .is_some_and(|found| found.mod_revision == put),
-        "{node} put {put}, and then read {found:?}"
-    );
+    assert_eq!(found.map(|entry| entry.mod_revision), Some(put), "{node}");
     let granted = store.grant(Duration::from_secs(2)).await?;
     store.keep_alive(granted.lease).await?;
     Ok(())
@@ -292,10 +261,7 @@ async fn use_through(world: &World, node: NodeId) -> Result<(), TestError> {
 
 #[test]
 fn removed_node_steps_down_and_still_serves_clients() {
-    simulation("raft_members_removed", 0..5)
-        .nodes(4)
-        .boot(boot)
-        .run(use_removed_nodes);
+    with_spares("raft_members_removed", 5, 1).run(use_removed_nodes);
 }
 
 async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
@@ -307,11 +273,8 @@ async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(5)).await;
     let absent = [first.node(), NodeId(4), NodeId(5)];
     let rejected = first.raft.change_voters(absent, LIMIT).await;
-    let message = rejected.as_ref().err().map(ToString::to_string);
-    ensure!(
-        message.is_some_and(|message| message.contains("n4, n5 do not respond")),
-        "a change to nodes that are down: {rejected:?}"
-    );
+    let message = rejected.expect_err("accepted").to_string();
+    ensure!(message.contains("n4, n5 do not respond"), "{message}");
     put(&world, first.node(), "b").await?;
     // One of four may be down.
     let most = NODES.into_iter().chain([NodeId(4)]);
@@ -323,13 +286,10 @@ async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
 #[test]
 fn change_is_rejected_if_most_new_voters_are_down() {
     let crash = |node| {
-        let fault = Fault::Crash { wipe_disk: false };
         let time = Duration::from_secs(4)..Duration::from_secs(34);
-        Episode::during(fault, Target::Node(NodeId(node)), time)
+        Episode::during(CRASH, Target::Node(NodeId(node)), time)
     };
-    simulation("raft_members_absent", 0..3)
-        .nodes(5)
-        .boot(boot)
+    with_spares("raft_members_absent", 3, 2)
         .faults(move |_| vec![crash(4), crash(5)])
         .run(promote_crashed_nodes);
 }

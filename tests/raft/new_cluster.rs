@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use steadfast::runtime::{Entropy as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStatus};
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World, test};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, WATCHDOG, ensure, leader, make_leader, on_note, put, replica_of,
-    until_status,
+    CRASH, NODES, SECOND, WATCHDOG, boot_with, delay, ensure, leader, make_leader, on_note, put,
+    replica_of, store_of, until_status,
 };
 use crate::incidents::Incidents;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// A time that outlasts every test.
 const FOREVER: Duration = Duration::from_secs(50);
@@ -40,9 +38,7 @@ async fn start(world: &World, id: NodeId) -> Result<(), TestError> {
     world.until(SECOND, || world.node(id).is_some()).await;
     let node = world.node(id).ok_or("the node is down")?;
     let voters = (1..=world.plan().topology.nodes).map(NodeId);
-    let replica = Replica::start(node, RaftOptions::new(voters)).await?;
-    world.shared_state::<SimReplicas>().add(replica);
-    Ok(())
+    boot_with(node, RaftOptions::new(voters)).await
 }
 
 async fn until_tolerance(
@@ -65,14 +61,10 @@ async fn expect_prompt_write(world: &World, node: NodeId) -> Result<(), TestErro
 #[test]
 fn cluster_survives_a_leader_crash_at_any_time_after_its_first_write() {
     let faults = |seed: u64| {
-        let crash = Fault::Crash { wipe_disk: false };
-        let slow = Fault::Delay(Delay::Uniform {
-            min: Duration::ZERO,
-            max: Duration::from_millis(1 + seed % 20),
-        });
+        let slow = delay(Duration::ZERO, Duration::from_millis(1 + seed % 20));
         let disk = Target::disk(NODES[seed as usize % NODES.len()]);
         vec![
-            on_note(FAIL, crash, Target::Leader, FOREVER),
+            on_note(FAIL, CRASH, Target::Leader, FOREVER),
             Episode::during(slow, disk, Duration::ZERO..FOREVER),
         ]
     };
@@ -97,7 +89,7 @@ fn cluster_survives_a_leader_crash_at_any_time_after_its_first_write() {
             ensure!(has_crashed, "the leader did not crash");
             for node in survivors() {
                 put(&world, node, "after").await?;
-                let found = replica_of(&world, node)?.raft.store().get("before").await?;
+                let found = store_of(&world, node)?.get("before").await?;
                 ensure!(found.is_some(), "{node} lacks the first write");
             }
             Ok(())
@@ -153,8 +145,7 @@ fn fault_tolerance_falls_with_each_stopped_voter() {
         until_tolerance(&world, leader, Some(2)).await?;
         until_tolerance(&world, follower, Some(2)).await?;
         for (stopped, tolerance) in [(5, 1), (4, 0)] {
-            let supervisor = replica_of(&world, NodeId(stopped))?.supervisor;
-            supervisor.terminate_child("store").await?;
+            replica_of(&world, NodeId(stopped))?.stop_store().await?;
             until_tolerance(&world, leader, Some(tolerance)).await?;
             until_tolerance(&world, follower, None).await?;
         }

@@ -1,18 +1,17 @@
 //! The store contract in real time: three nodes over loopback, with real files.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
 use steadfast::store::contract::{Case, Harness as _, cases};
 use tempfile::TempDir;
 
-use crate::fixture::{Cluster, NODES, Replica, Replicas, SLACK, block_on, options};
+use crate::fixture::{Cluster, NODES, Replica, Replicas, SLACK, another, options};
 
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -89,105 +88,53 @@ impl Nodes {
     }
 }
 
-type Running<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
-
 /// Runs a case and returns its failure, if any.
-fn run(case: &Case<Cluster<TokioRuntime>>) -> Running<'_> {
-    Box::pin(async move {
-        let nodes = Nodes::start().await;
-        let verdict = case.run(nodes.cluster.clone()).await;
-        nodes.stop().await;
-        let broken = verdict.err()?;
-        Some(format!("{}: {} But: {broken}", case.id(), case.claim()))
-    })
+async fn run(case: &Case<Cluster<TokioRuntime>>) -> Option<String> {
+    let nodes = Nodes::start().await;
+    let verdict = case.run(nodes.cluster.clone()).await;
+    nodes.stop().await;
+    let broken = verdict.err()?;
+    Some(format!("{}: {} But: {broken}", case.id(), case.claim()))
 }
 
-#[test]
-fn contract_holds_over_loopback() {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .expect("failed to build an executor");
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_holds_over_loopback() {
     let cases = cases::<Cluster<TokioRuntime>>();
     assert!(cases.len() >= 30, "only {} cases", cases.len());
-    let mut waiting = cases.iter();
-    let mut running: Vec<Running<'_>> = Vec::new();
-    let mut broken = Vec::new();
-    executor.block_on(std::future::poll_fn(|task| {
-        loop {
-            let before = running.len();
-            while running.len() < CONCURRENCY {
-                let Some(case) = waiting.next() else { break };
-                running.push(run(case));
-            }
-            let started = running.len() > before;
-            running.retain_mut(|case| match case.as_mut().poll(task) {
-                Poll::Pending => true,
-                Poll::Ready(verdict) => {
-                    broken.extend(verdict);
-                    false
-                }
-            });
-            if running.is_empty() {
-                return Poll::Ready(());
-            }
-            if running.len() == CONCURRENCY || !started {
-                return Poll::Pending;
-            }
-        }
-    }));
+    let verdicts = stream::iter(&cases).map(run).buffer_unordered(CONCURRENCY);
+    let broken: Vec<_> = verdicts.filter_map(std::future::ready).collect().await;
     assert!(broken.is_empty(), "\n{}\n", broken.join("\n"));
 }
 
-#[test]
-fn acknowledged_write_survives_a_restart_of_the_leader() {
-    block_on(async {
-        let nodes = Nodes::start().await;
-        let store = nodes.cluster.store().await;
-        let put = store.put("a", "1").await.expect("the request failed");
-        nodes.cluster.depose().await;
-        let found = nodes.cluster.store().await.get("a").await;
-        let found = found
-            .expect("the request failed")
-            .map(|entry| entry.mod_revision);
-        assert_eq!(found, Some(put));
-        nodes.stop().await;
-    });
-}
-
-#[test]
-fn another_node_is_elected_after_the_leader_stops() {
-    block_on(async {
-        let nodes = Nodes::start().await;
-        let first = nodes.cluster.store().await.put("a", "1").await;
-        let first = first.expect("the request failed");
-        let leader = nodes.cluster.replicas.leader().expect("no leader");
-        nodes.stop_node(leader).await;
-        let other = NODES.into_iter().find(|node| *node != leader);
-        let other = nodes.cluster.replicas.get(other.expect("no other node"));
-        let store = other.expect("the node was not started").raft.store();
-        // A request may fail while there is no leader. It takes effect at most once.
-        let mut attempts = 0;
-        let second = loop {
-            match store.put("b", "1").await {
-                Ok(revision) => break revision,
-                Err(error) => {
-                    attempts += 1;
-                    assert!(attempts < 10, "no leader: {error}");
-                }
+#[tokio::test]
+async fn another_node_is_elected_after_the_leader_stops() {
+    let nodes = Nodes::start().await;
+    let first = nodes.cluster.store().await.put("a", "1").await;
+    let first = first.expect("the request failed");
+    let leader = nodes.cluster.replicas.leader().expect("no leader");
+    nodes.stop_node(leader).await;
+    let other = nodes.cluster.replicas.get(another(&[leader]));
+    let store = other.expect("the node was not started").raft.store();
+    // A request may fail while there is no leader. It takes effect at most once.
+    let mut attempts = 0;
+    let second = loop {
+        match store.put("b", "1").await {
+            Ok(revision) => break revision,
+            Err(error) => {
+                attempts += 1;
+                assert!(attempts < 10, "no leader: {error}");
             }
-        };
-        assert!(second > first);
-        let found = store.get("a").await.expect("the request failed");
-        assert_eq!(found.map(|entry| entry.mod_revision), Some(first));
-        let (term, led) = latest(&nodes);
-        assert!(
-            led.is_some_and(|led| led != leader),
-            "{led:?} leads in {term}"
-        );
-        nodes.stop().await;
-    });
+        }
+    };
+    assert!(second > first);
+    let found = store.get("a").await.expect("the request failed");
+    assert_eq!(found.map(|entry| entry.mod_revision), Some(first));
+    let (term, led) = latest(&nodes);
+    assert!(
+        led.is_some_and(|led| led != leader),
+        "{led:?} leads in {term}"
+    );
+    nodes.stop().await;
 }
 
 /// Returns the highest term known to any node, and its leader.

@@ -1,21 +1,17 @@
 //! Workers, including those of the manual, while the store is full or unavailable.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::select_all;
 use steadfast::process::Node;
-use steadfast::runtime::{Identity as _, NodeId, timeout};
+use steadfast::runtime::{Identity as _, timeout};
 use steadfast::store::{Change, KeyRange, Revision, Store, TransactError};
 use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{NODES, ensure, lock, simulation};
+use crate::fixture::{NODES, SECOND, Systems, ensure, lock, simulation};
 use crate::manual_workers::{archiver_spec, scheduler_spec};
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The length of an outage: several timeouts of the store, and two of a session.
 const OUTAGE: Duration = Duration::from_secs(25);
@@ -27,10 +23,6 @@ type Worker = fn(String) -> ChildSpec;
 
 /// The workers of the manual, each with a part of a key that it writes.
 const WORKERS: [(Worker, &str); 2] = [(scheduler_spec, "jobs/1"), (archiver_spec, "archive")];
-
-/// The latest system of each node.
-#[derive(Default)]
-struct Systems(Mutex<BTreeMap<NodeId, System>>);
 
 fn small_store() -> SystemBuilder {
     let builder = System::builder().store();

@@ -4,7 +4,7 @@ use futures_util::future::join;
 use steadfast::store::Unknown;
 use steadfast_sim::__private::close_ports;
 
-use crate::fixture::{NODES, SLACK, ensure, make_leader, replica_of, simulation};
+use crate::fixture::{NODES, SLACK, ensure, make_leader, replica_of, simulation, store_of};
 
 #[test]
 fn forwarded_write_is_indeterminate_if_its_node_stops() {
@@ -21,7 +21,7 @@ fn forwarded_write_is_indeterminate_if_its_node_stops() {
         };
         let (written, stopped) = join(store.put("key", ""), stop).await;
         drop(stopped?);
-        let leader = replica_of(&world, NODES[0])?.raft.store();
+        let leader = store_of(&world, NODES[0])?;
         ensure!(leader.get("key").await?.is_some(), "the write was lost");
         ensure!(written == Err(Unknown::Stopped.into()), "{written:?}");
         Ok(())

@@ -3,19 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::process::Node;
 use steadfast::runtime::{NodeId, Storage as _};
 use steadfast::store::{RaftOptions, RaftStore};
-use steadfast_sim::fault::{Corruption, Delay, Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::fault::{Corruption, Episode, Fault, Target};
+use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, ensure, leader, on_note, put, replica_of, simulation, status,
-    until_status,
+    CRASH, NODES, SECOND, boot_with, delay, ensure, leader, on_note, put, replica_of, simulation,
+    status, store_of, until_joined, until_problem, until_status,
 };
 use crate::incidents::Incidents;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The pause between passes over the files.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -37,11 +34,7 @@ fn options(nodes: &[NodeId]) -> RaftOptions {
 /// Returns a test of a cluster of `nodes` that verify their files frequently.
 #[track_caller]
 fn cluster(name: &'static str, seeds: Range<u64>, nodes: &'static [NodeId]) -> Test {
-    let boot = move |node: Node<SimRuntime>| async move {
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, options(nodes)).await?);
-        Ok::<(), TestError>(())
-    };
+    let boot = move |node| boot_with(node, options(nodes));
     simulation(name, seeds).nodes(nodes.len() as u32).boot(boot)
 }
 
@@ -49,7 +42,7 @@ fn cluster(name: &'static str, seeds: Range<u64>, nodes: &'static [NodeId]) -> T
 async fn fill(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
     let store = leader(world).await?.raft.store();
     for node in nodes {
-        until_status(world, *node, "data", |status| status.cluster.is_some()).await?;
+        until_joined(world, *node).await?;
     }
     store.put("oldest", "1").await?;
     for number in 0..WRITES {
@@ -88,8 +81,7 @@ async fn damage(world: &World, node: NodeId, prefix: &str) -> Result<(), TestErr
 
 async fn stop(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
     for node in nodes {
-        let supervisor = replica_of(world, *node)?.supervisor;
-        supervisor.terminate_child("store").await?;
+        replica_of(world, *node)?.stop_store().await?;
     }
     Ok(())
 }
@@ -97,11 +89,10 @@ async fn stop(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
 /// Starts the stopped stores, and checks that each has the writes of [`fill`].
 async fn restart_and_verify(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
     for node in nodes {
-        let supervisor = replica_of(world, *node)?.supervisor;
-        supervisor.restart_child("store").await?;
+        replica_of(world, *node)?.restart_store().await?;
     }
     for node in nodes {
-        let store = replica_of(world, *node)?.raft.store();
+        let store = store_of(world, *node)?;
         for key in (0..WRITES)
             .map(|number| number.to_string())
             .chain(["oldest".into()])
@@ -117,9 +108,8 @@ async fn restart_and_verify(world: &World, nodes: &[NodeId]) -> Result<(), TestE
 
 #[test]
 fn damage_to_purged_entries_on_all_nodes_prevents_neither_a_backup_nor_a_start() {
-    let incidents = Incidents::default().without("has lost synced data");
     cluster("raft_purged_damage", 0..8, &NODES)
-        .checker(move || incidents.clone())
+        .checker(|| Incidents::default().without("has lost synced data"))
         .run(|world| async move {
             fill(&world, &NODES).await?;
             let revision = put(&world, NODES[0], "newest").await?;
@@ -162,18 +152,11 @@ async fn damage_while_running(world: World, nodes: &[NodeId]) -> Result<(), Test
         for node in nodes {
             damage(&world, *node, &format!("store/{prefix}")).await?;
         }
-        until_status(&world, nodes[0], prefix, |status| {
-            let problem = status.problem.as_ref();
-            problem.is_some_and(|problem| problem.contains(&format!("`store+{prefix}")))
-        })
-        .await?;
+        until_problem(&world, nodes[0], &format!("`store+{prefix}")).await?;
         world.sleep(SECOND).await;
         for node in nodes {
             let status = status(&world, *node)?;
-            ensure!(
-                status.problem.is_none() && status.term == term,
-                "{status:?}"
-            );
+            assert_eq!((status.problem, status.term), (None, term), "{node}");
         }
     }
     stop(&world, nodes).await?;
@@ -205,24 +188,19 @@ fn damage_on_all_running_nodes_is_repaired_without_an_election() {
 
 #[test]
 fn writes_purges_snapshots_and_crashes_cause_no_report_of_damage() {
-    let incidents = Incidents::default().without("damaged");
     cluster("raft_scrub_races", 0..6, &NODES)
-        .checker(move || incidents.clone())
+        .checker(|| Incidents::default().without("damaged"))
         .faults(|seed| {
-            let slow = Fault::Delay(Delay::Uniform {
-                min: SECOND / 1_000,
-                max: SECOND / 100,
-            });
+            let slow = delay(SECOND / 1_000, SECOND / 100);
             let throughout =
                 |fault, target| Episode::during(fault, target, Duration::ZERO..SECOND * 60);
             let mut episodes = NODES
                 .map(|node| throughout(slow, Target::disk(node)))
                 .to_vec();
             episodes.push(throughout(Fault::TornTail, Target::All));
-            let crash = Fault::Crash { wipe_disk: false };
             let at = SECOND * 3 + Duration::from_millis(seed % 100 * 7);
             episodes.push(Episode::during(
-                crash,
+                CRASH,
                 Target::Node(NODES[2]),
                 at..at + SECOND,
             ));
@@ -230,7 +208,7 @@ fn writes_purges_snapshots_and_crashes_cause_no_report_of_damage() {
         })
         .run(|world| async move {
             leader(&world).await?;
-            let store = replica_of(&world, NODES[0])?.raft.store();
+            let store = store_of(&world, NODES[0])?;
             while world.time() < SECOND * 10 {
                 store.put("overwritten", vec![1_u8; 2_000]).await?;
             }
@@ -274,10 +252,7 @@ fn error_names_a_damaged_snapshot_as_in_the_data_directory() {
         fill(&world, only).await?;
         stop(&world, only).await?;
         damage(&world, only[0], "store/snapshot-").await?;
-        let error = restart_and_verify(&world, only)
-            .await
-            .err()
-            .ok_or("the store has started")?;
+        let error = restart_and_verify(&world, only).await.unwrap_err();
         ensure!(error.to_string().contains("store+snapshot-"), "{error}");
         Ok(())
     });
@@ -286,11 +261,12 @@ fn error_names_a_damaged_snapshot_as_in_the_data_directory() {
 #[test]
 fn error_of_a_full_disk_names_no_type() {
     let only = &NODES[..1];
-    let incidents = Incidents::default()
-        .with("the disk is full")
-        .without("steadfast::");
     cluster("raft_full_message", 0..1, only)
-        .checker(move || incidents.clone())
+        .checker(|| {
+            Incidents::default()
+                .with("the disk is full")
+                .without("steadfast::")
+        })
         .faults(move |_| {
             vec![on_note(
                 FAIL,

@@ -6,20 +6,19 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::Test;
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 
 use crate::fixture::{
-    Replica, SimReplicas, ensure, leader, make_leader, on_note, put, replica_of, simulation, status,
+    CRASH, Replica, SECOND, SimReplicas, delay, ensure, leader, make_leader, on_note, put,
+    simulation, status, store_of,
 };
 use crate::incidents::Incidents;
 
-const SECOND: Duration = Duration::from_secs(1);
 const BRIEF: Duration = Duration::from_millis(10);
 const LEADER: NodeId = NodeId(1);
 
 fn crash() -> Episode {
-    let crash = Fault::Crash { wipe_disk: false };
-    on_note("crash", crash, Target::Node(LEADER), BRIEF)
+    on_note("crash", CRASH, Target::Node(LEADER), BRIEF)
 }
 
 /// Returns a test of a single voter, whose supervisor gives up after 20 restarts.
@@ -54,7 +53,7 @@ fn restarted_leader_does_not_resume_its_term_and_reads_its_acknowledged_write() 
         let before = status(&world, LEADER)?.term;
         world.note("crash");
         world.sleep(BRIEF * 5).await;
-        let store = replica_of(&world, LEADER)?.raft.store();
+        let store = store_of(&world, LEADER)?;
         ensure!(store.get("acknowledged").await?.is_some(), "stale read");
         let after = status(&world, LEADER)?.term;
         ensure!(after > before, "the leader has resumed term {after}");
@@ -71,7 +70,7 @@ fn store_with_a_full_disk_restarts_with_backoff_and_recovers() {
         leader(&world).await?;
         put(&world, LEADER, "before").await?;
         world.note("full");
-        let store = replica_of(&world, LEADER)?.raft.store().within(SECOND);
+        let store = store_of(&world, LEADER)?.within(SECOND);
         ensure!(store.put("during", "1").await.is_err(), "the disk has room");
         world.sleep(SECOND * 4).await;
         put(&world, LEADER, "after").await?;
@@ -83,10 +82,7 @@ fn store_with_a_full_disk_restarts_with_backoff_and_recovers() {
 fn writes_that_follow_a_failed_fsync_survive_a_crash() {
     let fault = Fault::DiskError { probability: 1.0 };
     let disk = Target::disk(LEADER);
-    let slow = Fault::Delay(Delay::Uniform {
-        min: BRIEF,
-        max: BRIEF,
-    });
+    let slow = delay(BRIEF, BRIEF);
     let faults = vec![
         on_note("slow", slow, disk, BRIEF * 3),
         on_note("fail", fault, Target::Node(LEADER), BRIEF),
@@ -112,7 +108,7 @@ fn writes_that_follow_a_failed_fsync_survive_a_crash() {
         put(&world, LEADER, "after").await?;
         world.note("crash");
         world.sleep(SECOND).await;
-        let store = replica_of(&world, LEADER)?.raft.store();
+        let store = store_of(&world, LEADER)?;
         for key in ["before", "after"] {
             ensure!(store.get(key).await?.is_some(), "the key {key} is lost");
         }

@@ -1,20 +1,18 @@
 //! Leader changes, isolated nodes, and their effect on pending requests.
 
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
-use steadfast::runtime::{Clock as _, NodeId, timeout};
+use futures_util::future::{join, join_all};
+use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::contract::Harness as _;
 use steadfast::store::{Consistency, KeyRange, Operation, Read, Transaction};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, TestError, World};
 
 use crate::fixture::{
-    Cluster, NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation, status,
+    CRASH, CUT, Cluster, NODES, SECOND, SimReplicas, another, cut, ensure, leader, put, replica_of,
+    simulation, status, store_of,
 };
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns the start and end of a node's fault. The intervals do not overlap.
 fn turn(node: usize) -> (Duration, Duration) {
@@ -31,11 +29,6 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
     episodes.collect()
 }
 
-fn another(than: NodeId) -> NodeId {
-    let other = NODES.into_iter().find(|node| *node != than);
-    other.expect("no other node")
-}
-
 async fn isolate_each(world: World) -> Result<(), TestError> {
     for (index, node) in NODES.into_iter().enumerate() {
         let (begin, end) = turn(index);
@@ -44,9 +37,8 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         let before = status(&world, led)?.term;
         world.sleep_until(end - SECOND).await;
         // The others stay available, electing a new leader if necessary.
-        put(&world, another(node), "meanwhile").await?;
-        let alone = replica_of(&world, node)?;
-        let alone = alone.raft.store().within(SECOND / 2);
+        put(&world, another(&[node]), "meanwhile").await?;
+        let alone = store_of(&world, node)?.within(SECOND / 2);
         if let Ok(found) = alone.get("meanwhile").await {
             return Err(format!("{node} served a read while isolated: {found:?}").into());
         }
@@ -66,7 +58,7 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
 #[test]
 fn isolated_leader_is_replaced_and_returning_follower_causes_no_election() {
     simulation("raft_isolated_in_turn", 0..4)
-        .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
+        .faults(|_| in_turn(&CUT))
         .run(isolate_each);
 }
 
@@ -98,42 +90,14 @@ fn paused_follower_does_not_delay_writes() {
         .run(pause_each);
 }
 
-/// Submits many concurrent requests, deposes the leader and counts the responses.
+/// Submits many concurrent requests, deposes the leader and awaits all responses.
 async fn depose_with_pending_writes(world: World) -> Result<(), TestError> {
     let cluster = Cluster::from_world(&world).await;
     let first = leader(&world).await?;
     let store = first.raft.store().within(SECOND * 5);
-    let puts = (0..100).map(|number| {
-        let store = store.clone();
-        async move { store.put(format!("k{number}"), "1").await }
-    });
-    let mut puts: Vec<_> = puts.map(|put| Some(Box::pin(put))).collect();
-    let mut responses = 0;
-    let mut deposing: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(cluster.depose());
-    let mut deposed = false;
-    let all = std::future::poll_fn(|task| {
-        for slot in &mut puts {
-            if let Some(put) = slot
-                && put.as_mut().poll(task).is_ready()
-            {
-                *slot = None;
-                responses += 1;
-            }
-        }
-        deposed = deposed || deposing.as_mut().poll(task).is_ready();
-        if deposed && puts.iter().all(Option::is_none) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    });
-    let clock = first.node.runtime().clone();
-    let started_at = clock.now();
-    let ended = timeout(&clock, SECOND * 10, all).await;
-    if ended.is_err() || responses != 100 {
-        let elapsed = clock.now().since(started_at);
-        return Err(format!("{responses} of 100 completed within {elapsed:?}").into());
-    }
+    let puts = join_all((0..100).map(|number| store.put(format!("k{number}"), "1")));
+    let all = join(puts, Box::pin(cluster.depose()));
+    timeout(first.node.runtime(), SECOND * 10, all).await?;
     Ok(())
 }
 
@@ -163,12 +127,9 @@ async fn recover(world: World) -> Result<(), TestError> {
     };
     let replicas = world.shared_state::<SimReplicas>();
     for node in NODES {
-        let store = replica_of(&world, node)?.raft.store();
+        let store = store_of(&world, node)?;
         let found = store.get("fresh").await?.map(|entry| entry.mod_revision);
-        ensure!(
-            found == Some(written),
-            "{node} reads {found:?}, and {written} was written"
-        );
+        assert_eq!(found, Some(written), "{node}");
     }
     let agreed = || {
         let known = replicas.statuses();
@@ -178,11 +139,9 @@ async fn recover(world: World) -> Result<(), TestError> {
         let known: Vec<_> = known.collect();
         known.len() == NODES.len() && known.iter().all(|one| *one == known[0])
     };
-    if world.until(SECOND * 5, agreed).await {
-        Ok(())
-    } else {
-        Err(format!("the nodes disagree: {:?}", replicas.statuses()).into())
-    }
+    let is_agreed = world.until(SECOND * 5, agreed).await;
+    ensure!(is_agreed, "the nodes disagree: {:?}", replicas.statuses());
+    Ok(())
 }
 
 /// Generates crashes with torn writes, one node at a time, plus partitions and message
@@ -198,18 +157,14 @@ fn random_faults(seed: u64) -> Vec<Episode> {
     for round in 0..4_u64 {
         let draw = |what: &str, bound: u64| key.with_text(what).with(round).below(bound);
         let fault = match draw("fault", 4) {
-            0 => Fault::Cut { in_flight: true },
+            0 => CUT,
             1 => Fault::Drop { probability: 0.3 },
-            _ => Fault::Crash { wipe_disk: false },
+            _ => CRASH,
         };
-        episodes.push(Episode {
-            fault,
-            target: Target::Node(NODES[draw("node", 3) as usize]),
-            start: Start::At(Duration::from_millis(
-                1_000 + round * 2_000 + draw("at", 900),
-            )),
-            duration: Some(Duration::from_millis(200 + draw("for", 800))),
-        });
+        let target = Target::Node(NODES[draw("node", 3) as usize]);
+        let begin = Duration::from_millis(1_000 + round * 2_000 + draw("at", 900));
+        let length = Duration::from_millis(200 + draw("for", 800));
+        episodes.push(Episode::during(fault, target, begin..begin + length));
     }
     episodes
 }
@@ -231,7 +186,7 @@ async fn read_large_response(world: World) -> Result<(), TestError> {
         store.put(key(number), value.clone()).await?;
     }
     for node in NODES {
-        let store = replica_of(&world, node)?.raft.store();
+        let store = store_of(&world, node)?;
         let all = (0..many).map(|number| Operation::read(key(number)));
         let response = store.transact(Transaction::of(all)).await?;
         let found: usize = response
@@ -248,7 +203,7 @@ fn response_larger_than_a_message_reaches_every_node() {
     simulation("raft_long_answers", 0..2).run(read_large_response);
 }
 
-const CUT: Duration = Duration::from_secs(3);
+const CUT_AT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
 
 /// Keeps submitting requests while a lease is continuously due to expire.
@@ -256,7 +211,7 @@ async fn write_without_quorum(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let store = first.raft.store();
     store.grant(Duration::from_secs(4)).await?;
-    world.sleep_until(CUT).await;
+    world.sleep_until(CUT_AT).await;
     while world.time() < HEALED - Duration::from_secs(1) {
         let short = store.within(Duration::from_millis(50));
         if let Ok(revision) = short.put("a", "1").await {
@@ -280,7 +235,7 @@ async fn write_without_quorum(world: World) -> Result<(), TestError> {
 #[test]
 fn log_of_an_isolated_leader_stays_bounded() {
     simulation("raft_isolated_leader", 0..3)
-        .faults(|_| vec![cut(Target::All, CUT..HEALED)])
+        .faults(|_| vec![cut(Target::All, CUT_AT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
         .run(write_without_quorum);
 }
@@ -296,7 +251,7 @@ fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
             // Wait for the first node to boot.
             Cluster::from_world(&world).await;
             world.sleep_until(Duration::from_millis(1_500)).await;
-            let store = replica_of(&world, NODES[0])?.raft.store();
+            let store = store_of(&world, NODES[0])?;
             let mut last = None;
             for number in 0..200_u64 {
                 if let Ok(revision) = store.put("a", number.to_string()).await {
@@ -314,9 +269,7 @@ fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
                 return Err(format!("n3 is behind: {:?}", away.status()).into());
             }
             let status = away.status().ok_or("n3 is not running")?;
-            if status.purged_index.is_none() {
-                return Err(format!("n3 got no snapshot: {status:?}").into());
-            }
+            ensure!(status.purged_index.is_some(), "no snapshot: {status:?}");
             Ok(())
         });
 }

@@ -8,17 +8,16 @@ use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, ensure, make_leader, on_note, put, replica_of, simulation, status,
+    CRASH, CUT, NODES, SECOND, SimReplicas, boot_with, delay, ensure, make_leader, on_note, put,
+    simulation, status, store_of,
 };
 use crate::incidents::Incidents;
 
-const SECOND: Duration = Duration::from_secs(1);
 const FOREVER: Duration = Duration::from_secs(300);
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 /// The durations of an fsync, in milliseconds. The last is the documented limit.
 const FSYNCS: [u64; 3] = [120, 500, 1_000];
@@ -37,7 +36,12 @@ fn fsync(seed: u64) -> Duration {
 fn slow(fsync: Duration) -> Fault {
     let max = fsync / 2;
     let min = max * 9 / 10;
-    Fault::Delay(Delay::Uniform { min, max })
+    delay(min, max)
+}
+
+fn slow_from_the_start(nodes: &[NodeId], fsync: Duration) -> Vec<Episode> {
+    let on = |node| Episode::during(slow(fsync), Target::disk(node), Duration::ZERO..FOREVER);
+    nodes.iter().copied().map(on).collect()
 }
 
 /// Returns a test with at least one seed for each of [`FSYNCS`].
@@ -53,12 +57,7 @@ fn for_each_fsync(name: &'static str) -> Test {
 /// "cut n2" and "cut n3" isolate that node for a second, and "crash" ends n1.
 #[track_caller]
 fn cluster(name: &'static str, nodes: u32, slow_nodes: &'static [u32]) -> Test {
-    let boot = move |node: Node<SimRuntime>| async move {
-        let options = RaftOptions::new((1..=nodes).map(NodeId));
-        let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica::start(node, options).await?);
-        Ok::<(), TestError>(())
-    };
+    let boot = move |node| boot_with(node, RaftOptions::new((1..=nodes).map(NodeId)));
     for_each_fsync(name)
         .nodes(nodes)
         .boot(boot)
@@ -66,10 +65,9 @@ fn cluster(name: &'static str, nodes: u32, slow_nodes: &'static [u32]) -> Test {
             let disk = |node: &u32| Target::disk(NodeId(*node));
             let disks = slow_nodes.iter().map(disk);
             let disks = disks.map(|disk| on_note("slow", slow(fsync(seed)), disk, FOREVER));
-            let cut = Fault::Cut { in_flight: true };
             let others = [
-                on_note("cut n2", cut, Target::Node(NODES[1]), SECOND),
-                on_note("cut n3", cut, Target::Node(NODES[2]), SECOND),
+                on_note("cut n2", CUT, Target::Node(NODES[1]), SECOND),
+                on_note("cut n3", CUT, Target::Node(NODES[2]), SECOND),
                 on_note("crash", CRASH, Target::Node(NODES[0]), FOREVER),
             ];
             disks.chain(others).collect()
@@ -107,7 +105,7 @@ async fn check_election(world: &World, before: u64) -> Result<(), TestError> {
         let is_elected = world.until(limit, || leader().is_some()).await;
         ensure!(is_elected, "no leader in term {}", term(world));
         let node = leader().ok_or("no leader")?;
-        let store = replica_of(world, node)?.raft.store().within(limit);
+        let store = store_of(world, node)?.within(limit);
         // A write that a former leader forwards can time out on such disks.
         let is_replaced = || status(world, node).is_ok_and(|status| status.leader != Some(node));
         let write = pin!(store.put("after", "1"));
@@ -162,12 +160,7 @@ fn slow_majority_elects_a_stable_leader() {
 #[test]
 fn cluster_of_slow_nodes_bootstraps() {
     for_each_fsync("raft_slow_bootstrap")
-        .faults(|seed| {
-            let always = Duration::ZERO..FOREVER;
-            let slow =
-                |node| Episode::during(slow(fsync(seed)), Target::disk(node), always.clone());
-            NODES.map(slow).into()
-        })
+        .faults(|seed| slow_from_the_start(&NODES, fsync(seed)))
         .run(|world| async move { check_election(&world, 0).await });
 }
 
@@ -176,10 +169,7 @@ fn slow_disks_do_not_extend_the_wait_for_a_crashed_leader() {
     cluster("raft_slow_before_a_crash", 3, &[2, 3]).run(|world| async move {
         prepare(&world).await?;
         world.note("slow");
-        let store = replica_of(&world, NODES[0])?
-            .raft
-            .store()
-            .within(SECOND * 30);
+        let store = store_of(&world, NODES[0])?.within(SECOND * 30);
         let fsync = fsync(world.plan().seed);
         for _ in 0..2 {
             store.put("slow", "1").await?;
@@ -200,27 +190,16 @@ fn disk_within_the_documented_limit_is_not_reported() {
     simulation("raft_disk_at_the_limit", 0..3)
         .end_early()
         .checker(|| Incidents::default().without(REPORT))
-        .faults(|_| {
-            let slow = slow(Duration::from_millis(50));
-            let slow = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..FOREVER);
-            NODES.map(slow).into()
-        })
+        .faults(|_| slow_from_the_start(&NODES, Duration::from_millis(50)))
         .run(|world| async move { check_election(&world, 0).await });
 }
 
 #[test]
 fn timeout_of_a_membership_change_includes_the_start_of_the_store() {
     let test = simulation("raft_change_at_start", 0..1).nodes(1);
-    let disk = || {
-        Episode::during(
-            slow(SECOND),
-            Target::disk(NODES[0]),
-            Duration::ZERO..FOREVER,
-        )
-    };
     let test = test.boot(async |_: Node<SimRuntime>| Ok::<(), TestError>(()));
-    let test = test.faults(move |_| vec![disk()]).end_early();
-    test.run(async |world| {
+    let test = test.faults(|_| slow_from_the_start(&NODES[..1], SECOND));
+    test.end_early().run(async |world| {
         world.sleep(SECOND).await;
         let node = world.node(NODES[0]).ok_or("n1 is down")?;
         let options = RaftOptions::new([NODES[0]]);

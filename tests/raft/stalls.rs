@@ -9,17 +9,18 @@ use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    Replica, SimReplicas, ensure, leader, lock, on_note, put, replica_of, simulation,
+    Replica, SECOND, SimReplicas, ensure, leader, lock, on_note, put, replica_of, simulation,
+    store_of,
 };
 
 /// The note that triggers a stall of the leader's disk.
 const STALL: &str = "stall";
 
 /// Enough for several elections.
-const ELECTIONS: Duration = Duration::from_secs(1);
+const ELECTIONS: Duration = SECOND;
 
 type Coordinators = Mutex<BTreeMap<NodeId, Coordinator<SimRuntime>>>;
 
@@ -36,12 +37,9 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Runs a store on `nodes` nodes. The leader's disk stalls for `stall` once `STALL` is
+/// Returns a test of `nodes` nodes. The leader's disk stalls for `stall` once `STALL` is
 /// noted.
-fn stalled<F>(name: &'static str, nodes: u32, stall: Duration, body: fn(World) -> F)
-where
-    F: Future<Output = Result<(), TestError>> + Send + 'static,
-{
+fn stalled(name: &'static str, nodes: u32, stall: Duration) -> Test {
     simulation(name, 0..3)
         .nodes(nodes)
         .boot(move |node| boot(node, nodes))
@@ -49,8 +47,7 @@ where
             let disk = Target::disk(Target::LEADER);
             vec![on_note(STALL, Fault::Hold, disk, stall)]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(40))
-        .run(body);
+        .plan(|plan| plan.limits.safety = SECOND * 40)
 }
 
 /// Starts a continuous writer on every node. An idle leader would not detect the stall.
@@ -87,45 +84,34 @@ async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(
     world.sleep(Duration::from_millis(200)).await;
     world.note(STALL);
     world.sleep(stall + ttl * 3).await;
-    let ended = sessions
-        .iter()
-        .filter_map(|(node, session)| Some((*node, session.end()?)));
-    let ended: Vec<_> = ended.collect();
-    if ended.is_empty() {
-        return Ok(());
+    for (node, session) in &sessions {
+        assert_eq!(session.end(), None, "{node}");
     }
-    Err(format!("ended: {ended:?}").into())
+    Ok(())
 }
 
 #[test]
 fn sessions_outlive_a_stalled_disk_of_the_leader() {
-    stalled("raft_stall", 3, Duration::from_secs(10), |world| {
-        keep_sessions(world, Duration::from_secs(5), Duration::from_secs(10))
-    });
+    stalled("raft_stall", 3, SECOND * 10)
+        .run(|world| keep_sessions(world, SECOND * 5, SECOND * 10));
 }
 
 #[test]
 fn short_sessions_outlive_a_stalled_disk_of_the_leader() {
-    stalled(
-        "raft_stall_short_sessions",
-        3,
-        Duration::from_secs(2),
-        |world| keep_sessions(world, Duration::from_secs(1), Duration::from_secs(2)),
-    );
+    stalled("raft_stall_short_sessions", 3, SECOND * 2)
+        .run(|world| keep_sessions(world, SECOND, SECOND * 2));
 }
 
 #[test]
 fn sessions_outlive_a_stall_that_is_too_short_for_an_election() {
-    stalled("raft_short_stall", 3, Duration::from_millis(150), |world| {
-        keep_sessions(world, Duration::from_secs(1), Duration::from_millis(150))
-    });
+    stalled("raft_short_stall", 3, Duration::from_millis(150))
+        .run(|world| keep_sessions(world, SECOND, Duration::from_millis(150)));
 }
 
 #[test]
 fn sessions_outlive_a_stalled_disk_of_the_only_node() {
-    stalled("raft_stall_alone", 1, Duration::from_secs(2), |world| {
-        keep_sessions(world, Duration::from_secs(1), Duration::from_secs(2))
-    });
+    stalled("raft_stall_alone", 1, SECOND * 2)
+        .run(|world| keep_sessions(world, SECOND, SECOND * 2));
 }
 
 /// Returns the leader reported by each node.
@@ -151,16 +137,12 @@ async fn stay_available(world: World) -> Result<(), TestError> {
     );
     for turn in 0..20 {
         for node in world.plan().topology.ids() {
-            let replica = replica_of(&world, node)?;
-            let store = replica.raft.store().within(ELECTIONS);
+            let store = store_of(&world, node)?.within(ELECTIONS);
             let key = format!("{node}");
             store.put(key.as_str(), turn.to_string()).await?;
             let found = store.get(key.as_str()).await?;
             let found = found.map(|entry| entry.value.to_string());
-            ensure!(
-                found == Some(turn.to_string()),
-                "{node} put {turn} and then read {found:?}"
-            );
+            assert_eq!(found, Some(turn.to_string()), "{node}");
         }
         ensure!(
             another(),
@@ -168,17 +150,12 @@ async fn stay_available(world: World) -> Result<(), TestError> {
             leaders(&world)
         );
     }
-    world.sleep(Duration::from_secs(10)).await;
+    world.sleep(SECOND * 10).await;
     put(&world, first, "after").await?;
     Ok(())
 }
 
 #[test]
 fn stalled_leader_is_replaced_and_every_node_stays_available() {
-    stalled(
-        "raft_stall_go_on",
-        3,
-        Duration::from_secs(10),
-        stay_available,
-    );
+    stalled("raft_stall_go_on", 3, SECOND * 10).run(stay_available);
 }

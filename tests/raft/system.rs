@@ -11,10 +11,8 @@ use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{NODES, ensure, lock, on_note, simulation};
+use crate::fixture::{CRASH, NODES, SECOND, ensure, lock, on_note, simulation};
 use crate::incidents::Incidents;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The size of a large value, in bytes.
 const VALUE_LEN: usize = 64 << 10;
@@ -23,7 +21,7 @@ const VALUE_LEN: usize = 64 << 10;
 const QUOTA: usize = VALUE_LEN / 2;
 
 /// The note at which the faults start.
-const CRASH: &str = "crash the node";
+const FAIL: &str = "crash the node";
 
 /// The result and the duration of a start.
 type Start = (Result<System, SystemError>, Duration);
@@ -80,8 +78,8 @@ async fn fill(system: &System, count: u8, len: usize) -> Result<(), TestError> {
 fn restart(node: NodeId, wipe_disk: bool, throttle: ExtendedFault, time: Duration) -> Vec<Episode> {
     let crash = Fault::Crash { wipe_disk };
     vec![
-        on_note(CRASH, throttle.into(), Target::Node(node), time),
-        on_note(CRASH, crash, Target::Node(node), SECOND / 10),
+        on_note(FAIL, throttle.into(), Target::Node(node), time),
+        on_note(FAIL, crash, Target::Node(node), SECOND / 10),
     ]
 }
 
@@ -106,7 +104,7 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
         next_start(&world, joiners[0]).await.0?;
         let system = next_start(&world, joiners[1]).await.0?;
         fill(&system, 32, VALUE_LEN).await?;
-        world.note(CRASH);
+        world.note(FAIL);
         for node in joiners {
             let (result, elapsed) = next_start(&world, node).await;
             result?;
@@ -147,16 +145,15 @@ fn start_waits_until_a_lagging_node_has_caught_up() {
         config.snapshot_bytes = Some(1 << 20);
     })
     .faults(move |_| {
-        let crash = Fault::Crash { wipe_disk: false };
         vec![
-            on_note(CRASH, slow.into(), third(), SECOND * 50),
-            on_note(CRASH, crash, third(), SECOND * 3),
+            on_note(FAIL, slow.into(), third(), SECOND * 50),
+            on_note(FAIL, CRASH, third(), SECOND * 3),
         ]
     })
     .run(|world| async move {
         next_start(&world, NODES[2]).await.0?;
         let system = next_start(&world, NODES[0]).await.0?;
-        world.note(CRASH);
+        world.note(FAIL);
         fill(&system, 32, VALUE_LEN).await?;
         let (result, elapsed) = next_start(&world, NODES[2]).await;
         result?
@@ -182,7 +179,7 @@ fn open_slowly(name: &'static str, open: Duration, limit: Duration) {
         .run(move |world| async move {
             let system = next_start(&world, NODES[0]).await.0?;
             fill(&system, 2, VALUE_LEN).await?;
-            world.note(CRASH);
+            world.note(FAIL);
             let (result, elapsed) = next_start(&world, NODES[0]).await;
             let is_expected = if limit > open {
                 result.is_ok() && elapsed > open - SECOND

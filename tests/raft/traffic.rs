@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World};
 use steadfast_tests::Traffic;
 
 use crate::fixture::{
-    NODES, SLACK, ensure, leader, make_leader, on_note, options, put, simulation,
+    CRASH, CUT, NODES, SLACK, ensure, leader, make_leader, on_note, options, put, simulation,
 };
 use crate::incidents::Incidents;
 
@@ -68,8 +68,7 @@ fn concurrent_reads_share_their_rounds() {
 fn retried_reads_send_nothing_while_the_leader_has_no_quorum() {
     // Two of the cycles in which such a leader sends and is silent.
     let period = options().election * 12;
-    let cut = Fault::Cut { in_flight: true };
-    let isolate = move |node| on_note("isolate", cut, Target::Node(node), period * 4);
+    let isolate = move |node| on_note("isolate", CUT, Target::Node(node), period * 4);
     let test = counted("raft_reads_without_quorum");
     test.faults(move |_| NODES.map(isolate).into())
         .run(move |world| async move {
@@ -99,8 +98,7 @@ fn retried_reads_send_nothing_while_the_leader_has_no_quorum() {
 #[test]
 fn reads_do_not_repeat_the_incident_of_an_unreachable_follower() {
     const CRASH_AT: Duration = Duration::from_secs(2);
-    let crash = Fault::Crash { wipe_disk: false };
-    let crash = Episode::during(crash, Target::Node(NODES[2]), CRASH_AT..CRASH_AT * 2);
+    let crash = Episode::during(CRASH, Target::Node(NODES[2]), CRASH_AT..CRASH_AT * 2);
     simulation("raft_unreachable_follower", 0..2)
         .faults(move |_| vec![crash.clone()])
         .checker(|| Incidents::default().once("no connection to n3"))

@@ -2,23 +2,16 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
 use steadfast::store::{TransferError, Unavailable};
-use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
-    NODES, SimReplicas, cut, ensure, leader, make_leader, on_note, put, replica_of, simulation,
-    status,
+    CUT, NODES, SimReplicas, another, cut, ensure, leader, make_leader, on_note, put, replica_of,
+    simulation, status,
 };
 
 const LIMIT: Duration = Duration::from_secs(2);
-
-/// Returns a voter that is not in `than`.
-fn another(than: &[NodeId]) -> NodeId {
-    let other = NODES.into_iter().find(|node| !than.contains(node));
-    other.expect("no other node")
-}
 
 async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(3)).await;
@@ -31,8 +24,7 @@ async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     let limit = Duration::from_millis(500);
     let result = first.raft.transfer_lead(NODES[2], limit).await;
     let node = NODES[2];
-    let timed_out = result == Err(TransferError::TimedOut { node, limit });
-    ensure!(timed_out, "to a node that cannot be reached: {result:?}");
+    assert_eq!(result, Err(TransferError::TimedOut { node, limit }));
     let started_at = world.time();
     put(&world, first.node(), "b").await?;
     let elapsed = world.time() - started_at;
@@ -40,23 +32,14 @@ async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
         elapsed < Duration::from_millis(200),
         "the delay of the next write: {elapsed:?}"
     );
-    let status = first.raft.status().ok_or("the store is not running")?;
-    ensure!(
-        status.leader == Some(first.node()),
-        "the leader: {status:?}"
-    );
+    assert_eq!(status(&world, first.node())?.leader, Some(first.node()));
 
     let pair = [first.node(), another(&[first.node(), NODES[2]])];
     let changed = first.raft.change_voters(pair, LIMIT).await;
     ensure!(changed.is_ok(), "the change: {changed:?}");
     let rejected = first.raft.transfer_lead(NODES[2], limit).await;
-    let removed = rejected == Err(TransferError::NoVoter { node });
-    ensure!(removed, "to a node that was removed: {rejected:?}");
-    ensure!(
-        replicas.leader() == Some(first.node()),
-        "the leader: {:?}",
-        replicas.leader()
-    );
+    assert_eq!(rejected, Err(TransferError::NoVoter { node }));
+    assert_eq!(replicas.leader(), Some(first.node()));
     Ok(())
 }
 
@@ -89,17 +72,15 @@ async fn write_during_lost_transfer(world: World) -> Result<(), TestError> {
 
 #[test]
 fn writes_resume_before_a_failed_transfer_times_out() {
-    let fault = Fault::Cut { in_flight: true };
     let target = Target::Node(NODES[1]);
     simulation("raft_lost_transfer", 0..3)
-        .faults(move |_| vec![on_note("cut", fault, target.clone(), LIMIT * 2)])
+        .faults(move |_| vec![on_note("cut", CUT, target.clone(), LIMIT * 2)])
         .run(write_during_lost_transfer);
 }
 
 #[test]
 fn transfer_fails_if_its_target_was_elected_without_it() {
-    let cut = Fault::Cut { in_flight: true };
-    let isolation = on_note("isolate", cut, Target::Node(NODES[0]), LIMIT * 2);
+    let isolation = on_note("isolate", CUT, Target::Node(NODES[0]), LIMIT * 2);
     let test = simulation("raft_deposed_transfer", 0..2).end_early();
     test.faults(move |_| vec![isolation.clone()])
         .run(async |world| {
@@ -110,10 +91,7 @@ fn transfer_fails_if_its_target_was_elected_without_it() {
             let write = deposed.store().within(LIMIT).put("key", "").await;
             ensure!(write.is_err(), "an isolated leader has written");
             let leader = status(&world, NODES[1])?.leader;
-            ensure!(
-                status(&world, NODES[0])?.leader != leader,
-                "no node was elected"
-            );
+            assert_ne!(status(&world, NODES[0])?.leader, leader);
             let result = deposed
                 .transfer_lead(leader.ok_or("no leader")?, LIMIT * 2)
                 .await;

@@ -6,17 +6,17 @@ use std::time::Duration;
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
 use steadfast::store::ChangeMembersError;
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    NODES, ensure, leader, make_leader, on_note, put, replica_of, simulation, status, until_status,
+    CRASH, CUT, NODES, delay, ensure, leader, make_leader, on_note, put, replica_of, status,
+    store_of, until_status,
 };
-use crate::members::boot;
+use crate::joining::votes;
+use crate::members::with_spares;
 
 const LIMIT: Duration = Duration::from_secs(3);
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
-const CUT: Fault = Fault::Cut { in_flight: true };
 
 /// The leader that begins each change.
 const FIRST: NodeId = NodeId(2);
@@ -42,14 +42,9 @@ fn between(left: &[u32], right: &[u32]) -> Target {
 /// Returns a test of five nodes whose messages take 5 ms.
 #[track_caller]
 fn cluster(name: &'static str, seeds: u64, mut faults: Vec<Episode>) -> Test {
-    let min = ms(5);
-    let max = ms(5);
-    let delay = Fault::Delay(Delay::Uniform { min, max });
+    let delay = delay(ms(5), ms(5));
     faults.push(Episode::during(delay, Target::All, ms(0)..ms(30_000)));
-    simulation(name, 0..seeds)
-        .nodes(5)
-        .boot(boot)
-        .faults(move |_| faults.clone())
+    with_spares(name, seeds, 2).faults(move |_| faults.clone())
 }
 
 /// Waits for a condition, which is checked much more often than messages arrive.
@@ -66,6 +61,12 @@ async fn soon<T>(world: &World, what: &str, probe: impl Fn() -> Option<T>) -> Re
 
 fn leads(world: &World, node: NodeId) -> bool {
     status(world, node).is_ok_and(|status| status.leader == Some(node))
+}
+
+/// Waits until a node has completed a change to these voters.
+async fn until_voters(world: &World, node: NodeId, voters: &[u32]) -> Result<(), TestError> {
+    let voters = BTreeSet::from_iter(ids(voters));
+    until_status(world, node, "the new voters", votes(&voters)).await
 }
 
 /// Commits the first phase of a change at [`FIRST`], with a call that times out before the second.
@@ -116,7 +117,7 @@ async fn revert_and_complete(world: World) -> Result<(), TestError> {
     world.sleep(ms(4_000)).await;
     let mut committed = Vec::new();
     for node in [FIRST, second] {
-        let store = replica_of(&world, node)?.raft.store().within(LIMIT);
+        let store = store_of(&world, node)?.within(LIMIT);
         committed.extend(store.put("owner", node.to_string()).await.ok());
     }
     ensure!(committed.len() < 2, "both sides commit: {committed:?}");
@@ -125,20 +126,11 @@ async fn revert_and_complete(world: World) -> Result<(), TestError> {
 
 #[test]
 fn reverted_and_completed_change_do_not_both_commit() {
+    let split = |note, left, right| on_note(note, CUT, between(left, right), LIMIT * 5);
     let faults = vec![
         on_note("isolate", CUT, node(2), ms(1_000)),
-        on_note(
-            "split with n1",
-            CUT,
-            between(&[1, 4, 5], &[2, 3]),
-            LIMIT * 5,
-        ),
-        on_note(
-            "split without n1",
-            CUT,
-            between(&[3, 4, 5], &[1, 2]),
-            LIMIT * 5,
-        ),
+        split("split with n1", &[1, 4, 5], &[2, 3]),
+        split("split without n1", &[3, 4, 5], &[1, 2]),
     ];
     cluster("raft_revert_and_complete", 3, faults).run(revert_and_complete);
 }
@@ -147,7 +139,7 @@ fn reverted_and_completed_change_do_not_both_commit() {
 async fn elect_departing_voter(world: World) -> Result<(), TestError> {
     begin_change(&world, &[2, 3, 4]).await?;
     // One entry reaches only n1, which makes it the next leader. Another stays on n2.
-    let store = replica_of(&world, FIRST)?.raft.store().within(ms(20));
+    let store = store_of(&world, FIRST)?.within(ms(20));
     for note in ["lose the new voters", "isolate n2"] {
         world.note(note);
         ensure!(store.put(note, "1").await.is_err(), "{note} had no effect");
@@ -185,11 +177,7 @@ async fn replace_change_without_leader(world: World) -> Result<(), TestError> {
     };
     let advice = "transfer leadership to one of n1, n3, n4";
     ensure!(reason.contains(advice), "unexpected reason: {reason}");
-    let voters = BTreeSet::from_iter(ids(&[1, 3, 4]));
-    until_status(&world, NodeId(4), "the new voters", |status| {
-        status.voters == voters && status.changing_to.is_none()
-    })
-    .await
+    until_voters(&world, NodeId(4), &[1, 3, 4]).await
 }
 
 #[test]
@@ -199,11 +187,7 @@ fn leader_refuses_to_replace_a_change_by_one_that_drops_it() {
 
 async fn abandon_own_removal(world: World) -> Result<(), TestError> {
     begin_change(&world, &[1, 3]).await?;
-    let voters = BTreeSet::from_iter(ids(&[1, 3]));
-    until_status(&world, FIRST, "the new voters", |status| {
-        status.voters == voters && status.changing_to.is_none()
-    })
-    .await
+    until_voters(&world, FIRST, &[1, 3]).await
 }
 
 #[test]
@@ -216,19 +200,10 @@ async fn hand_over_in_vain(world: World) -> Result<(), TestError> {
     begin_change(&world, &[4]).await?;
     world.note("cut");
     world.sleep(ms(10_000)).await;
-    let before = leader(&world)
-        .await?
-        .raft
-        .status()
-        .map(|status| status.term);
+    let before = status(&world, leader(&world).await?.node())?.term;
     world.sleep(ms(5_000)).await;
-    let after = leader(&world)
-        .await?
-        .raft
-        .status()
-        .map(|status| status.term);
-    let terms = after.zip(before).map(|(after, before)| after - before);
-    ensure!(terms <= Some(4), "{terms:?} terms have passed");
+    let after = status(&world, leader(&world).await?.node())?.term;
+    ensure!(after - before <= 4, "from term {before} to {after}");
     Ok(())
 }
 
@@ -256,10 +231,7 @@ async fn crash_during_own_removal(world: World) -> Result<(), TestError> {
     world.note("crash");
     world.sleep(ms(50)).await;
     put(&world, other, "later").await?;
-    until_status(&world, other, "no other voter", |status| {
-        status.voters == [other].into() && status.changing_to.is_none()
-    })
-    .await?;
+    until_voters(&world, other, &[other.0]).await?;
     let last = leader(&world).await?.node();
     ensure!(last == other, "{last} is the leader");
     Ok(())
