@@ -1,8 +1,8 @@
 //! Cluster actors whose states are in a `CheckpointStore`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use steadfast::SystemBuilder;
@@ -17,8 +17,10 @@ use steadfast::store::{KeyRange, Read, Revision};
 use steadfast_sim::{SimRuntime, Test};
 
 use super::actor_states::{deploy, release, with_deployments};
-use super::actors::{Account, READ, Request, call_all, cluster, is_reported, short_lived};
-use super::cluster_moves::{LIMIT, shared, short, systems};
+use super::actors::{
+    Account, READ, Request, call_all, cluster, is_reported, move_actor, short_lived,
+};
+use super::cluster_moves::{LIMIT, TestExt as _, shared, short, systems};
 use super::harness::{SECOND, assert_matches};
 
 struct Row {
@@ -37,6 +39,16 @@ struct Database {
     rows: Mutex<BTreeMap<String, Row>>,
 }
 
+impl Database {
+    fn rows(&self) -> MutexGuard<'_, BTreeMap<String, Row>> {
+        self.rows.lock().unwrap()
+    }
+
+    fn insert(&self, key: &str, version: (FencingToken, u64), state: Option<Vec<u8>>) {
+        self.rows().insert(key.into(), Row { version, state });
+    }
+}
+
 pub(super) struct Connection;
 
 impl Connection {
@@ -47,7 +59,7 @@ impl Connection {
         if database.is_down.load(Relaxed) {
             return Err("connection refused".into());
         }
-        body(&mut database.rows.lock().unwrap())
+        body(&mut database.rows())
     }
 }
 
@@ -104,10 +116,14 @@ impl CheckpointStore for Connection {
     }
 }
 
+fn in_database() -> ActorType<Account> {
+    ActorType::new().checkpoints(Connection)
+}
+
 #[test]
 fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
-    cluster("database", 20, || short_lived().checkpoints(Connection)).run(async |world| {
-        let all = systems(&world).await;
+    let test = cluster("database", 20, || short_lived().checkpoints(Connection));
+    test.run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         let active = all[0].actor::<Account>("active")?;
         let new = all[0].actor::<Account>("new")?;
@@ -139,9 +155,7 @@ fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
 
 #[test]
 fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
-    let settings = || ActorType::new().checkpoints(Connection);
-    cluster("slow_checkpoint", 20, settings).run(async |world| {
-        let all = systems(&world).await;
+    cluster("slow_checkpoint", 20, in_database).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let database = world.shared_state::<Database>();
         let account = all[0].actor::<Account>("a")?;
@@ -160,19 +174,16 @@ fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
 }
 
 fn one_node(name: &'static str) -> Test {
-    cluster(name, 100, || ActorType::new().checkpoints(Connection))
-        .nodes(1)
-        .end_early()
+    cluster(name, 100, in_database).nodes(1).end_early()
 }
 
 #[test]
 fn missing_or_locked_row_fails_only_its_own_actor() {
-    one_node("bad_row").run(async |world| {
-        let all = systems(&world).await;
+    one_node("bad_row").run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         *database.latency.lock().unwrap() = SECOND / 200;
         call_all(&all[0], 0..40, || READ).await;
-        database.rows.lock().unwrap().remove("10");
+        database.rows().remove("10");
         *database.locked.lock().unwrap() = "30";
         let replies = call_all(&all[0], 0..40, || Request::Deposit(1)).await;
         let failed = (0..40).filter(|number| replies[*number].is_err());
@@ -185,33 +196,21 @@ fn missing_or_locked_row_fails_only_its_own_actor() {
 fn stop_waits_for_saves_that_outlast_its_limit() {
     let test = one_node("slow_saves").system(|builder| {
         let builder = builder.configure(|config| config.stop_limit = SECOND);
-        builder.actors_with(ActorType::<Account>::new().checkpoints(Connection))
+        builder.actors_with(in_database())
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         call_all(&all[0], 0..20, || Request::Add(1)).await;
         *database.latency.lock().unwrap() = SECOND * 9;
         assert!(all[0].stop().await);
-        assert!(
-            database
-                .rows
-                .lock()
-                .unwrap()
-                .values()
-                .all(|row| row.state.is_some())
-        );
+        assert!(database.rows().values().all(|row| row.state.is_some()));
         Ok(())
     });
 }
 
 #[test]
 fn actors_stay_available_instead_of_rebalancing_while_the_database_is_down() {
-    cluster("no_rebalancing", 20, || {
-        ActorType::new().checkpoints(Connection)
-    })
-    .run(async |world| {
-        let all = systems(&world).await;
+    cluster("no_rebalancing", 20, in_database).run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
         call_all(&all[0], 0..10, || Request::Add(1)).await;
@@ -228,7 +227,7 @@ fn actors_stay_available_instead_of_rebalancing_while_the_database_is_down() {
 fn with_database_in_release_1(builder: SystemBuilder) -> SystemBuilder {
     match release() {
         0 => builder.actors::<Account>(),
-        _ => builder.actors_with(ActorType::<Account>::new().checkpoints(Connection)),
+        _ => builder.actors_with(in_database()),
     }
 }
 
@@ -268,8 +267,7 @@ fn states_move_to_a_database_in_a_rolling_restart() {
 
 #[test]
 fn interrupted_move_resumes_and_a_row_takes_precedence() {
-    one_node("resumed_move").run(async |world| {
-        let all = systems(&world).await;
+    one_node("resumed_move").run_systems(async |world, all| {
         let store = all[0].store()?;
         let database = world.shared_state::<Database>();
         // These are states in version 1, and a leading zero marks one that is moving.
@@ -281,13 +279,7 @@ fn interrupted_move_resumes_and_a_row_takes_precedence() {
             let revision = store
                 .put(format!("steadfast-actors/accounts/{key}"), value)
                 .await?;
-            database.rows.lock().unwrap().insert(
-                key.into(),
-                Row {
-                    version: (FencingToken(revision), 0),
-                    state: row,
-                },
-            );
+            database.insert(key, (FencingToken(revision), 0), row);
         }
         assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
         let kept = store.get("steadfast-superseded/accounts/2").await?;
@@ -314,9 +306,7 @@ fn conversion_moves_the_state_of_an_actor_that_is_passivated_meanwhile() {
         let cluster = all[0].cluster()?;
         let account = all[0].actor::<Account>("a")?;
         account.call(Request::Deposit(1)).await?;
-        cluster
-            .move_child(Account::NAME, "a", NodeId(1), LIMIT)
-            .await?;
+        move_actor::<Account>(cluster, "a", 1).await?;
         deploy(&world, 2, 1).await;
         deploy(&world, 3, 1).await;
         account.send(Request::Sleep(SECOND / 2)).await?;
@@ -353,11 +343,8 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
         .run(async |world| {
             let system = systems(&world).await.remove(0);
             let database = world.shared_state::<Database>();
-            let row = Row {
-                version: (FencingToken(Revision(1)), 1),
-                state: Some(vec![2, 1, 0, 0x92, 9, 7]),
-            };
-            database.rows.lock().unwrap().insert("a".into(), row);
+            let state = vec![2, 1, 0, 0x92, 9, 7];
+            database.insert("a", (FencingToken(Revision(1)), 1), Some(state));
             for (locked, outdated, last) in [("a", 1, 7), ("", 0, 9)] {
                 *database.locked.lock().unwrap() = locked;
                 let report = system
@@ -368,10 +355,7 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
                     (report.outdated, report.problems.len()),
                     (outdated, outdated)
                 );
-                assert_eq!(
-                    database.rows.lock().unwrap()["a"].state.as_ref().unwrap()[5],
-                    last
-                );
+                assert_eq!(database.rows()["a"].state.as_ref().unwrap()[5], last);
             }
             Ok(())
         });
@@ -379,8 +363,7 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
 
 #[test]
 fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
-    let settings = || ActorType::new().checkpoints(Connection);
-    let test = cluster("hung_backlog", 400, settings).nodes(1);
+    let test = cluster("hung_backlog", 400, in_database).nodes(1);
     test.seeds(0..1).end_early().run(async |world| {
         let system = systems(&world).await.remove(0);
         *world.shared_state::<Database>().locked.lock().unwrap() = "a";

@@ -15,7 +15,7 @@ use tracing_subscriber::layer::{self, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::actors::{count_incidents, is_reported};
+use super::actors::{count_incidents, is_reported, move_actor};
 use super::cluster_moves::{LIMIT, TENTH, shared, short, systems, this_node};
 use super::harness::{SECOND, SharedLog, assert_matches};
 
@@ -122,9 +122,7 @@ async fn every_route(world: &World) -> Result<[ActorRef<Clerk>; 3], TestError> {
     let remote = all[0].actor::<Clerk>("a")?;
     remote.call(Job::Confirm).await?;
     let cluster = all[0].cluster()?;
-    cluster
-        .move_child(Clerk::NAME, "a", NodeId(2), LIMIT)
-        .await?;
+    move_actor::<Clerk>(cluster, "a", 2).await?;
     remote.call(Job::Confirm).await?;
     let local = all[0].spawn(Clerk::default).await?;
     Ok([local, all[1].actor("a")?, remote])
@@ -321,9 +319,7 @@ fn drain_and_stop_handle_the_messages_behind_bad_ones() {
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
         assert_eq!(handled(&world), [SECOND * 2, PACE]);
 
-        cluster
-            .move_child(Clerk::NAME, "a", NodeId(3), LIMIT)
-            .await?;
+        move_actor::<Clerk>(cluster, "a", 3).await?;
         for job in jobs {
             clerk.send(job).await?;
         }

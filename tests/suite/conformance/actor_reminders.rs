@@ -11,7 +11,7 @@ use steadfast_sim::{Test, TestError, World};
 use super::actor_databases::Connection;
 use super::actor_replies::failure_of;
 use super::actors::is_reported;
-use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, systems};
 use super::harness::{SECOND, SharedLog};
 
 const ALARMS: &str = "steadfast-cluster/alarms/";
@@ -211,25 +211,22 @@ fn reminder_does_not_overtake_a_timely_cancellation() {
 
 #[test]
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
-    bells("stubborn", ActorType::new)
-        .nodes(1)
-        .run(async |world| {
-            systems(&world).await[0]
-                .actor::<Bell>("stubborn")?
-                .call(Request::Read)
-                .await?;
-            assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
-            Ok(())
-        });
+    let test = bells("stubborn", ActorType::new).nodes(1);
+    test.run_systems(async |world, all| {
+        all[0]
+            .actor::<Bell>("stubborn")?
+            .call(Request::Read)
+            .await?;
+        assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
+        Ok(())
+    });
 }
 
 #[test]
 fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
-    bells("eager", in_store).nodes(1).run(async |world| {
-        systems(&world).await[0]
-            .actor::<Bell>("eager")?
-            .call(Request::Read)
-            .await?;
+    let test = bells("eager", in_store).nodes(1);
+    test.run_systems(async |world, all| {
+        all[0].actor::<Bell>("eager")?.call(Request::Read).await?;
         assert_eq!(rung_within(&world, SECOND * 6).await, ["start"]);
         Ok(())
     });
@@ -258,8 +255,9 @@ fn undecodable_reminder_is_kept_and_an_outdated_one_is_converted() {
     bells("undecodable", in_store).nodes(1).run(async |world| {
         let system = &systems(&world).await[0];
         let (bell, store) = (system.actor::<Bell>("a")?, system.store()?);
+        let cluster = system.cluster()?;
         let rename = async |from: &[u8], to: &[u8]| {
-            system.cluster()?.stop_child(Bell::NAME, "a", LIMIT).await?;
+            cluster.stop_child(Bell::NAME, "a", LIMIT).await?;
             let entry = store.get("steadfast-actors/bells/a").await?.unwrap();
             let mut value = entry.value.to_vec();
             let at = value.windows(4).position(|it| it == from).unwrap();
@@ -268,28 +266,14 @@ fn undecodable_reminder_is_kept_and_an_outdated_one_is_converted() {
         };
         bell.call(ring("due", 1)).await?;
         rename(b"Ring", b"Toll").await?;
-        let report = system.cluster()?.check_states(Bell::NAME, LIMIT).await?;
+        let report = cluster.check_states(Bell::NAME, LIMIT).await?;
         assert_eq!(report.unreadable, 1);
         world.sleep(SECOND * 5).await;
         assert!(is_reported(&world, "its reminder \"due\" is not a"));
         assert_eq!(bell.call(Request::Read).await?, 0);
         rename(b"Toll", b"Peal").await?;
-        assert_eq!(
-            system
-                .cluster()?
-                .check_states(Bell::NAME, LIMIT)
-                .await?
-                .outdated,
-            1
-        );
-        assert_eq!(
-            system
-                .cluster()?
-                .convert_states(Bell::NAME, LIMIT)
-                .await?
-                .current,
-            1
-        );
+        assert_eq!(cluster.check_states(Bell::NAME, LIMIT).await?.outdated, 1);
+        assert_eq!(cluster.convert_states(Bell::NAME, LIMIT).await?.current, 1);
         assert_eq!(rung_within(&world, LIMIT).await, ["due"]);
         Ok(())
     });

@@ -10,7 +10,7 @@ use steadfast::registry::Metadata;
 use steadfast_sim::Test;
 use steadfast_sim::fault::Target;
 
-use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, short, systems, this_node};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, short, systems, this_node};
 use super::harness::{SECOND, assert_matches};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -150,8 +150,7 @@ async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<Actor
 
 #[test]
 fn deferred_reply_arrives_or_fails_promptly_on_every_route() {
-    desks("deferred").run(async |world| {
-        let all = systems(&world).await;
+    desks("deferred").run_systems(async |_, all| {
         let mut published = vec![all[0].spawn(<Desk>::default).await?];
         published.extend(all.iter().map(|it| it.actor_named("names", "1").unwrap()));
         let positional = all.iter().map(|it| it.actor::<Desk>("a").unwrap());
@@ -190,8 +189,7 @@ fn actor_with_typed_replies_is_its_own_model() {
 
 #[test]
 fn name_follows_a_restart_but_an_entry_does_not() {
-    desks("published").run(async |world| {
-        let all = systems(&world).await;
+    desks("published").run_systems(async |world, all| {
         all[1].spawn(<Desk>::default).await?;
         let by_name = all[0].actor_named::<Desk>("names", "2")?;
         let first = by_name.ask(Request::Identify).await?;
@@ -228,9 +226,8 @@ fn name_follows_a_restart_but_an_entry_does_not() {
 
 #[test]
 fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
-    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(3)), LIMIT)];
-    desks("watches").faults(crash).run(async |world| {
-        let all = systems(&world).await;
+    let test = desks("watches").fault_on_note(CRASH, Target::Node(NodeId(3)), LIMIT);
+    test.run_systems(async |world, all| {
         let watcher = all[0].spawn(<Desk>::default).await?;
         let exiting = all[1].spawn(<Desk>::default).await?;
         let crashing = all[2].spawn(<Desk>::default).await?;

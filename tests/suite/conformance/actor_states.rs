@@ -14,7 +14,7 @@ use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
-use super::cluster_moves::{LIMIT, on_note, shared, short, systems};
+use super::cluster_moves::{LIMIT, TestExt as _, on_note, shared, short, systems};
 use super::harness::{SECOND, assert_matches};
 
 /// Returns the release with which a node starts.
@@ -146,10 +146,7 @@ fn new_field_is_stored_only_after_a_message_and_then_refused_by_the_earlier_rele
         assert_eq!((report.unreadable, &*report.problems[0].0), (1, "ann"));
         // Within one layout, the changes of `start` are stored without a message.
         let all = deploy(&world, 1, 1).await;
-        all[0]
-            .cluster()?
-            .restart_child(First::NAME, "ann", LIMIT)
-            .await?;
+        restart(&all[0]).await?;
         assert_eq!(call::<Extended>(&all, None).await?["starts"], 3);
         Ok(())
     });
@@ -175,8 +172,7 @@ fn state_of_another_version_is_migrated_or_refused() {
 
 #[test]
 fn version_1_is_written_while_an_old_host_runs_and_is_converted_afterwards() {
-    releases("old_host").run(async |world| {
-        let all = systems(&world).await;
+    releases("old_host").run_systems(async |world, all| {
         let store = all[0].store()?;
         let cluster = all[0].cluster()?;
         let lease = store.grant(LIMIT).await?.lease;
@@ -223,8 +219,7 @@ fn checkpoint_that_could_not_be_loaded_fails_and_keeps_the_last_state() {
     let test = short("unloadable", 10)
         .nodes(1)
         .system(SystemBuilder::actors::<WriteOnly>);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |_, all| {
         call::<WriteOnly>(&all, Some(&json!({}))).await?;
         let error = call::<WriteOnly>(&all, Some(&json!({ "a": 1 })))
             .await
@@ -243,8 +238,7 @@ fn state_of_a_child_that_could_not_be_loaded_is_not_stored() {
     };
     let test = short("unloadable_child", 10).nodes(1);
     test.system(move |builder| builder.child_type(ChildType::new("notes", body)))
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             let cluster = all[0].cluster()?;
             let start = |state: Vec<Value>| cluster.start_child("notes", "a", LIMIT, state);
             assert_matches!(start(vec![json!(1)]).await, Err(ChildError::Invalid(_)));
@@ -289,8 +283,7 @@ fn conversion_in_start_is_stored_only_on_request_unlike_other_changes() {
     let test = short("converted", 20)
         .nodes(1)
         .system(SystemBuilder::actors::<Staged>);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         for (stage, is_saved_at_stop, is_stored) in [
             (json!({ "V1": 1 }), false, false),
             (json!({ "V1": 1 }), true, true),
@@ -300,10 +293,7 @@ fn conversion_in_start_is_stored_only_on_request_unlike_other_changes() {
             call::<Staged>(&all, Some(&state)).await?;
             let before = all[0].store()?.get(KEY).await?;
             for _ in 0..2 {
-                all[0]
-                    .cluster()?
-                    .restart_child(Staged::NAME, "ann", LIMIT)
-                    .await?;
+                restart(&all[0]).await?;
                 world.sleep(SECOND).await;
             }
             assert_eq!(all[0].store()?.get(KEY).await? != before, is_stored);

@@ -11,11 +11,11 @@ use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemBuilder};
-use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
-use super::actors::{Account, Request, hooks, is_reported};
-use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems};
+use super::actors::{Account, Request, hooks, is_reported, move_actor};
+use super::cluster_moves::{CRASH, CUT, LIMIT, TENTH, TestExt as _, shared, short, systems};
 use super::harness::{SECOND, SharedLog, assert_matches};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -156,10 +156,7 @@ async fn on_first_node(world: &World) -> Result<(Vec<System>, ActorRef<Worker>),
     let all = systems(world).await;
     let worker = all[all.len() - 1].actor::<Worker>("w")?;
     worker.call(Job::Chain(0)).await?;
-    all[0]
-        .cluster()?
-        .move_child(Worker::NAME, "w", NodeId(1), LIMIT)
-        .await?;
+    move_actor::<Worker>(all[0].cluster()?, "w", 1).await?;
     worker.call(Job::Chain(0)).await?;
     hooks(world);
     Ok((all, worker))
@@ -190,8 +187,7 @@ fn failures_of_children_during_the_stop_hook_are_reported() {
 
 #[test]
 fn busy_actor_sees_its_timers_and_signals_promptly() {
-    nodes("busy", 1).run(async |world| {
-        let all = systems(&world).await;
+    nodes("busy", 1).run_systems(async |world, all| {
         let (spec, worker) = child_spec("worker", Worker::default);
         all[0].supervisor()?.start_child(spec).await?;
         let timer = Job::After(SECOND, Box::new(Job::FailChild("the feed".into())));
@@ -209,8 +205,7 @@ fn busy_actor_sees_its_timers_and_signals_promptly() {
 
 #[test]
 fn actor_that_cannot_start_can_be_stopped() {
-    nodes("never_starts", 1).run(async |world| {
-        let all = systems(&world).await;
+    nodes("never_starts", 1).run_systems(async |world, all| {
         let broken = || Worker {
             at_start: Some(Job::Fail),
             ..Worker::default()
@@ -313,15 +308,8 @@ fn stop_fails_if_any_kind_of_actor_loses_work() {
 
 #[test]
 fn stop_that_ends_the_quorum_fails_if_another_node_loses_a_state() {
-    let cut = |_| {
-        vec![on_note(
-            1,
-            Fault::Cut { in_flight: true },
-            Target::All,
-            LIMIT * 3,
-        )]
-    };
-    nodes("lossy_suspension", 3).faults(cut).run(async |world| {
+    let test = nodes("lossy_suspension", 3).fault_on_note(CUT, Target::All, LIMIT * 3);
+    test.run(async |world| {
         let (all, worker) = on_first_node(&world).await?;
         worker.send(Job::Sleep(HOUR)).await?;
         assert!(all[2].stop().await);
@@ -351,8 +339,8 @@ fn awaited_checkpoints_are_progress_but_cannot_delay_a_stop_forever() {
 
 #[test]
 fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
-    nodes("busy_suspension", 3).seeds(4..12).run(async |world| {
-        let all = systems(&world).await;
+    let test = nodes("busy_suspension", 3).seeds(4..12);
+    test.run_systems(async |world, all| {
         world.sleep(SECOND).await;
         assert!(all[2].stop().await);
         let activate = async |number: u64| {
@@ -382,11 +370,8 @@ fn failure_during_a_stop_loses_a_state_only_if_it_had_unsaved_changes() {
         };
         send_all(&worker, [before, Job::Fail]).await;
         assert!(!all[0].stop().await);
-        let incidents = world.incidents();
-        let is_lost = incidents
-            .iter()
-            .any(|incident| incident.what.contains("is lost"));
-        assert_eq!(is_lost, has_changes, "{incidents:?}");
+        let is_lost = is_reported(&world, "is lost");
+        assert_eq!(is_lost, has_changes, "{:?}", world.incidents());
         Ok(())
     });
 }
@@ -404,8 +389,8 @@ fn drain_waits_for_a_slow_handler() {
 
 #[test]
 fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
-    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(1)), SECOND)];
-    nodes("lossy_drain", 3).faults(crash).run(async |world| {
+    let test = nodes("lossy_drain", 3).fault_on_note(CRASH, Target::Node(NodeId(1)), SECOND);
+    test.run(async |world| {
         let (all, worker) = on_first_node(&world).await?;
         send_all(&worker, [Job::Sleep(SECOND * 3), Job::Fail]).await;
         if world.plan().seed == 1 {
@@ -421,8 +406,7 @@ fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
 
 #[test]
 fn supervised_actor_with_a_sender_and_linked_actor_stop_without_a_loss() {
-    nodes("final_requests", 1).run(async |world| {
-        let all = systems(&world).await;
+    nodes("final_requests", 1).run_systems(async |world, all| {
         all[0]
             .spawn(Worker::default)
             .await?
@@ -461,31 +445,24 @@ fn stop_from_a_handler_ends_the_application() {
 
 #[test]
 fn actors_of_a_suspended_node_can_use_each_other_and_resume_with_the_quorum() {
-    let restart = |_| vec![on_note(1, CRASH, Target::Node(NodeId(2)), TENTH)];
-    nodes("suspended_dependency", 3)
-        .faults(restart)
-        .run(async |world| {
-            let (all, worker) = on_first_node(&world).await?;
-            worker.call(at_stop(Job::PayCluster)).await?;
-            assert!(all[2].stop().await);
-            let account = |key| all[0].actor::<Account>(key);
-            account("b")?.call(Request::Add(10)).await?;
-            all[0]
-                .cluster()?
-                .move_child(Account::NAME, "b", NodeId(1), LIMIT)
-                .await?;
-            account("b")?.send(Request::Sleep(SECOND * 5)).await?;
-            account("b")?.send(Request::Pay("a".into())).await?;
-            assert!(all[1].stop().await);
-            assert!(hooks(&world).contains(&"stop 11".to_owned()));
-            world.note("fault");
-            assert_eq!(account("a")?.call(Request::Add(0)).await?, 11);
-            world.sleep(LIMIT).await;
-            Ok(all[0]
-                .cluster()?
-                .move_child(Account::NAME, "a", NodeId(1), LIMIT)
-                .await?)
-        });
+    let test = nodes("suspended_dependency", 3);
+    let test = test.fault_on_note(CRASH, Target::Node(NodeId(2)), TENTH);
+    test.run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        worker.call(at_stop(Job::PayCluster)).await?;
+        assert!(all[2].stop().await);
+        let account = |key| all[0].actor::<Account>(key);
+        account("b")?.call(Request::Add(10)).await?;
+        move_actor::<Account>(all[0].cluster()?, "b", 1).await?;
+        account("b")?.send(Request::Sleep(SECOND * 5)).await?;
+        account("b")?.send(Request::Pay("a".into())).await?;
+        assert!(all[1].stop().await);
+        assert!(hooks(&world).contains(&"stop 11".to_owned()));
+        world.note("fault");
+        assert_eq!(account("a")?.call(Request::Add(0)).await?, 11);
+        world.sleep(LIMIT).await;
+        move_actor::<Account>(all[0].cluster()?, "a", 1).await
+    });
 }
 
 #[test]

@@ -12,14 +12,14 @@ use steadfast::actor::{
     Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, MailboxLimit,
     child_spec,
 };
-use steadfast::cluster::{ChildLocation, Interruption, ReceiverError, Rejection};
+use steadfast::cluster::{ChildLocation, Cluster, Interruption, ReceiverError, Rejection};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Test, TestError, World};
 
-use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems, this_node};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, this_node};
 use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
 
 /// Replies with its balance, and logs its hooks.
@@ -132,6 +132,15 @@ pub(super) async fn call_all(
     join_all(numbers.map(call)).await
 }
 
+pub(super) async fn move_actor<A: ClusterActor>(
+    cluster: &Cluster,
+    key: &str,
+    node: u32,
+) -> Result<(), TestError> {
+    let moved = cluster.move_child(A::NAME, key, NodeId(node), LIMIT);
+    Ok(moved.await?)
+}
+
 pub(super) fn count_incidents(world: &World, text: &str) -> usize {
     let incidents = world.incidents().into_iter();
     incidents
@@ -140,10 +149,7 @@ pub(super) fn count_incidents(world: &World, text: &str) -> usize {
 }
 
 pub(super) fn is_reported(world: &World, text: &str) -> bool {
-    world
-        .incidents()
-        .iter()
-        .any(|incident| incident.what.contains(text))
+    count_incidents(world, text) > 0
 }
 
 pub(super) fn one_node(name: &'static str) -> Test {
@@ -182,8 +188,7 @@ fn io_and_anyhow_errors_of_workers_are_reported() {
         let workers = [io, anyhow].map(|spec| spec.restart(Restart::Temporary));
         workers.into_iter().fold(builder, SystemBuilder::child)
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |_, all| {
         assert!(has_incident(&all[0], "the disk is gone").await);
         assert!(has_incident(&all[0], "cannot connect: no route").await);
         Ok(())
@@ -250,8 +255,7 @@ pub(super) fn short_lived() -> ActorType<Account> {
 
 #[test]
 fn idle_actor_is_passivated_with_its_state_unless_it_has_a_timer() {
-    cluster("passivation", 20, short_lived).run(async |world| {
-        let all = systems(&world).await;
+    cluster("passivation", 20, short_lived).run_systems(async |world, all| {
         let active = || all[0].cluster().unwrap().children().len();
         let account = all[0].actor::<Account>("a")?;
         assert_eq!(active(), 0);
@@ -273,8 +277,7 @@ fn delayed_activation_does_not_start_an_actor_that_has_run_and_stopped() {
     let errors = on_note(1, errors, Target::Node(NodeId(1)), MILLISECOND * 2);
     cluster("stale_activation", 10, ActorType::new)
         .faults(move |_| vec![errors.clone(); 32])
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             world.note("fault");
             world.sleep(MILLISECOND).await;
             // The first activation fails, which delays the second.
@@ -294,41 +297,36 @@ fn delayed_activation_does_not_start_an_actor_that_has_run_and_stopped() {
 
 #[test]
 fn actor_resumes_from_its_checkpoint_after_a_failure_or_a_crash() {
-    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(3)), SECOND * 20)];
-    cluster("checkpoint", 30, ActorType::new)
-        .faults(crash)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let account = all[0].actor::<Account>("a")?;
-            account.call(Request::Deposit(1)).await?;
-            account.call(Request::Add(100)).await?;
-            account.call(Request::FailWithIo).await.unwrap_err();
-            assert_eq!(account.call(READ).await?, 1);
-            let cluster = all[0].cluster()?;
-            cluster
-                .move_child(Account::NAME, "a", NodeId(3), LIMIT)
-                .await?;
-            account.call(Request::Deposit(2)).await?;
-            account.call(Request::Add(100)).await?;
-            world.note("fault");
-            world.sleep(SECOND * 5).await;
-            assert_eq!(account.call(READ).await?, 3);
-            let expected = [
-                "New 0",
-                "Checkpoint 1",
-                "stop 1",
-                "Handover 1",
-                "Checkpoint 3",
-            ];
-            assert_eq!(hooks(&world), expected);
-            Ok(())
-        });
+    let test = cluster("checkpoint", 30, ActorType::new);
+    let test = test.fault_on_note(CRASH, Target::Node(NodeId(3)), SECOND * 20);
+    test.run_systems(async |world, all| {
+        let account = all[0].actor::<Account>("a")?;
+        account.call(Request::Deposit(1)).await?;
+        account.call(Request::Add(100)).await?;
+        account.call(Request::FailWithIo).await.unwrap_err();
+        assert_eq!(account.call(READ).await?, 1);
+        let cluster = all[0].cluster()?;
+        move_actor::<Account>(cluster, "a", 3).await?;
+        account.call(Request::Deposit(2)).await?;
+        account.call(Request::Add(100)).await?;
+        world.note("fault");
+        world.sleep(SECOND * 5).await;
+        assert_eq!(account.call(READ).await?, 3);
+        let expected = [
+            "New 0",
+            "Checkpoint 1",
+            "stop 1",
+            "Handover 1",
+            "Checkpoint 3",
+        ];
+        assert_eq!(hooks(&world), expected);
+        Ok(())
+    });
 }
 
 #[test]
 fn deleted_actor_is_reset_and_leaves_no_stored_state() {
-    cluster("delete", 10, short_lived).run(async |world| {
-        let all = systems(&world).await;
+    cluster("delete", 10, short_lived).run_systems(async |world, all| {
         let store = all[0].store()?;
         let account = all[0].actor::<Account>("a")?;
         account.call(Request::Deposit(1)).await?;
@@ -366,8 +364,7 @@ fn node_that_cannot_decode_a_state_leaves_the_actor_to_one_that_can() {
         3 => builder.actors::<OldAccount>(),
         _ => builder.actors_with(short_lived()),
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let account = |number: u32| all[0].actor::<Account>(number.to_string());
         cluster.drain(NodeId(3), LIMIT).await?;
@@ -387,15 +384,12 @@ fn node_that_cannot_decode_a_state_leaves_the_actor_to_one_that_can() {
 
 #[test]
 fn actors_that_message_each_other_or_themselves_during_a_stop_keep_their_states() {
-    cluster("actor_payments", 20, ActorType::new).run(async |world| {
-        let all = systems(&world).await;
+    cluster("actor_payments", 20, ActorType::new).run_systems(async |world, all| {
         let cluster = all[2].cluster()?;
         let account = |key| all[2].actor::<Account>(key);
         for key in ["a", "b", "c", "d"] {
             account(key)?.call(Request::Add(100)).await?;
-            cluster
-                .move_child(Account::NAME, key, NodeId(1), LIMIT)
-                .await?;
+            move_actor::<Account>(cluster, key, 1).await?;
             account(key)?.call(READ).await?;
         }
         for (from, to) in [("a", "b"), ("b", "a"), ("c", "c"), ("d", "inactive")] {
@@ -521,8 +515,7 @@ impl ClusterActor for Buffer {
 #[test]
 fn rebalancing_leaves_an_actor_whose_state_is_too_large_to_store() {
     let test = short("large_state", 30).system(SystemBuilder::actors::<Buffer>);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let buffer = |number: usize| all[0].actor::<Buffer>(number.to_string());
         let len = |number: usize| if number < 12 { 200_000 } else { 1 };
@@ -551,8 +544,7 @@ fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
             let builder = builder.nodes([1]).actors::<Buffer>();
             builder.configure(|config| config.quota_bytes = Some(1 << 10))
         });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let buffer = |number: usize| all[0].actor::<Buffer>(format!("{number:03}"));
         let lens = [[130_500; 32], [10; 32]].concat();
         for (number, len) in lens.into_iter().chain([10; 32]).enumerate() {
@@ -571,14 +563,12 @@ fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
 #[test]
 fn failover_of_more_actors_than_the_store_admits_requests_fails_none() {
     const COUNT: usize = 1_200;
-    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(3)), SECOND * 30)];
     let test = short("large_failover", 60)
         .seeds(0..1)
         .end_early()
-        .faults(crash);
+        .fault_on_note(CRASH, Target::Node(NodeId(3)), SECOND * 30);
     test.system(|builder| builder.actors_with(ActorType::<Account>::new().rebalance(0)))
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             let cluster = all[0].cluster()?;
             cluster.drain(NodeId(1), LIMIT).await?;
             cluster.drain(NodeId(2), LIMIT).await?;

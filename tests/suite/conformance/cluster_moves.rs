@@ -21,6 +21,7 @@ use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
 pub(super) const LIMIT: Duration = Duration::from_secs(10);
 pub(super) const TENTH: Duration = Duration::from_millis(100);
 pub(super) const CRASH: Fault = Fault::Crash { wipe_disk: false };
+pub(super) const CUT: Fault = Fault::Cut { in_flight: true };
 const ACCOUNTS: &str = "accounts";
 
 #[derive(Serialize, Deserialize)]
@@ -82,6 +83,12 @@ pub(super) fn short(name: &'static str, seconds: u32) -> Test {
     test.duration(SECOND * seconds)
 }
 
+pub(super) fn with_system(name: &'static str, seconds: u32, system: Configure) -> Test {
+    short(name, seconds).system(system)
+}
+
+type Configure = fn(SystemBuilder) -> SystemBuilder;
+
 /// Returns the node whose code is running.
 pub(super) fn this_node() -> u32 {
     SimRuntime::current().unwrap().node().0
@@ -118,6 +125,30 @@ pub(super) async fn systems(world: &World) -> Vec<System> {
     }
     world.sleep(SECOND).await;
     systems
+}
+
+/// Set-up that most tests of systems share.
+pub(super) trait TestExt {
+    /// Sets the only fault of the test, which starts at the first note "fault".
+    fn fault_on_note(self, fault: Fault, target: Target, duration: Duration) -> Self;
+
+    /// Like [`Test::run`], but also passes the result of [`systems`].
+    fn run_systems<F>(self, body: impl Fn(World, Vec<System>) -> F + Copy + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static;
+}
+
+impl TestExt for Test {
+    fn fault_on_note(self, fault: Fault, target: Target, duration: Duration) -> Self {
+        self.faults(move |_| vec![on_note(1, fault, target.clone(), duration)])
+    }
+
+    fn run_systems<F>(self, body: impl Fn(World, Vec<System>) -> F + Copy + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.run(move |world| async move { body(world.clone(), systems(&world).await).await });
+    }
 }
 
 async fn add(cluster: &Cluster, number: usize, amount: usize) -> Result<usize, RemoteError> {
@@ -189,42 +220,37 @@ fn scheduling(builder: SystemBuilder) -> SystemBuilder {
 
 #[test]
 fn singleton_runs_again_after_a_database_outage_and_readiness_warns_while_it_is_given_up() {
-    short("database_outage", 35)
-        .system(scheduling)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let scheduler = world.shared_state::<Scheduler>();
-            for (outage, gives_up) in [(TENTH * 3, false), (SECOND * 4, true)] {
-                scheduler.is_database_down.store(true, Relaxed);
-                world.sleep(outage).await;
-                let ready = all[0].ready().await;
-                let warns = ready
-                    .reasons
-                    .iter()
-                    .any(|reason| reason.contains("given up: 1"));
-                assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
-                scheduler.is_database_down.store(false, Relaxed);
-                let before = scheduler.rounds.load(Relaxed);
-                assert!(
-                    world
-                        .until(LIMIT, || scheduler.rounds.load(Relaxed) > before)
-                        .await
-                );
-                world.sleep(SECOND * 6).await;
-            }
-            assert!(all[0].ready().await.reasons.is_empty());
-            Ok(())
-        });
+    with_system("database_outage", 35, scheduling).run_systems(async |world, all| {
+        let scheduler = world.shared_state::<Scheduler>();
+        for (outage, gives_up) in [(TENTH * 3, false), (SECOND * 4, true)] {
+            scheduler.is_database_down.store(true, Relaxed);
+            world.sleep(outage).await;
+            let ready = all[0].ready().await;
+            let warns = ready
+                .reasons
+                .iter()
+                .any(|reason| reason.contains("given up: 1"));
+            assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
+            scheduler.is_database_down.store(false, Relaxed);
+            let before = scheduler.rounds.load(Relaxed);
+            assert!(
+                world
+                    .until(LIMIT, || scheduler.rounds.load(Relaxed) > before)
+                    .await
+            );
+            world.sleep(SECOND * 6).await;
+        }
+        assert!(all[0].ready().await.reasons.is_empty());
+        Ok(())
+    });
 }
 
 #[test]
 fn singleton_runs_again_after_each_of_four_network_outages() {
-    let cut = Fault::Cut { in_flight: true };
-    let outage = move |count| on_note(count, cut, Target::All, SECOND * 11);
+    let outage = move |count| on_note(count, CUT, Target::All, SECOND * 11);
     let test = short("network_outages", 150).seeds(0..1).system(scheduling);
     let test = test.faults(move |_| (1..=4).map(outage).collect());
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let scheduler = world.shared_state::<Scheduler>();
         for outages in 1..=4 {
             // A host that leads the store would keep the reset of the count in its own log.
@@ -271,8 +297,7 @@ fn child_that_crashes_its_nodes_is_given_up_and_its_neighbours_keep_their_restar
     let crash = |count| on_note(count, CRASH, Target::Node(Target::EVENT_NODE), TENTH);
     let test = short("crashing_child", 70).system(system);
     let test = test.faults(move |_| (1..=10).map(crash).collect());
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         open::<usize>(cluster, 9).await?;
         cluster
@@ -296,8 +321,7 @@ fn child_that_crashes_its_nodes_is_given_up_and_its_neighbours_keep_their_restar
 fn given_up_child_without_retries_waits_for_a_restart_and_keeps_its_stored_state() {
     let accounts = || accounts().intensity(0, SECOND).retry_given_up(false);
     let test = short("no_retries", 15).system(move |builder| builder.child_type(accounts()));
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         open::<usize>(cluster, 1).await?;
         cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
@@ -362,8 +386,7 @@ fn node_that_cannot_decode_a_state_leaves_the_child_to_one_that_can() {
     short("mixed_releases", 15)
         .nodes(5)
         .system(mixed_releases)
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |_, all| {
             let cluster = all[1].cluster()?;
             open::<New>(cluster, 60).await?;
             assert!(all[0].stop().await);
@@ -430,8 +453,7 @@ fn assert_order_during_a_move(sending: Sending) {
     short("order", 10)
         .seeds(0..3)
         .system(system)
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             all[2]
                 .cluster()?
                 .start_child("journals", "main", LIMIT, 0_u8)
@@ -465,23 +487,20 @@ fn concurrent_sends_arrive_in_order_during_a_move() {
 
 #[test]
 fn children_that_message_each_other_or_themselves_during_a_stop_keep_their_states() {
-    short("payments", 15)
-        .system(on_first_node)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[2].cluster()?;
-            open::<usize>(cluster, 5).await?;
-            for (from, to) in [("0", "1"), ("1", "0"), ("2", "2"), ("3", "4")] {
-                let from = cluster.address(ACCOUNTS, from);
-                from.send(LIMIT, Request::Pay(to.into())).await?;
-            }
-            assert!(all[0].stop().await);
-            world.sleep(SECOND).await;
-            for (number, balance) in [100, 100, 100, 90, 110].into_iter().enumerate() {
-                assert_eq!(add(cluster, number, 0).await?, balance, "account {number}");
-            }
-            Ok(())
-        });
+    with_system("payments", 15, on_first_node).run_systems(async |world, all| {
+        let cluster = all[2].cluster()?;
+        open::<usize>(cluster, 5).await?;
+        for (from, to) in [("0", "1"), ("1", "0"), ("2", "2"), ("3", "4")] {
+            let from = cluster.address(ACCOUNTS, from);
+            from.send(LIMIT, Request::Pay(to.into())).await?;
+        }
+        assert!(all[0].stop().await);
+        world.sleep(SECOND).await;
+        for (number, balance) in [100, 100, 100, 90, 110].into_iter().enumerate() {
+            assert_eq!(add(cluster, number, 0).await?, balance, "account {number}");
+        }
+        Ok(())
+    });
 }
 
 /// Restarts each node in turn, and checks the numbers of children that they have afterwards.
@@ -518,8 +537,7 @@ fn remove_and_stop(keeps_running: bool) {
     let accounts = || accounts().placement(|_, nodes| nodes[nodes.len() - 1]);
     let test = short("removed_node", 20).nodes(4);
     let test = test.system(move |builder| builder.child_type(accounts()));
-    test.run(move |world| async move {
-        let all = systems(&world).await;
+    test.run_systems(move |world, all| async move {
         let cluster = all[0].cluster()?;
         open::<usize>(cluster, 7).await?;
         all[0].remove_node(4).await?;
@@ -548,9 +566,8 @@ fn removed_node_that_keeps_running_hands_over_its_children() {
 #[test]
 fn stopping_all_voters_one_by_one_keeps_all_states() {
     let test = short("one_by_one", 45).system(spread);
-    let test = test.faults(|_| vec![on_note(1, CRASH, Target::All, TENTH)]);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    let test = test.fault_on_note(CRASH, Target::All, TENTH);
+    test.run_systems(async |world, all| {
         open::<usize>(all[0].cluster()?, 12).await?;
         for system in &all {
             assert!(system.stop().await, "{system:?}");
@@ -571,9 +588,8 @@ fn growing_states_are_handed_over_when_the_store_is_full() {
         let builder = configured(|config| config.quota_bytes = Some(16 << 10));
         builder.child_type(ChildType::new(ACCOUNTS, growing))
     });
-    let test = test.faults(|_| vec![on_note(1, CRASH, Target::Node(NodeId(1)), TENTH)]);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    let test = test.fault_on_note(CRASH, Target::Node(NodeId(1)), TENTH);
+    test.run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         open::<Vec<u8>>(cluster, 12).await?;
         let mut keys = (0..).map(|number| format!("filler/{number}"));
@@ -598,45 +614,38 @@ fn growing_states_are_handed_over_when_the_store_is_full() {
 
 #[test]
 fn child_that_drains_a_backlog_for_longer_than_the_stop_limit_keeps_its_state() {
-    short("backlog", 35)
-        .system(on_first_node)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[2].cluster()?;
-            open::<usize>(cluster, 1).await?;
-            let child = cluster.address(ACCOUNTS, "0");
-            for _ in 0..250 {
-                child.send(LIMIT, Request::Work).await?;
-            }
-            let started_at = world.time();
-            assert!(all[0].stop().await);
-            assert!(world.time() - started_at > all[0].config().stop_limit * 2);
-            assert_balances(cluster, 1, 350).await
-        });
+    with_system("backlog", 35, on_first_node).run_systems(async |world, all| {
+        let cluster = all[2].cluster()?;
+        open::<usize>(cluster, 1).await?;
+        let child = cluster.address(ACCOUNTS, "0");
+        for _ in 0..250 {
+            child.send(LIMIT, Request::Work).await?;
+        }
+        let started_at = world.time();
+        assert!(all[0].stop().await);
+        assert!(world.time() - started_at > all[0].config().stop_limit * 2);
+        assert_balances(cluster, 1, 350).await
+    });
 }
 
 #[test]
 fn stuck_child_fails_the_stop_and_its_unhandled_messages_are_reported() {
-    short("stuck_child", 20)
-        .system(on_first_node)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[2].cluster()?;
-            open::<usize>(cluster, 2).await?;
-            let stuck = cluster.address(ACCOUNTS, "1");
-            for request in [Request::Hang, Request::Work, Request::Work] {
-                stuck.send(LIMIT, request).await?;
-            }
-            assert!(!all[0].stop().await);
-            assert!(has_incident(&all[0], "without handling 2 messages").await);
-            assert_balances(cluster, 1, 100).await
-        });
+    with_system("stuck_child", 20, on_first_node).run_systems(async |_, all| {
+        let cluster = all[2].cluster()?;
+        open::<usize>(cluster, 2).await?;
+        let stuck = cluster.address(ACCOUNTS, "1");
+        for request in [Request::Hang, Request::Work, Request::Work] {
+            stuck.send(LIMIT, request).await?;
+        }
+        assert!(!all[0].stop().await);
+        assert!(has_incident(&all[0], "without handling 2 messages").await);
+        assert_balances(cluster, 1, 100).await
+    });
 }
 
 #[test]
 fn drained_node_has_no_children_until_it_is_undrained() {
-    short("drain", 15).system(spread).run(async |world| {
-        let all = systems(&world).await;
+    with_system("drain", 15, spread).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         open::<usize>(cluster, 12).await?;
         cluster.drain(NodeId(2), LIMIT).await?;
@@ -655,32 +664,28 @@ fn drained_node_has_no_children_until_it_is_undrained() {
 
 #[test]
 fn moved_child_stays_on_its_node_until_it_is_restarted() {
-    short("move_child", 15)
-        .system(on_first_node)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[1].cluster()?;
-            assert_eq!(cluster.find_child(ACCOUNTS, "0", LIMIT).await?, None);
-            let missing = cluster.restart_child(ACCOUNTS, "0", LIMIT).await;
-            assert_matches!(missing, Err(ChildError::NotFound(_)));
-            open::<usize>(cluster, 1).await?;
-            cluster.move_child(ACCOUNTS, "0", NodeId(3), LIMIT).await?;
-            world.sleep(SECOND * 6).await;
-            let moved = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
-            assert_eq!(moved.unwrap().location, ChildLocation::Node(NodeId(3)));
-            cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
-            let restarted = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
-            assert_eq!(restarted.unwrap().location, ChildLocation::Node(NodeId(1)));
-            assert_balances(cluster, 1, 100).await
-        });
+    with_system("move_child", 15, on_first_node).run_systems(async |world, all| {
+        let cluster = all[1].cluster()?;
+        assert_eq!(cluster.find_child(ACCOUNTS, "0", LIMIT).await?, None);
+        let missing = cluster.restart_child(ACCOUNTS, "0", LIMIT).await;
+        assert_matches!(missing, Err(ChildError::NotFound(_)));
+        open::<usize>(cluster, 1).await?;
+        cluster.move_child(ACCOUNTS, "0", NodeId(3), LIMIT).await?;
+        world.sleep(SECOND * 6).await;
+        let moved = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
+        assert_eq!(moved.unwrap().location, ChildLocation::Node(NodeId(3)));
+        cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
+        let restarted = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
+        assert_eq!(restarted.unwrap().location, ChildLocation::Node(NodeId(1)));
+        assert_balances(cluster, 1, 100).await
+    });
 }
 
 #[test]
 fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
     short("refused_removal", 20)
         .system(SystemBuilder::store)
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |_, all| {
             let leader = |system: &System| system.raft().unwrap().status().unwrap().leader.unwrap();
             let before = leader(&all[0]);
             let follower = &all[before.0 as usize % 3];

@@ -15,7 +15,9 @@ use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::fault::{Delay, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems, this_node};
+use super::cluster_moves::{
+    CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, systems, this_node, with_system,
+};
 use super::harness::{SECOND, SharedLog, assert_matches};
 
 const SCOPE: &str = "services";
@@ -176,8 +178,7 @@ fn descendant_of_a_singleton_serves_its_name_after_a_crash() {
 fn actor_registers_its_name_after_a_crash() {
     crashing("actor_name", 35, DOWNTIME)
         .system(|builder| replicated(builder, SECOND * 2).actors::<Mailer>())
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             let first = all[0].actor::<Mailer>(NAME)?;
             first.send(true).await?;
             world.sleep(SECOND * 6).await;
@@ -215,8 +216,7 @@ fn child_registers_its_name_after_moves_over_a_slow_link() {
     short("slow_link_name", 25)
         .faults(move |_| vec![slow()])
         .system(|builder| replicated(builder, SECOND * 40).child_type(on_last_node()))
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             // A move overtakes the release of the name only if the store avoids the slow link.
             let leader = all[0].raft()?.status().and_then(|status| status.leader);
             if leader != Some(NodeId(3)) {
@@ -265,23 +265,19 @@ fn child_is_refused_after_the_timeout_if_the_node_of_the_holder_has_no_messaging
         (1, builder) => builder.store(),
         (_, builder) => builder.child_type(on_last_node()),
     };
-    short("silent_holder", 45)
-        .system(system)
-        .run(async |world| {
-            let all = systems(&world).await;
-            register_application(&all[0]).await?;
-            world.sleep(SECOND * 2).await;
-            start_mailer(&all[2]).await?;
-            assert_refused(&world, SECOND * 32).await
-        });
+    with_system("silent_holder", 45, system).run_systems(async |world, all| {
+        register_application(&all[0]).await?;
+        world.sleep(SECOND * 2).await;
+        start_mailer(&all[2]).await?;
+        assert_refused(&world, SECOND * 32).await
+    });
 }
 
 #[test]
 fn process_that_is_no_cluster_child_is_refused_the_name_of_a_crashed_holder_at_once() {
     crashing("ordinary_process", 25, DOWNTIME)
         .system(|builder| replicated(builder, LIMIT).child_type(on_last_node()))
-        .run(async |world| {
-            let all = systems(&world).await;
+        .run_systems(async |world, all| {
             start_mailer(&all[0]).await?;
             assert!(world.until(LIMIT, || !world.is_up(NodeId(3))).await);
             let result = world.within(TENTH, register_application(&all[0])).await;

@@ -6,7 +6,7 @@ use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Down, Reje
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::test;
 
 use super::{
@@ -77,12 +77,8 @@ fn child_of_a_partitioned_node_restarts_elsewhere_from_its_stored_state() {
 }
 
 fn stall_third_disk(_seed: u64) -> Vec<Episode> {
-    vec![Episode {
-        fault: Fault::Hold,
-        target: Target::disk(NodeId(3)),
-        start: Start::At(FAULT_START),
-        duration: Some(SECOND * 40),
-    }]
+    let time = FAULT_START..FAULT_START + SECOND * 40;
+    vec![Episode::during(Fault::Hold, Target::disk(NodeId(3)), time)]
 }
 
 #[test]

@@ -12,10 +12,11 @@ use steadfast::SystemBuilder;
 use steadfast::cluster::{Cluster, Message, Rejection, RemoteError};
 use steadfast::process::{ExitReason, Reply};
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World, test};
 use steadfast_tests::seeds;
 
+use super::cluster_moves::CUT;
 use super::harness::SECOND;
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -56,12 +57,8 @@ fn three_nodes(name: &'static str, system: fn(SystemBuilder) -> SystemBuilder) -
 }
 
 fn isolate_third(_seed: u64) -> Vec<Episode> {
-    vec![Episode {
-        fault: Fault::Cut { in_flight: true },
-        target: Target::Node(NodeId(3)),
-        start: Start::At(FAULT_START),
-        duration: Some(SECOND * 20),
-    }]
+    let time = FAULT_START..FAULT_START + SECOND * 20;
+    vec![Episode::during(CUT, Target::Node(NodeId(3)), time)]
 }
 
 /// Returns the first node's handle, once all nodes have found each other.

@@ -7,7 +7,7 @@ use steadfast_sim::TestError;
 use steadfast_tests::Traffic;
 
 use super::{Counter, Job, counters};
-use crate::conformance::cluster_moves::{LIMIT, systems};
+use crate::conformance::cluster_moves::{LIMIT, TestExt as _};
 
 const ACTORS: u32 = 600;
 
@@ -24,8 +24,7 @@ async fn call_all(system: &System, job: fn() -> Job, count: u32) -> Result<(), T
 #[test]
 fn concurrent_activations_and_moves_share_their_messages() {
     let test = counters("actor_traffic", 3).seeds(0..1);
-    test.checker(|| Traffic).run(async |world| {
-        let all = systems(&world).await;
+    test.checker(|| Traffic).run_systems(async |_, all| {
         Traffic::take();
         call_all(&all[0], || Job::Checkpoint, 1).await?;
         let [messages, bytes] = Traffic::take();
@@ -51,8 +50,7 @@ fn concurrent_activations_and_moves_share_their_messages() {
 #[test]
 fn large_batches_with_outdated_members_store_every_checkpoint() {
     let test = counters("conflicting_batches", 3).seeds(0..1);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |_, all| {
         call_all(&all[0], || Job::Add, 1).await?;
         all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
         call_all(&all[0], || Job::Checkpoint, 2).await?;

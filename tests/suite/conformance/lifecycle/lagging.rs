@@ -4,21 +4,16 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::fault::{Fault, Target};
 
-use super::{Counter, Job, nodes};
+use super::{Counter, Job, only_host};
 use crate::conformance::actors::is_reported;
-use crate::conformance::cluster_moves::{on_note, systems, this_node};
+use crate::conformance::cluster_moves::TestExt as _;
 use crate::conformance::harness::SECOND;
 
 #[test]
 fn host_serves_again_once_its_view_has_caught_up_although_a_handover_continues() {
-    let test = nodes("recovered_view", 3).system(|builder| match this_node() {
-        3 => builder.actors::<Counter>(),
-        _ => builder.messaging().store(),
-    });
-    let stall = on_note(1, Fault::Hold, Target::disk(NodeId(3)), SECOND * 30);
-    let test = test.seeds(0..1).faults(move |_| vec![stall.clone()]);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    let test = only_host("recovered_view", 3, 3).seeds(0..1);
+    let test = test.fault_on_note(Fault::Hold, Target::disk(NodeId(3)), SECOND * 30);
+    test.run_systems(async |world, all| {
         let busy = all[0].actor::<Counter>("busy")?;
         for _ in 0..45 {
             busy.send(Job::Sleep(SECOND)).await?;
@@ -36,14 +31,9 @@ fn host_serves_again_once_its_view_has_caught_up_although_a_handover_continues()
 
 #[test]
 fn actor_on_a_lagging_replica_starts_from_its_last_checkpoint() {
-    let test = nodes("stale_replica", 3).system(|builder| match this_node() {
-        3 => builder.actors::<Counter>(),
-        _ => builder.messaging().store(),
-    });
-    let stall = on_note(1, Fault::Hold, Target::disk(NodeId(3)), SECOND * 30);
-    let test = test.seeds(0..1).faults(move |_| vec![stall.clone()]);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    let test = only_host("stale_replica", 3, 3).seeds(0..1);
+    let test = test.fault_on_note(Fault::Hold, Target::disk(NodeId(3)), SECOND * 30);
+    test.run_systems(async |world, all| {
         let counter = all[2].actor::<Counter>("a")?;
         counter.call(Job::Checkpoint).await?;
         world.note("fault");

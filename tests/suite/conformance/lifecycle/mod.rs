@@ -22,7 +22,8 @@ use steadfast::{Node, System, SystemBuilder};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, SimRuntime, Test, TestError, World};
 
-use super::cluster_moves::{LIMIT, shared, short, this_node};
+use super::actors::move_actor;
+use super::cluster_moves::{shared, short, this_node};
 use super::harness::{SECOND, SharedLog};
 
 const DURATION_SECONDS: u32 = 200;
@@ -154,6 +155,18 @@ fn counters(name: &'static str, count: u32) -> Test {
     nodes(name, count).system(SystemBuilder::actors::<Counter>)
 }
 
+/// Returns a test in which only the node `host` runs counters.
+fn only_host(name: &'static str, count: u32, host: u32) -> Test {
+    nodes(name, count).system(move |builder| match this_node() == host {
+        true => builder.actors::<Counter>(),
+        false => builder.messaging().store(),
+    })
+}
+
+fn script_starts(world: &World, nodes: &[u32], start: Start) {
+    world.shared_state::<Starts>().script(nodes, start);
+}
+
 /// Returns a test that has no system yet, and fails unless its first run reaches `assertion`.
 fn reaching(assertion: &str, name: &'static str, count: u32, faults: Vec<Episode>) -> Test {
     let mut plan = Plan::new(name, 0, count);
@@ -176,10 +189,7 @@ async fn bare_node(world: &World, id: u32) -> Node<SimRuntime> {
 async fn counter_on(system: &System, key: &str, node: u32) -> Result<ActorRef<Counter>, TestError> {
     let counter = system.actor::<Counter>(key)?;
     counter.call(Job::Read).await?;
-    let cluster = system.cluster()?;
-    cluster
-        .move_child(Counter::NAME, key, NodeId(node), LIMIT)
-        .await?;
+    move_actor::<Counter>(system.cluster()?, key, node).await?;
     assert_eq!(counter.call(Job::Add).await?, Status { node, count: 1 });
     Ok(counter)
 }

@@ -14,9 +14,9 @@ use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemError};
 use steadfast_sim::{Test, TestError, World};
 
-use super::{Counter, Job, bare_node, counter_on, counters, nodes};
+use super::{Counter, Job, bare_node, counter_on, counters, nodes, only_host};
 use crate::conformance::actors::is_reported;
-use crate::conformance::cluster_moves::{LIMIT, TENTH, systems, this_node};
+use crate::conformance::cluster_moves::{LIMIT, TENTH, TestExt as _, systems};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 /// Returns a test with two voters, of which the second restarts gracefully.
@@ -61,8 +61,7 @@ fn stop_of_the_cluster_a_second_after_a_restart_is_clean() {
 
 #[test]
 fn actor_of_a_removed_node_can_call_an_inactive_actor_while_it_stops() {
-    counters("removed_caller", 3).run(async |world| {
-        let all = systems(&world).await;
+    counters("removed_caller", 3).run_systems(async |world, all| {
         let caller = counter_on(&all[0], "caller", 3).await?;
         caller.send(Job::Sleep(SECOND * 2)).await?;
         caller.send(Job::Call("inactive".into())).await?;
@@ -151,11 +150,7 @@ fn shrinking_from_five_nodes_to_one_stalls_no_call_and_loses_nothing() {
 
 #[test]
 fn removing_voters_without_child_types_stalls_no_call_and_loses_nothing() {
-    let test = nodes("shrinking_callers", 3).system(|builder| match this_node() {
-        1 => builder.actors::<Counter>(),
-        _ => builder.messaging().store(),
-    });
-    test.run(shrink_to_one_node);
+    only_host("shrinking_callers", 3, 1).run(shrink_to_one_node);
 }
 
 async fn candidate(context: Context) -> ActorResult {
@@ -171,8 +166,7 @@ fn candidates_with_long_sessions_stop_cleanly_one_by_one() {
         let builder = builder.configure(|config| config.session_ttl = SECOND * 60);
         builder.store().worker("candidate", candidate)
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         // The last node has no quorum, so it cannot revoke its lease.
         for system in &all {
             assert!(system.stop().await, "{system:?}");

@@ -11,10 +11,12 @@ use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 
-use super::{Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes};
+use super::{
+    Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes, script_starts,
+};
 use crate::conformance::actor_states::{deploy, release, with_deployments};
-use crate::conformance::actors::Account;
-use crate::conformance::cluster_moves::{LIMIT, systems, this_node};
+use crate::conformance::actors::{Account, move_actor};
+use crate::conformance::cluster_moves::{LIMIT, TestExt as _, systems, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 const QUITTERS: &str = "quitters";
@@ -22,16 +24,13 @@ const SLEEPERS: &str = "sleepers";
 
 #[test]
 fn move_and_drain_return_after_the_start_hook_on_the_new_node() {
-    counters("slow_successor", 2).run(async |world| {
-        let all = systems(&world).await;
+    counters("slow_successor", 2).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
         starts.script(&[1, 2], Start::SucceedsAfter(SECOND * 2));
         starts.completed.take();
-        cluster
-            .move_child(Counter::NAME, "a", NodeId(2), LIMIT)
-            .await?;
+        move_actor::<Counter>(cluster, "a", 2).await?;
         assert_eq!(starts.completed.take(), [2]);
         cluster.drain(NodeId(2), LIMIT).await?;
         assert_eq!(starts.completed.take(), [1]);
@@ -41,8 +40,7 @@ fn move_and_drain_return_after_the_start_hook_on_the_new_node() {
 
 #[test]
 fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
-    counters("drain_without_start", 3).run(async |world| {
-        let all = systems(&world).await;
+    counters("drain_without_start", 3).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
@@ -53,14 +51,8 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
 
         starts.script(&[2, 3], Start::Succeeds);
         cluster.drain(NodeId(1), LIMIT).await?;
-        let status = counter.call(Job::Read).await?;
-        assert_matches!(
-            status,
-            Status {
-                node: 2 | 3,
-                count: 2
-            }
-        );
+        let Status { node, count } = counter.call(Job::Read).await?;
+        assert_matches!((node, count), (2 | 3, 2));
         Ok(())
     });
 }
@@ -75,8 +67,7 @@ fn drain_waits_for_a_child_without_a_host_until_its_node_serves_without_the_type
             builder
         }
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         all[0].actor::<Counter>("a")?.call(Job::Add).await?;
         let kept = cluster.drain(NodeId(1), LIMIT).await;
@@ -121,8 +112,7 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_decode_its_state() {
     });
     // The pause delays the third node's refusal, so the drained node is empty for a while.
     let test = test.pause("n3", SECOND * 4..SECOND * 5);
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = all[0].actor::<Counter>("a")?;
         let others = [NodeId(2), NodeId(3)];
@@ -147,33 +137,25 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_decode_its_state() {
 
 #[test]
 fn move_to_a_node_that_cannot_start_the_actor_fails_and_another_node_runs_it() {
-    counters("failed_move", 3).run(async |world| {
-        let all = systems(&world).await;
+    counters("failed_move", 3).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
-        world.shared_state::<Starts>().script(&[2], Start::Fails);
+        script_starts(&world, &[2], Start::Fails);
         let moved = cluster.move_child(Counter::NAME, "a", NodeId(2), LIMIT);
         assert_matches!(
             moved.await,
             Err(ChildError::CannotStart { child, node: NodeId(2), reason, .. })
                 if child.name == "a" && reason.contains(START_ERROR)
         );
-        let status = counter.call(Job::Read).await?;
-        assert_matches!(
-            status,
-            Status {
-                node: 1 | 3,
-                count: 1
-            }
-        );
+        let Status { node, count } = counter.call(Job::Read).await?;
+        assert_matches!((node, count), (1 | 3, 1));
         Ok(())
     });
 }
 
 #[test]
 fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
-    counters("harmless_failure", 2).run(async |world| {
-        let all = systems(&world).await;
+    counters("harmless_failure", 2).run_systems(async |_, all| {
         let counter = counter_on(&all[0], "a", 1).await?;
         for job in [Job::Sleep(SECOND * 2), Job::Checkpoint, Job::Fail] {
             counter.send(job).await?;
@@ -186,8 +168,8 @@ fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
 
 #[test]
 fn send_between_actors_of_a_drained_node_outlasts_the_backlog_of_its_receiver() {
-    counters("long_backlog", 2).seeds(0..1).run(async |world| {
-        let all = systems(&world).await;
+    let test = counters("long_backlog", 2).seeds(0..1);
+    test.run_systems(async |world, all| {
         let sender = counter_on(&all[1], "sender", 1).await?;
         let receiver = counter_on(&all[1], "receiver", 1).await?;
         for _ in 0..10 {
@@ -204,12 +186,12 @@ fn send_between_actors_of_a_drained_node_outlasts_the_backlog_of_its_receiver() 
 
 #[test]
 fn drain_does_not_prolong_a_start_that_hangs() {
-    counters("drained_start", 2).seeds(0..1).run(async |world| {
-        let all = systems(&world).await;
+    let test = counters("drained_start", 2).seeds(0..1);
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let hangs = Start::SucceedsAfter(SECOND * 3_600);
-        world.shared_state::<Starts>().script(&[2], hangs);
+        script_starts(&world, &[2], hangs);
         let moved = cluster.move_child(Counter::NAME, "a", NodeId(2), SECOND);
         assert_matches!(moved.await, Err(ChildError::TimedOut(_)));
         cluster.drain(NodeId(2), SECOND * 35).await?;
@@ -220,35 +202,33 @@ fn drain_does_not_prolong_a_start_that_hangs() {
 
 #[test]
 fn drain_fails_if_a_failed_start_on_another_node_drops_messages() {
-    counters("dropping_canary", 3)
-        .seeds(0..1)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[0].cluster()?;
-            let counter = counter_on(&all[0], "a", 1).await?;
-            let starts = world.shared_state::<Starts>();
-            starts.script(&[2, 3], Start::FailsAfter(SECOND));
-            let send = async {
-                world.sleep(SECOND / 2).await;
-                // The node that the actor tries first is the canary.
-                let is_second = cluster.children()[0].location == ChildLocation::Node(NodeId(2));
-                starts.script(&[if is_second { 3 } else { 2 }], Start::Succeeds);
-                // It is too large to be stored for the next instance.
-                counter.send(Job::Bytes(vec![0; 128 << 10])).await
-            };
-            let drain = cluster.drain(NodeId(1), SECOND * 30);
-            let (drained, sent) = join(drain, send).await;
-            sent?;
-            assert_eq!(counter.call(Job::Read).await?.count, 1);
-            assert_matches!(drained, Err(ChildError::HandoverFailed(child)) if child.name == "a");
-            Ok(())
-        });
+    let test = counters("dropping_canary", 3).seeds(0..1);
+    test.run_systems(async |world, all| {
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[2, 3], Start::FailsAfter(SECOND));
+        let send = async {
+            world.sleep(SECOND / 2).await;
+            // The node that the actor tries first is the canary.
+            let is_second = cluster.children()[0].location == ChildLocation::Node(NodeId(2));
+            starts.script(&[if is_second { 3 } else { 2 }], Start::Succeeds);
+            // It is too large to be stored for the next instance.
+            counter.send(Job::Bytes(vec![0; 128 << 10])).await
+        };
+        let drain = cluster.drain(NodeId(1), SECOND * 30);
+        let (drained, sent) = join(drain, send).await;
+        sent?;
+        assert_eq!(counter.call(Job::Read).await?.count, 1);
+        assert_matches!(drained, Err(ChildError::HandoverFailed(child)) if child.name == "a");
+        Ok(())
+    });
 }
 
 #[test]
 fn undrain_does_not_shorten_the_handover_of_a_slow_handler() {
-    counters("slow_undrain", 2).seeds(0..1).run(async |world| {
-        let all = systems(&world).await;
+    let test = counters("slow_undrain", 2).seeds(0..1);
+    test.run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         let counter = counter_on(&all[1], "a", 1).await?;
         counter.send(Job::Sleep(SECOND * 120)).await?;
@@ -265,8 +245,7 @@ fn undrain_does_not_shorten_the_handover_of_a_slow_handler() {
 
 #[test]
 fn drains_prefer_a_node_on_which_the_start_once_failed_to_a_drained_node() {
-    counters("repaired_node", 3).run(async |world| {
-        let all = systems(&world).await;
+    counters("repaired_node", 3).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
@@ -356,8 +335,7 @@ fn stop_child_ends_a_hung_child_within_its_timeout() {
 fn later_stop_child_does_not_prolong_the_timeout_of_an_earlier_one() {
     let test = nodes("two_stops", 1).seeds(0..1);
     let test = test.system(|builder| builder.child_type(ChildType::new(SLEEPERS, sleeper)));
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         for later in [2_u32, 60] {
             let name = later.to_string();
@@ -388,34 +366,31 @@ fn move_child_ends_a_hung_child_within_its_timeout() {
 
 #[test]
 fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
-    counters("short_timeouts", 2)
-        .seeds(0..1)
-        .run(async |world| {
-            let all = systems(&world).await;
-            let cluster = all[1].cluster()?;
-            for (request, timeout) in [
-                (Request::Stop, SECOND * 5),
-                (Request::Restart, SECOND * 5),
-                (Request::Move, SECOND * 5),
-                (Request::Restart, SECOND),
-            ] {
-                let key = format!("{request:?} within {timeout:?}");
-                let counter = counter_on(&all[1], &key, 1).await?;
-                counter.send(Job::Sleep(SECOND * 20)).await?;
-                counter.send(Job::Add).await?;
-                let result = request.send(cluster, Counter::NAME, &key, timeout).await;
-                assert_eq!(result, Err(ChildError::TimedOut(timeout)), "{key}");
-                world.sleep(SECOND * 20).await;
-                assert_eq!(counter.call(Job::Read).await?.count, 3, "{key}");
-            }
-            Ok(())
-        });
+    let test = counters("short_timeouts", 2).seeds(0..1);
+    test.run_systems(async |world, all| {
+        let cluster = all[1].cluster()?;
+        for (request, timeout) in [
+            (Request::Stop, SECOND * 5),
+            (Request::Restart, SECOND * 5),
+            (Request::Move, SECOND * 5),
+            (Request::Restart, SECOND),
+        ] {
+            let key = format!("{request:?} within {timeout:?}");
+            let counter = counter_on(&all[1], &key, 1).await?;
+            counter.send(Job::Sleep(SECOND * 20)).await?;
+            counter.send(Job::Add).await?;
+            let result = request.send(cluster, Counter::NAME, &key, timeout).await;
+            assert_eq!(result, Err(ChildError::TimedOut(timeout)), "{key}");
+            world.sleep(SECOND * 20).await;
+            assert_eq!(counter.call(Job::Read).await?.count, 3, "{key}");
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn restart_child_times_out_without_a_kill_if_the_actor_makes_progress() {
-    counters("late_progress", 2).run(async |world| {
-        let all = systems(&world).await;
+    counters("late_progress", 2).run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         let counter = counter_on(&all[1], "a", 1).await?;
         counter.send(Job::Sleep(SECOND * 3)).await?;
@@ -434,8 +409,7 @@ fn stop_child_during_a_backoff_starts_an_instance_for_the_accepted_messages() {
     let test = nodes("stop_in_backoff", 2).system(|builder| {
         builder.actors_with(ActorType::<Counter>::new().backoff(SECOND * 60, SECOND * 60))
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         let counter = counter_on(&all[1], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
@@ -467,8 +441,7 @@ fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() 
         let quitters = ChildType::new(QUITTERS, quitter).intensity(0, SECOND * 5);
         builder.child_type(quitters.retry_given_up(false))
     });
-    test.run(async |world| {
-        let all = systems(&world).await;
+    test.run_systems(async |_, all| {
         let cluster = all[0].cluster()?;
         cluster.start_child(QUITTERS, "a", LIMIT, 0_u8).await?;
         let child = cluster.address::<()>(QUITTERS, "a");
@@ -481,8 +454,7 @@ fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() 
 
 #[test]
 fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
-    counters("earlier_failure", 2).run(async |world| {
-        let all = systems(&world).await;
+    counters("earlier_failure", 2).run_systems(async |_, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         cluster.drain(NodeId(2), LIMIT).await?;
@@ -500,8 +472,7 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
 
 #[test]
 fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhere() {
-    counters("earlier_failure", 2).run(async |world| {
-        let all = systems(&world).await;
+    counters("earlier_failure", 2).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
@@ -526,10 +497,7 @@ fn move_waits_for_a_node_that_has_just_started() {
             let system = systems(&world).await.remove(0);
             let counter = counter_on(&system, "a", 1).await?;
             world.sleep_until(SECOND * 5).await;
-            let cluster = system.cluster()?;
-            cluster
-                .move_child(Counter::NAME, "a", NodeId(3), LIMIT)
-                .await?;
+            move_actor::<Counter>(system.cluster()?, "a", 3).await?;
             assert_eq!(counter.call(Job::Read).await?.node, 3);
             Ok(())
         });

@@ -14,7 +14,7 @@ use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemError};
 use steadfast_sim::{TestError, World};
 
-use super::{Counter, Job, START_ERROR, Start, Starts, Status, bare_node, counters, nodes};
+use super::{Counter, Job, START_ERROR, Start, Status, bare_node, counters, nodes, script_starts};
 use crate::conformance::actors::{Account, Request, hooks, is_reported};
 use crate::conformance::cluster_moves::{LIMIT, shared, systems};
 use crate::conformance::harness::{SECOND, SharedLog, assert_matches};
@@ -45,7 +45,7 @@ async fn assert_failover(
     let home = counter.call(Job::Add).await?.node;
     counter.stop().await?;
     world.sleep(SECOND).await;
-    world.shared_state::<Starts>().script(&[home], start);
+    script_starts(&world, &[home], start);
     let called_at = world.time();
     let status = first_reply(&world, &counter, expected.end).await;
     let elapsed = world.time() - called_at;
@@ -81,7 +81,7 @@ fn actor_runs_on_another_node_if_its_start_hangs_for_30_seconds() {
 async fn assert_slow_start_completes(world: World, limit: Duration) -> Result<(), TestError> {
     let counter = systems(&world).await[0].actor::<Counter>("a")?;
     let start = Start::SucceedsAfter(SECOND * 40);
-    world.shared_state::<Starts>().script(&[1, 2, 3], start);
+    script_starts(&world, &[1, 2, 3], start);
     counter.send(Job::Add).await?;
     assert_eq!(first_reply(&world, &counter, limit).await.count, 1);
     Ok(())

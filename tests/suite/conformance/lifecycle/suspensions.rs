@@ -3,12 +3,12 @@
 use futures_util::future::join;
 use steadfast::runtime::NodeId;
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError};
 
 use super::{Counter, Job, counter_on, reaching};
 use crate::conformance::actors::is_reported;
-use crate::conformance::cluster_moves::{CRASH, LIMIT, on_note, systems};
+use crate::conformance::cluster_moves::{CRASH, CUT, LIMIT, TestExt as _, on_note};
 use crate::conformance::harness::SECOND;
 
 /// Returns a test in which all nodes run counters, and which must reach `assertion`.
@@ -28,8 +28,7 @@ async fn queue_backlog(system: &System) -> Result<(), TestError> {
 #[test]
 fn last_of_two_voters_waits_beyond_its_stop_limit_for_a_handover() {
     let assertion = "steadfast.process.stop_is_extended";
-    voters(assertion, "slow_host", 2, Vec::new()).run(async |world| {
-        let all = systems(&world).await;
+    voters(assertion, "slow_host", 2, Vec::new()).run_systems(async |world, all| {
         queue_backlog(&all[0]).await?;
         let began_at = world.time();
         assert!(all[1].stop().await);
@@ -44,8 +43,7 @@ fn last_of_two_voters_stops_waiting_for_a_host_that_crashes_during_its_handover(
     let assertion = "steadfast.cluster.stalled_suspension_ends";
     let crash = on_note(1, CRASH, Target::Node(NodeId(1)), SECOND * 15);
     let restart = on_note(2, CRASH, Target::Node(NodeId(2)), SECOND);
-    voters(assertion, "dead_host", 2, vec![crash, restart]).run(async |world| {
-        let all = systems(&world).await;
+    voters(assertion, "dead_host", 2, vec![crash, restart]).run_systems(async |world, all| {
         queue_backlog(&all[0]).await?;
         let crash = async {
             world.sleep(SECOND * 2).await;
@@ -67,8 +65,7 @@ fn last_of_two_voters_stops_waiting_for_a_host_that_crashes_during_its_handover(
 fn stopping_voter_ends_the_suspension_once_a_restart_restores_the_majority() {
     let assertion = "steadfast.cluster.quorum_returns_during_a_stop";
     let crash = on_note(1, CRASH, Target::Node(NodeId(3)), SECOND * 8);
-    voters(assertion, "restored_majority", 3, vec![crash]).run(async |world| {
-        let all = systems(&world).await;
+    voters(assertion, "restored_majority", 3, vec![crash]).run_systems(async |world, all| {
         let idle = counter_on(&all[0], "idle", 1).await?;
         queue_backlog(&all[0]).await?;
         world.note("fault");
@@ -85,11 +82,9 @@ fn stopping_voter_ends_the_suspension_once_a_restart_restores_the_majority() {
 #[test]
 fn removed_node_whose_replica_lists_it_as_a_voter_does_not_suspend_the_hosts() {
     let assertion = "steadfast.cluster.cut_off_node_does_not_suspend";
-    let cut = Fault::Cut { in_flight: true };
-    let isolate = |count, time| on_note(count, cut, Target::Node(NodeId(3)), time);
+    let isolate = |count, time| on_note(count, CUT, Target::Node(NodeId(3)), time);
     let faults = vec![isolate(1, SECOND * 6), isolate(2, SECOND * 9 / 2)];
-    voters(assertion, "removed_voter", 3, faults).run(async |world| {
-        let all = systems(&world).await;
+    voters(assertion, "removed_voter", 3, faults).run_systems(async |world, all| {
         let counter = counter_on(&all[0], "a", 1).await?;
         // The partition keeps the removal out of the third node's log.
         world.note("fault");

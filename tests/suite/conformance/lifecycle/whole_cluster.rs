@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use steadfast::StoreSettings;
-use steadfast::actor::ClusterActor as _;
 use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, Read};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Key, Test, TestError, World};
 
-use super::{Counter, Job, Start, Starts, counter_on};
-use crate::conformance::cluster_moves::{CRASH, on_note};
+use super::{Counter, Job, Start, counter_on, script_starts};
+use crate::conformance::actors::move_actor;
+use crate::conformance::cluster_moves::{CRASH, CUT, on_note};
 use crate::conformance::harness::SECOND;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -31,9 +31,8 @@ fn relays(nodes: u32, row: [u32; 2]) -> Test {
 
 /// Returns a test whose leader is partitioned at its first note.
 fn slow_election(nodes: u32) -> Test {
-    let cut = Fault::Cut { in_flight: true };
     let test = tuned(nodes, SLOW_ELECTIONS).seeds(0..1);
-    test.faults(move |_| vec![on_note(1, cut, Target::Leader, 60 * SECOND)])
+    test.faults(move |_| vec![on_note(1, CUT, Target::Leader, 60 * SECOND)])
 }
 
 fn tuned(nodes: u32, row: [u32; 2]) -> Test {
@@ -152,7 +151,7 @@ fn host_that_stops_during_a_slow_election_does_not_leave_its_lease_to_expire() {
 fn slow_start_hooks_do_not_use_up_the_limit_of_a_conversation() {
     relays(1, DEFAULTS).seeds(0..1).run(|world| {
         let start = Start::SucceedsAfter(2 * SECOND);
-        world.shared_state::<Starts>().script(&[1], start);
+        script_starts(&world, &[1], start);
         assert_lossless(world, (2, 28, SECOND / 5))
     });
 }
@@ -183,10 +182,7 @@ fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadl
         for (key, node, other) in [("0", 1, 1), ("1", 2, 0)] {
             let relay = all[0].actor::<Counter>(key)?;
             relay.call(Job::Read).await?;
-            all[0]
-                .cluster()?
-                .move_child(Counter::NAME, key, NodeId(node), STOP_LIMIT)
-                .await?;
+            move_actor::<Counter>(all[0].cluster()?, key, node).await?;
             relay
                 .send(Job::Relay {
                     work: 3 * SECOND,
