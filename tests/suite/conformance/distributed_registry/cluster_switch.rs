@@ -12,6 +12,7 @@ use super::systems::{
     GROUPS, SCOPE, changes, cluster, consistent, consistent_config, register, registries,
     replicated, with_store,
 };
+use crate::conformance::actors::is_reported;
 use crate::conformance::harness::{SECOND, assert_matches};
 
 #[test]
@@ -78,12 +79,7 @@ fn restarted_node_follows_the_cluster() {
             world.sleep_until(SECOND * 10).await;
             let [_, second, _] = registries(&world).await;
             assert_eq!(second.backend_kind(), "replicated");
-            assert!(
-                world
-                    .incidents()
-                    .iter()
-                    .any(|it| it.what.contains("update the configuration"))
-            );
+            assert!(is_reported(&world, "update the configuration"));
             assert_eq!(second.whereis(SCOPE, "billing")?, Some(holder));
             Ok(())
         });
@@ -213,7 +209,7 @@ fn invalid_record_is_reported() {
             .put(key, "text")
             .await?;
         world.sleep(SECOND * 2).await;
-        assert!(world.incidents().iter().any(|it| it.what.contains(key)));
+        assert!(is_reported(&world, key));
         Ok(())
     });
 }

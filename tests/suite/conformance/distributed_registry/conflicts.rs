@@ -14,7 +14,6 @@ cluster_cases! {
     restarted_loser_finds_the_name_taken: partitioned(3),
     exit_of_the_loser_does_not_affect_the_winner: partitioned(3).notify_losers(),
     panicking_resolver_falls_back_to_the_default_rule: partitioned(3).resolver(panicking_resolver()),
-    removal_of_the_loser_reaches_third_nodes: partitioned(3),
     winner_exit_during_a_merge_leaves_no_stale_entry: partitioned(3),
     three_way_partition_converges_on_one_holder: fully_partitioned(),
 }
@@ -61,13 +60,18 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     let gone = fixture.node(loser.node.0).exited(loser).await;
     let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
     assert!(has_lost || gone == ExitReason::NoProcess, "{gone:?}");
+    // The removal of the loser has reached the third node, so its entry does not reappear.
+    fixture.node(winner.node.0).kill(winner);
+    fixture.converge_on("k", None).await;
+    fixture.sleep_secs(5).await;
+    fixture.converge_on("k", None).await;
 }
 
 async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     let first = fixture.register(1, "k").await.unwrap();
-    let registry = fixture.handles(2).registry;
+    let registry = fixture.registry(2);
     let child = ChildSpec::worker("singleton", move |context| {
         let registry = registry.clone();
         async move {
@@ -119,18 +123,7 @@ async fn panicking_resolver_falls_back_to_the_default_rule(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     assert!(both.contains(&fixture.converged_holder("k").await));
-    let process = fixture.register(3, "other").await.unwrap();
-    fixture.converge_on("other", Some(process)).await;
-}
-
-async fn removal_of_the_loser_reaches_third_nodes(fixture: Fixture) {
-    both_register(&fixture).await;
-    fixture.sleep_secs(10).await;
-    let winner = fixture.converged_holder("k").await;
-    fixture.node(winner.node.0).kill(winner);
-    fixture.converge_on("k", None).await;
-    fixture.sleep_secs(5).await;
-    fixture.converge_on("k", None).await;
+    fixture.replicate(3, "other").await;
 }
 
 async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {

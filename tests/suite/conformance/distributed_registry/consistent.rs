@@ -21,7 +21,11 @@ use crate::conformance::harness::{SECOND, assert_matches};
 /// Delays the messages between two groups of nodes, in one direction.
 fn held(from: &[u32], to: &[u32], time: Range<Duration>) -> Test {
     let [from, to] = [from, to].map(|ids| ids.iter().copied().map(NodeId).collect());
-    let hold = Episode::during(Fault::Hold, Target::OneWay { from, to }, time);
+    holding(Target::OneWay { from, to }, time)
+}
+
+fn holding(target: Target, time: Range<Duration>) -> Test {
+    let hold = Episode::during(Fault::Hold, target, time);
     cluster(3)
         .system(consistent)
         .faults(move |_| vec![hold.clone()])
@@ -52,14 +56,7 @@ fn minority_times_out_while_the_majority_stays_available() {
 
 /// Stalls the disk of n3 after three seconds.
 fn stalled() -> Test {
-    let stall = Episode::during(
-        Fault::Hold,
-        Target::disk(NodeId(3)),
-        SECOND * 3..SECOND * 60,
-    );
-    cluster(3)
-        .system(consistent)
-        .faults(move |_| vec![stall.clone()])
+    holding(Target::disk(NodeId(3)), SECOND * 3..SECOND * 60)
 }
 
 #[test]

@@ -7,12 +7,13 @@ use std::time::Duration;
 use steadfast::membership::{Membership, MembershipConfig};
 use steadfast::process::{Node, ProcessId, ProcessSpec};
 use steadfast::registry::replicated::{OnConflict, Replicated, ReplicatedConfig, Resolver};
-use steadfast::registry::{Keys, Registered, Registration, Registry, RegistryError, Removal};
+use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, World};
+use steadfast_sim::{SimRuntime, TestError, World};
 
+use crate::conformance::cluster_moves::CUT;
 use crate::conformance::harness::{Case, Cluster, SCHEDULES};
 
 /// Generates tests that run the named cases in simulation under several schedules.
@@ -81,8 +82,7 @@ impl Setup {
     /// Partitions the nodes for `seconds` when the case emits `split`.
     pub(super) fn split(self, left: &[u32], right: &[u32], seconds: u64) -> Self {
         let [left, right] = [left, right].map(|side| side.iter().copied().map(NodeId).collect());
-        let cut = Fault::Cut { in_flight: true };
-        self.on("split", cut, Target::Between { left, right }, seconds)
+        self.on("split", CUT, Target::Between { left, right }, seconds)
     }
 
     /// Crashes a node when the case emits `crash N`, permanently if `seconds` is 0.
@@ -148,6 +148,10 @@ impl Fixture {
         by_node[&NodeId(node)].clone()
     }
 
+    pub(super) fn registry(&self, node: u32) -> Registry<SimRuntime> {
+        self.handles(node).registry
+    }
+
     pub(super) fn node(&self, node: u32) -> Node<SimRuntime> {
         self.world.node(NodeId(node)).unwrap()
     }
@@ -165,30 +169,29 @@ impl Fixture {
     /// Registers a fresh process.
     pub(super) async fn register(&self, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
         let process = self.process(node);
-        self.register_with(node, Registration::new(NAMES, name, process))
+        self.registry(node)
+            .register(Registration::new(NAMES, name, process))
             .await
             .map(|_| process)
     }
 
-    pub(super) async fn register_with(
-        &self,
-        node: u32,
-        registration: Registration,
-    ) -> Result<Registered, RegistryError> {
-        self.handles(node).registry.register(registration).await
+    /// Registers a fresh process, and waits until all nodes see it.
+    pub(super) async fn replicate(&self, node: u32, name: &str) -> ProcessId {
+        let process = self.register(node, name).await.unwrap();
+        self.converge_on(name, Some(process)).await;
+        process
     }
 
     pub(super) async fn unregister(&self, node: u32, name: &str) {
         let gone = self
-            .handles(node)
-            .registry
+            .registry(node)
             .unregister(Removal::new(NAMES, name))
             .await;
         assert!(gone.is_ok(), "{gone:?}");
     }
 
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
-        let holder = self.handles(node).registry.whereis(NAMES, name);
+        let holder = self.registry(node).whereis(NAMES, name);
         holder.unwrap()
     }
 
@@ -200,7 +203,8 @@ impl Fixture {
     /// Adds `process` to the group `g`, through the registry of its own node.
     pub(super) async fn join(&self, process: ProcessId) {
         let registration = Registration::new(GROUPS, "g", process);
-        self.register_with(process.node.0, registration)
+        self.registry(process.node.0)
+            .register(registration)
             .await
             .unwrap();
     }
@@ -270,16 +274,16 @@ impl Fixture {
     /// Asserts that the registry's redundant state is consistent on every node.
     pub(super) fn audit(&self) {
         for node in self.up() {
-            let problems = self.handles(node).registry.audit();
+            let problems = self.registry(node).audit();
             assert!(problems.is_empty(), "n{node}: {problems:?}");
         }
     }
 }
 
-async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), String> {
+async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
     let runtime = node.runtime();
     let config = MembershipConfig::fast("fixture").seeds((1..=setup.nodes.min(3)).map(NodeId));
-    let membership = Membership::new(runtime, config).map_err(|e| e.to_string())?;
+    let membership = Membership::new(runtime, config)?;
     let mut config = ReplicatedConfig::default().index("tier");
     if setup.notify_losers {
         config = config.on_conflict(OnConflict::Tell);
@@ -293,16 +297,14 @@ async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), String> {
     });
     let backend = made.unwrap();
     for (scope, keys) in [(NAMES, Keys::Unique), (GROUPS, Keys::Duplicate)] {
-        let opened = registry.open_scope(scope, keys).await;
-        opened.map_err(|e| e.to_string())?;
+        registry.open_scope(scope, keys).await?;
     }
     let members = membership.clone();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, Duration::from_secs(1))
         .child(membership.child_spec("membership"))
         .child(backend.child_spec("replication", move || members.subscribe()));
-    let top = Supervisor::start(&node, "top", spec).await;
-    let top = top.map_err(|e| e.to_string())?;
+    let top = Supervisor::start(&node, "top", spec).await?;
     let handles = Handles {
         registry,
         backend,

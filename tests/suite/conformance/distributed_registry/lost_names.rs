@@ -18,6 +18,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::systems::{SCOPE, cluster, consistent, replicated};
+use crate::conformance::actors::is_reported;
+use crate::conformance::cluster_moves::CUT;
 use crate::conformance::harness::{SECOND, assert_matches};
 
 fn holder(system: &System, name: &str) -> Option<ProcessId> {
@@ -158,18 +160,12 @@ fn local_holders_return_after_a_pause() {
 
 #[test]
 fn local_holders_return_after_a_store_outage() {
-    local_holders_return(
-        cluster(3).system(consistent),
-        Fault::Cut { in_flight: true },
-    );
+    local_holders_return(cluster(3).system(consistent), CUT);
 }
 
 #[test]
 fn local_holders_return_after_a_conflict() {
-    local_holders_return(
-        cluster(3).system(replicated),
-        Fault::Cut { in_flight: true },
-    );
+    local_holders_return(cluster(3).system(replicated), CUT);
 }
 
 #[test]
@@ -300,10 +296,7 @@ fn holder_survives_starts(nodes: u32, late: u32) {
         let first = world.system(NodeId(1)).await;
         assert_eq!(holder(&first, "billing"), Some(before));
         // With two nodes, the first attempt finds the holder.
-        let has_loser = world
-            .incidents()
-            .iter()
-            .any(|it| it.what.contains("lost a name"));
+        let has_loser = is_reported(&world, "lost a name");
         assert!(nodes > 2 || !has_loser);
         Ok(())
     });

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use steadfast::registry::RegistryError;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::fault::Target;
 
 use super::fixture::{CONVERGENCE, Fixture, GROUPS, Setup, cluster_cases, nodes};
-use crate::conformance::harness::assert_matches;
+use crate::conformance::cluster_moves::CUT;
+use crate::conformance::harness::{SECOND, assert_matches};
 
 cluster_cases! {
     late_joiner_receives_all_entries: nodes(3).lossy().crash(3, 10),
@@ -30,11 +31,10 @@ fn rolling() -> Setup {
 
 /// Isolates the nodes in turn, a hundred times in total.
 fn flapping() -> Setup {
-    let cut = Fault::Cut { in_flight: true };
     let isolate = |setup: Setup, time: u32| {
         let target = Target::Node(NodeId(1 + time % 3));
         let start = time * 400;
-        setup.at(start.into(), cut, target, 300)
+        setup.at(start.into(), CUT, target, 300)
     };
     (20..120).fold(nodes(3), isolate)
 }
@@ -61,23 +61,20 @@ async fn late_joiner_receives_all_entries(fixture: Fixture) {
     for (name, process) in held {
         fixture.converge_on(&name, Some(process)).await;
     }
-    let members = fixture.handles(3).registry.members(GROUPS, "g");
+    let members = fixture.registry(3).members(GROUPS, "g");
     assert_eq!(members.map(|all| all.len()), Ok(50));
 }
 
 async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
     for node in 1..=4 {
         let name = format!("k{node}");
-        let process = fixture.register(node, &name).await.unwrap();
-        fixture.converge_on(&name, Some(process)).await;
+        fixture.replicate(node, &name).await;
     }
     for node in 2..=4 {
         fixture.world.note(format!("crash {node}"));
     }
-    let clean = fixture.world.until(Duration::from_secs(30), || {
-        (2..=4).all(|node| fixture.holder(1, &format!("k{node}")).is_none())
-    });
-    assert!(clean.await);
+    let holds = || (2..=4).all(|node| fixture.holder(1, &format!("k{node}")).is_none());
+    assert!(fixture.world.until(SECOND * 30, holds).await);
     assert!(fixture.holder(1, "k1").is_some());
     fixture.audit();
 }
@@ -105,8 +102,7 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
 }
 
 async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
-    let process = fixture.register(3, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
+    fixture.replicate(3, "k").await;
     fixture.world.note("crash 3");
     fixture.converge_on("k", None).await;
     let peers = fixture.handles(1).backend.peers();
@@ -122,8 +118,7 @@ async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
         let mut held = Vec::new();
         for survivor in (1..=3).filter(|survivor| *survivor != node) {
             let name = format!("k{survivor}.{node}");
-            let process = fixture.register(survivor, &name).await.unwrap();
-            fixture.converge_on(&name, Some(process)).await;
+            let process = fixture.replicate(survivor, &name).await;
             held.push((survivor, name, process));
         }
         fixture.world.note(format!("crash {node}"));
@@ -159,8 +154,7 @@ async fn partial_partition_converges_on_one_holder(fixture: Fixture) {
 }
 
 async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture) {
-    let process = fixture.register(2, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
+    fixture.replicate(2, "k").await;
     fixture.world.note("split");
     fixture.sleep_secs(5).await;
     fixture.unregister(2, "k").await;
@@ -173,21 +167,16 @@ async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
     fixture.join(process).await;
     let size = |node| {
         fixture
-            .handles(node)
-            .registry
+            .registry(node)
             .members(GROUPS, "g")
             .map(|all| all.len())
     };
-    let joined = fixture
-        .world
-        .until(Duration::from_secs(20), || size(3) == Ok(1));
-    assert!(joined.await);
+    let holds = || size(3) == Ok(1);
+    assert!(fixture.world.until(SECOND * 20, holds).await);
     fixture.node(1).kill(process);
-    let left = fixture.world.until(Duration::from_secs(20), || {
-        (1..=3).all(|node| size(node) == Ok(0))
-    });
-    assert!(left.await);
-    let stats = fixture.handles(3).registry.stats();
+    let holds = || (1..=3).all(|node| size(node) == Ok(0));
+    assert!(fixture.world.until(SECOND * 20, holds).await);
+    let stats = fixture.registry(3).stats();
     assert!(
         stats.scopes.iter().all(|scope| scope.names == 0),
         "{stats:?}"
@@ -211,25 +200,22 @@ async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
 
 async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
     let process = fixture.register(1, "k").await.unwrap();
-    fixture.handles(1).registry.put_meta("f", 1).await.unwrap();
+    fixture.registry(1).put_meta("f", 1).await.unwrap();
     fixture.converge_on("k", Some(process)).await;
-    let value = |node| fixture.handles(node).registry.meta("f");
-    let known = fixture
-        .world
-        .until(Duration::from_secs(20), || value(3).is_some());
-    assert!(known.await);
+    let value = |node| fixture.registry(node).meta("f");
+    let holds = || value(3).is_some();
+    assert!(fixture.world.until(SECOND * 20, holds).await);
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     fixture.unregister(1, "k").await;
-    fixture.handles(2).registry.delete_meta("f").await.unwrap();
+    fixture.registry(2).delete_meta("f").await.unwrap();
     fixture.sleep_secs(20).await;
     fixture.converge_on("k", None).await;
     assert_eq!([1, 2, 3].map(value), [None, None, None]);
 }
 
 async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
-    let process = fixture.register(3, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
+    let process = fixture.replicate(3, "k").await;
     let membership = fixture.handles(3).membership;
     let left = membership.leave(CONVERGENCE).await;
     assert_eq!(left, Ok(()));
@@ -242,8 +228,7 @@ async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
 }
 
 async fn drained_node_sees_the_new_holders_after_rejoining(fixture: Fixture) {
-    let first = fixture.register(3, "k").await.unwrap();
-    fixture.converge_on("k", Some(first)).await;
+    fixture.replicate(3, "k").await;
     let handles = fixture.handles(3);
     assert_eq!(handles.registry.drain().await, Ok(1));
     fixture.converge_on("k", None).await;

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use steadfast::process::{FullPolicy, ProcessSpec};
 use steadfast::registry::{Metadata, Outcome, Query, Registration, RegistryError, Update};
 
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
-use crate::conformance::harness::assert_matches;
+use crate::conformance::harness::{SECOND, assert_matches};
 
 cluster_cases! {
     address_of_a_remote_holder_fails_with_not_local: nodes(2),
@@ -21,12 +20,11 @@ fn partitioned() -> Setup {
 }
 
 async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
-    let process = fixture.register(2, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
-    let registry = fixture.handles(1).registry;
+    let process = fixture.replicate(2, "k").await;
+    let registry = fixture.registry(1);
     let address = registry.address::<u32>(NAMES, "k");
     assert_eq!(address.map(drop), Err(RegistryError::NotLocal { process }));
-    let own = fixture.handles(2).registry.address::<u32>(NAMES, "k");
+    let own = fixture.registry(2).address::<u32>(NAMES, "k");
     assert_matches!(own, Err(RegistryError::NoHandle { .. }));
 }
 
@@ -34,7 +32,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
     let remote = fixture.process(2);
     fixture.join(remote).await;
     let last_message = Arc::new(AtomicU32::new(0));
-    let registry = fixture.handles(1).registry;
+    let registry = fixture.registry(1);
     let writer = last_message.clone();
     let started = fixture
         .node(1)
@@ -47,13 +45,13 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
             }
         });
     let local = started.unwrap();
-    let registry = fixture.handles(1).registry;
+    let registry = fixture.registry(1);
     let both = || {
         registry
             .members(GROUPS, "g")
             .is_ok_and(|all| all.len() == 2)
     };
-    assert!(fixture.world.until(Duration::from_secs(30), both).await);
+    assert!(fixture.world.until(SECOND * 30, both).await);
     let received = registry.dispatch(GROUPS, "g", &7_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
@@ -64,7 +62,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
         [(local, Outcome::Delivered), (remote, Outcome::Elsewhere)]
     );
     let received = || last_message.load(Ordering::Acquire) == 7;
-    assert!(fixture.world.until(Duration::from_secs(1), received).await);
+    assert!(fixture.world.until(SECOND, received).await);
     let results = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
     let results: Vec<_> = results
         .unwrap()
@@ -77,7 +75,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
 /// Asserts that indexed queries by tier match a full scan on every node.
 fn assert_index_matches_scan(fixture: &Fixture) {
     for node in fixture.up() {
-        let registry = fixture.handles(node).registry;
+        let registry = fixture.registry(node);
         let all = registry.select(NAMES, &Query::all()).unwrap();
         for tier in 0..4_i64 {
             let expected = Some(&tier.into());
@@ -108,7 +106,8 @@ async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
             let registration = Registration::new(NAMES, format!("k{}", step % 8), process);
             // If the name is already held, update its tier instead.
             if fixture
-                .register_with(node, registration.metadata(metadata))
+                .registry(node)
+                .register(registration.metadata(metadata))
                 .await
                 .is_err()
             {
@@ -116,7 +115,7 @@ async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
                 let name = format!("k{}", step % 8);
                 let update = Update::replace(NAMES, name, metadata);
                 // Fails if the holder is remote.
-                drop(fixture.handles(node).registry.update(update).await);
+                drop(fixture.registry(node).update(update).await);
             }
         }
         fixture.sleep_secs(1).await;

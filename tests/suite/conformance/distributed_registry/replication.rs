@@ -11,7 +11,7 @@ use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
-use crate::conformance::harness::assert_matches;
+use crate::conformance::harness::{SECOND, assert_matches};
 
 cluster_cases! {
     registration_is_replicated_once_with_its_metadata: nodes(2),
@@ -54,11 +54,7 @@ fn congested() -> Setup {
 
 /// Subscribes to later changes of the name scope on a node.
 fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
-    let mut subscription = fixture
-        .handles(node)
-        .registry
-        .watch(NAMES, Query::all())
-        .unwrap();
+    let mut subscription = fixture.registry(node).watch(NAMES, Query::all()).unwrap();
     let first = subscription.try_next();
     assert_matches!(first, Some(Notice::Snapshot(_)));
     subscription
@@ -93,17 +89,12 @@ async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
     let process = fixture.process(1);
     let metadata = Metadata::new().with("tier", 2);
     let registration = Registration::new(NAMES, "k", process).metadata(metadata.clone());
-    fixture.register_with(1, registration).await.unwrap();
+    fixture.registry(1).register(registration).await.unwrap();
     assert_eq!(
         next_changes(&fixture, &mut subscription, 1).await,
         ["registered"]
     );
-    let seen = fixture
-        .handles(2)
-        .registry
-        .lookup(NAMES, "k")
-        .unwrap()
-        .unwrap();
+    let seen = fixture.registry(2).lookup(NAMES, "k").unwrap().unwrap();
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
     fixture.sleep_secs(5).await;
     assert_eq!(subscription.try_next(), None, "nothing is delivered twice");
@@ -128,7 +119,7 @@ async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
         fixture.register(1, "k").await.unwrap();
         let metadata = Metadata::new().with("v", 1);
         let update = Update::replace(NAMES, "k", metadata);
-        fixture.handles(1).registry.update(update).await.unwrap();
+        fixture.registry(1).update(update).await.unwrap();
         fixture.unregister(1, "k").await;
         let words = next_changes(&fixture, &mut subscription, 3).await;
         assert_eq!(words, ["registered", "updated", "unregistered"]);
@@ -158,19 +149,18 @@ async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
     let process = fixture.register(1, "k").await.unwrap();
     fixture.join(process).await;
     fixture.converge_on("k", Some(process)).await;
-    let closed = fixture.handles(1).registry.close_scope(NAMES).await;
+    let closed = fixture.registry(1).close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
     let gone = || fixture.holder(2, "k").is_none();
-    assert!(fixture.world.until(Duration::from_secs(10), gone).await);
-    let members = fixture.handles(2).registry.members(GROUPS, "g");
+    assert!(fixture.world.until(SECOND * 10, gone).await);
+    let members = fixture.registry(2).members(GROUPS, "g");
     assert_eq!(members.map(|all| all.len()), Ok(1));
 }
 
 async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
+    fixture.replicate(1, "k").await;
     let mut subscription = watch(&fixture, 2);
-    let registry = fixture.handles(1).registry;
+    let registry = fixture.registry(1);
     assert_eq!(registry.close_scope(NAMES).await, Ok(1));
     assert_eq!(registry.open_scope(NAMES, Keys::Unique).await, Ok(()));
     let again = fixture.register(1, "k").await.unwrap();
@@ -183,11 +173,11 @@ async fn delayed_changes_do_not_refill_a_closed_scope(fixture: Fixture) {
     fixture.world.note("hold");
     fixture.register(1, "k").await.unwrap();
     fixture.sleep_secs(1).await;
-    let closed = fixture.handles(1).registry.close_scope(NAMES).await;
+    let closed = fixture.registry(1).close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
     fixture.sleep_secs(15).await;
     assert_eq!(fixture.holder(2, "k"), None);
-    let stats = fixture.handles(2).registry.stats();
+    let stats = fixture.registry(2).stats();
     assert_eq!(stats.entries(), 0);
 }
 
@@ -228,24 +218,23 @@ async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
         let fixture = fixture.clone();
         async move {
             let value = value.map(MetadataValue::Int);
-            let seen = || (1..=3).all(|node| fixture.handles(node).registry.meta("f") == value);
-            assert!(fixture.world.until(Duration::from_secs(20), seen).await);
+            let seen = || (1..=3).all(|node| fixture.registry(node).meta("f") == value);
+            assert!(fixture.world.until(SECOND * 20, seen).await);
         }
     };
-    let put = fixture.handles(1).registry.put_meta("f", 1).await;
+    let put = fixture.registry(1).put_meta("f", 1).await;
     assert_eq!(put, Ok(None));
     all_see(Some(1)).await;
-    let put = fixture.handles(2).registry.put_meta("f", 2).await;
+    let put = fixture.registry(2).put_meta("f", 2).await;
     assert_eq!(put, Ok(Some(MetadataValue::Int(1))));
     all_see(Some(2)).await;
-    let deleted = fixture.handles(3).registry.delete_meta("f").await;
+    let deleted = fixture.registry(3).delete_meta("f").await;
     assert_eq!(deleted, Ok(Some(MetadataValue::Int(2))));
     all_see(None).await;
 }
 
 async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
+    let process = fixture.replicate(1, "k").await;
     let mut subscription = watch(&fixture, 2);
     for node in [1, 1, 2, 9] {
         fixture.handles(2).membership.join(NodeId(node)).unwrap();
@@ -263,10 +252,8 @@ async fn malformed_and_incompatible_messages_are_counted_and_ignored(fixture: Fi
         let sent = node.runtime().send(NodeId(2), port, payload.clone());
         assert!(sent.is_ok(), "{sent:?}");
     }
-    let process = fixture.register(1, "k").await.unwrap();
-    fixture.converge_on("k", Some(process)).await;
-    let other = fixture.register(2, "other").await.unwrap();
-    fixture.converge_on("other", Some(other)).await;
+    fixture.replicate(1, "k").await;
+    fixture.replicate(2, "other").await;
     // One in four has a different protocol version; the rest are garbage.
     let counts = fixture.handles(2).backend.counts();
     assert_eq!((counts.garbage, counts.other_version), (30, 10));

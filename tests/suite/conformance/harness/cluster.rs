@@ -8,7 +8,9 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, World, run_plan};
+use steadfast_sim::{
+    BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, TestError, World, run_plan,
+};
 use steadfast_tests::seeds;
 
 use super::journal::last_lines;
@@ -17,6 +19,10 @@ use super::journal::last_lines;
 pub(crate) const SCHEDULES: u64 = 10;
 
 type Step = BoxFuture<'static, Result<(), String>>;
+
+fn step(work: impl Future<Output = Result<(), TestError>> + Send + 'static) -> Step {
+    Box::pin(async { work.await.map_err(|error| error.to_string()) })
+}
 
 /// The nodes, faults and body of one simulated test.
 pub(crate) struct Cluster {
@@ -78,18 +84,18 @@ impl Cluster {
         boot: impl Fn(Node<SimRuntime>) -> F + Send + Sync + 'static,
     ) -> Self
     where
-        F: Future<Output = Result<(), String>> + Send + 'static,
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.boot = Box::new(move |node| Box::pin(boot(node)));
+        self.boot = Box::new(move |node| step(boot(node)));
         self
     }
 
     /// Sets the test body, which runs alongside the nodes.
     pub(crate) fn drive<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), String>> + Send + 'static,
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.drive = Box::new(move |world| Box::pin(drive(world)));
+        self.drive = Box::new(move |world| step(drive(world)));
         self
     }
 

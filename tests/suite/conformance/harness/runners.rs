@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast_sim::check::{Findings, standard};
 use steadfast_sim::trace::Record;
-use steadfast_sim::{BoxFuture, World};
+use steadfast_sim::{BoxFuture, TestError, World};
 
 use super::bench::Bench;
 use super::cluster::{Cluster, SCHEDULES};
@@ -207,7 +207,7 @@ pub(crate) fn in_simulation_under(schedules: u64, case: &Case) {
 }
 
 /// Runs a case on a bench on the simulated node `n1`.
-pub(super) async fn on_first_node(world: World, case: Case) -> Result<(), String> {
+pub(super) async fn on_first_node(world: World, case: Case) -> Result<(), TestError> {
     let node = world.node(NodeId(1)).ok_or("n1 is down")?;
     let journal = Journal::default();
     let runtime = RecordingRuntime::wrap(node.runtime().clone(), journal.clone());

@@ -11,7 +11,7 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{Capture, Record, TraceEvent};
-use steadfast_sim::{Run, SimRuntime, World};
+use steadfast_sim::{Run, SimRuntime, TestError, World};
 
 use crate::conformance::harness::Cluster;
 
@@ -87,6 +87,14 @@ impl Cluster {
         )
     }
 
+    /// Requires all nodes to find each other within `limit`.
+    pub(super) fn converges_within(self, limit: Duration) -> Self {
+        self.drive(move |world| async move {
+            let all = Vec::from_iter(1..=world.plan().topology.nodes);
+            converge(&world, &all, limit).await
+        })
+    }
+
     /// Runs one seed, which must pass, and returns its full trace.
     #[track_caller]
     pub(super) fn run(&self, seed: u64) -> History {
@@ -94,14 +102,12 @@ impl Cluster {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), String> {
-    let membership = Membership::new(node.runtime(), config).map_err(|error| error.to_string())?;
+async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), TestError> {
+    let membership = Membership::new(node.runtime(), config)?;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, Duration::from_secs(1))
         .child(membership.child_spec(DRIVER));
-    let supervisor = Supervisor::start(&node, "top", spec)
-        .await
-        .map_err(|error| error.to_string())?;
+    let supervisor = Supervisor::start(&node, "top", spec).await?;
     let own = membership.own().node;
     let view = View {
         membership,
@@ -163,6 +169,13 @@ impl History {
         });
         events.collect()
     }
+
+    /// Counts the matching membership events before `until`.
+    pub(super) fn count(&self, until: Duration, matches: fn(&MembershipEvent) -> bool) -> usize {
+        let mut seen = self.observations();
+        seen.retain(|observation| observation.at < until && matches(&observation.event));
+        seen.len()
+    }
 }
 
 /// Waits until these nodes agree that they are the cluster.
@@ -170,10 +183,9 @@ pub(super) async fn converge(
     world: &World,
     nodes: &[u32],
     limit: Duration,
-) -> Result<Duration, String> {
-    let started_at = world.time();
+) -> Result<(), TestError> {
     if world.until(limit, || converged(world, nodes)).await {
-        return Ok(world.time().saturating_sub(started_at));
+        return Ok(());
     }
     let views = world.shared_state::<Views>();
     let seen = nodes.iter().map(|node| {
@@ -183,10 +195,7 @@ pub(super) async fn converge(
             .map(|peer| format!("{} {}", peer.member, peer.state));
         format!("n{node}: {}", members.collect::<Vec<_>>().join(", "))
     });
-    Err(format!(
-        "no agreement: {}",
-        seen.collect::<Vec<_>>().join("; ")
-    ))
+    Err(format!("no agreement: {}", seen.collect::<Vec<_>>().join("; ")).into())
 }
 
 /// Returns the handles of a node.
@@ -194,8 +203,10 @@ pub(super) fn view(world: &World, node: u32) -> View {
     world.shared_state::<Views>().get(node)
 }
 
-/// Leaves the cluster gracefully, with a timeout of one second.
-pub(super) async fn leave(membership: &Membership<SimRuntime>) -> Result<(), String> {
-    let left = membership.leave(Duration::from_secs(1)).await;
-    left.map_err(|error| error.to_string())
+pub(super) const fn is_down(event: &MembershipEvent) -> bool {
+    matches!(event, MembershipEvent::MemberDown { .. })
+}
+
+pub(super) const fn is_suspected(event: &MembershipEvent) -> bool {
+    matches!(event, MembershipEvent::MemberSuspected { .. })
 }

@@ -128,15 +128,6 @@ fn crashed_node_rejoins_with_a_lower_incarnation() {
     rejoins_with_lower_incarnation(false);
 }
 
-fn over_tcp<F: Future<Output = ()>>(test: impl FnOnce() -> F) {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    executor.block_on(test());
-}
-
 async fn bind() -> TcpNetwork {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     TcpNetwork::bind(any).await.unwrap()
@@ -163,33 +154,30 @@ async fn start(
     TestNode::start(builder, incarnation, config).await
 }
 
-#[test]
-fn duplicate_node_id_does_not_displace_a_live_member() {
-    over_tcp(|| async {
-        let [first, second, third, fourth] =
-            [bind().await, bind().await, bind().await, bind().await];
-        let peers = [&first, &second, &third].map(TcpNetwork::local_address);
-        let one = start(1, first, 10, peers).await;
-        let real = start(2, second, 20, peers).await;
-        let three = start(3, third, 30, peers).await;
-        for test_node in [&one, &real, &three] {
-            for (node, incarnation) in [(1, 10), (2, 20), (3, 30)] {
-                test_node.wait_for_member(node, Some(incarnation)).await;
-            }
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn duplicate_node_id_does_not_displace_a_live_member() {
+    let [first, second, third, fourth] = [bind().await, bind().await, bind().await, bind().await];
+    let peers = [&first, &second, &third].map(TcpNetwork::local_address);
+    let one = start(1, first, 10, peers).await;
+    let real = start(2, second, 20, peers).await;
+    let three = start(3, third, 30, peers).await;
+    for test_node in [&one, &real, &three] {
+        for (node, incarnation) in [(1, 10), (2, 20), (3, 30)] {
+            test_node.wait_for_member(node, Some(incarnation)).await;
         }
-        // A later incarnation would replace an earlier one only if that were gone.
-        let duplicate = start(2, fourth, 21, peers).await;
-        one.node.runtime().sleep(Duration::from_secs(3)).await;
-        for test_node in [&one, &three] {
-            test_node.wait_for_member(2, Some(20)).await;
-            assert_eq!(test_node.reported("replaced"), Vec::<String>::new());
-        }
-        assert_eq!(real.reported("replaced"), Vec::<String>::new());
-        for node in [1, 3] {
-            assert_eq!(duplicate.membership.incarnation_of(NodeId(node)), None);
-        }
-        for test_node in [one, real, three, duplicate] {
-            test_node.finish().await;
-        }
-    });
+    }
+    // A later incarnation would replace an earlier one only if that were gone.
+    let duplicate = start(2, fourth, 21, peers).await;
+    one.node.runtime().sleep(Duration::from_secs(3)).await;
+    for test_node in [&one, &three] {
+        test_node.wait_for_member(2, Some(20)).await;
+        assert_eq!(test_node.reported("replaced"), Vec::<String>::new());
+    }
+    assert_eq!(real.reported("replaced"), Vec::<String>::new());
+    for node in [1, 3] {
+        assert_eq!(duplicate.membership.incarnation_of(NodeId(node)), None);
+    }
+    for test_node in [one, real, three, duplicate] {
+        test_node.finish().await;
+    }
 }

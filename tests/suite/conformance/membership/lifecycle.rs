@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use steadfast::event::MembershipEvent;
 use steadfast::membership::MemberChange;
+use steadfast::membership::MemberChange::{Down, Refuted, Suspected, Up};
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_tests::seeds;
 
-use super::fixture::{MILLISECOND, Observation, converge, leave, view};
+use super::fixture::{MILLISECOND, Observation, converge, is_down, is_suspected, view};
 use crate::conformance::harness::{Cluster, SECOND};
 
 const SEEDS: u64 = 20;
@@ -29,18 +30,16 @@ fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)>
     Some((word, member.node, member.incarnation))
 }
 
-/// Returns each observer's events about `node` in a time range, formatted like `up 1`.
+/// Returns each observer's events about `node` before `until`, formatted like `up 1`.
 fn observations_of(
     observations: &[Observation],
     node: u32,
-    (from, until): (Duration, Duration),
+    until: Duration,
 ) -> BTreeMap<NodeId, Vec<String>> {
     let mut events: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-    for observation in observations
-        .iter()
-        .filter(|observation| (from..until).contains(&observation.at))
-    {
-        if let Some((word, about, incarnation)) = about(&observation.event)
+    for observation in observations {
+        if observation.at < until
+            && let Some((word, about, incarnation)) = about(&observation.event)
             && about == NodeId(node)
         {
             let line = format!("{word} {incarnation}");
@@ -48,14 +47,6 @@ fn observations_of(
         }
     }
     events
-}
-
-fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
-    let early = observations
-        .iter()
-        .filter(|observation| observation.at < until);
-    let words = early.filter_map(|observation| about(&observation.event));
-    words.filter(|(kind, _, _)| *kind == word).count()
 }
 
 #[test]
@@ -67,23 +58,16 @@ fn live_suspect_refutes_before_it_is_declared_down() {
         .drive(|world| async move {
             converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(6 * SECOND).await;
-            converge(&world, &ALL, MILLISECOND).await.map(drop)
+            converge(&world, &ALL, MILLISECOND).await
         });
     let mut suspected = 0;
     for seed in 0..SEEDS {
-        let observations = cluster.run(seed).observations();
-        suspected += count(&observations, "suspected", end);
-        assert_eq!(
-            count(&observations, "down", end),
-            0,
-            "seed {seed}: {observations:#?}"
-        );
-        let refuted = count(&observations, "refuted", end);
-        assert_eq!(
-            refuted,
-            count(&observations, "suspected", end),
-            "seed {seed}"
-        );
+        let history = cluster.run(seed);
+        let is_refuted = |event: &_| matches!(event, MembershipEvent::MemberRefuted { .. });
+        let suspicions = history.count(end, is_suspected);
+        suspected += suspicions;
+        assert_eq!(history.count(end, is_down), 0, "seed {seed}");
+        assert_eq!(history.count(end, is_refuted), suspicions, "seed {seed}");
     }
     assert!(suspected > 10, "only {suspected} suspicions to refute");
 }
@@ -98,7 +82,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
             world.sleep_until(7 * SECOND).await;
             converge(&world, &[1, 2, 4, 5], MILLISECOND).await?;
             world.sleep_until(8 * SECOND).await;
-            converge(&world, &ALL, 5 * SECOND).await.map(drop)
+            converge(&world, &ALL, 5 * SECOND).await
         });
     for seed in seeds(0..SEEDS) {
         let observations = cluster.run(seed).observations();
@@ -110,7 +94,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
                 )
         });
         assert!(renewed, "seed {seed}: {observations:#?}");
-        let events = observations_of(&observations, 3, (Duration::ZERO, 19 * SECOND));
+        let events = observations_of(&observations, 3, 19 * SECOND);
         for observer in [1, 2, 4, 5] {
             let events: Vec<_> = events[&NodeId(observer)]
                 .iter()
@@ -136,11 +120,11 @@ fn restarted_member_replaces_its_old_incarnation() {
             .drive(move |world| async move {
                 converge(&world, &ALL, 2 * SECOND).await?;
                 world.sleep_until(back + MILLISECOND).await;
-                converge(&world, &ALL, SECOND).await.map(drop)
+                converge(&world, &ALL, SECOND).await
             });
         for seed in seeds(0..SEEDS) {
             let observations = cluster.run(seed).observations();
-            let events = observations_of(&observations, 3, (Duration::ZERO, 19 * SECOND));
+            let events = observations_of(&observations, 3, 19 * SECOND);
             for observer in [1, 2, 4, 5] {
                 let events: Vec<_> = events[&NodeId(observer)]
                     .iter()
@@ -164,16 +148,14 @@ fn graceful_leave_is_seen_without_suspicion() {
             converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(3 * SECOND).await;
             let leaver = view(&world, 3).membership;
-            leave(&leaver).await?;
+            leaver.leave(SECOND).await?;
             converge(&world, &[1, 2, 4, 5], SECOND).await?;
-            if !leaver.members().is_empty() || leaver.is_up(NodeId(3)) {
-                return Err("the node that left is still a member".to_owned());
-            }
+            assert!(leaver.members().is_empty() && !leaver.is_up(NodeId(3)));
             Ok(())
         });
     for seed in seeds(0..SEEDS) {
         let observations = cluster.run(seed).observations();
-        let events = observations_of(&observations, 3, (Duration::ZERO, 11 * SECOND));
+        let events = observations_of(&observations, 3, 11 * SECOND);
         for observer in [1, 2, 4, 5] {
             assert_eq!(events[&NodeId(observer)], ["up 1", "left 1"], "seed {seed}");
         }
@@ -190,40 +172,17 @@ fn member_changes_are_delivered_in_order() {
             let membership = view(&world, 1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;
-            let first = changes.try_next();
-            let Some(MemberChange::Snapshot {
-                peers,
-                resync: false,
-            }) = first
-            else {
-                return Err(format!("{first:?} is no snapshot"));
-            };
-            if peers != membership.peers() {
-                return Err(format!("{peers:?} are not the peers"));
-            }
-            let rest: Vec<_> = std::iter::from_fn(|| changes.try_next()).collect();
+            let (peers, resync) = (membership.peers(), false);
             let member = peers[1].member;
-            let [
-                suspicions @ ..,
-                MemberChange::Down(down),
-                MemberChange::Up(up),
-            ] = &rest[..]
-            else {
-                return Err(format!("{rest:?}"));
-            };
-            let alternate = suspicions.iter().enumerate().all(|(index, change)| {
-                *change
-                    == if index % 2 == 0 {
-                        MemberChange::Suspected(member)
-                    } else {
-                        MemberChange::Refuted(member)
-                    }
-            });
-            if (*down, *up, alternate) == (member, member, true) {
-                Ok(())
-            } else {
-                Err(format!("{rest:?}"))
-            }
+            let mut received = std::iter::from_fn(|| changes.try_next());
+            let snapshot = MemberChange::Snapshot { peers, resync };
+            assert_eq!(received.next(), Some(snapshot));
+            let rest = Vec::from_iter(received);
+            let suspicions = [Suspected(member), Refuted(member)].into_iter().cycle();
+            let mut expected = Vec::from_iter(suspicions.take(rest.len().saturating_sub(2)));
+            expected.extend([Down(member), Up(member)]);
+            assert_eq!(rest, expected);
+            Ok(())
         });
     cluster.passes(SEEDS);
 }

@@ -10,21 +10,11 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_tests::seeds;
 
-use super::fixture::{CUT, MILLISECOND, Observation, converge};
+use super::fixture::{CUT, MILLISECOND, converge, is_down, is_suspected};
 use crate::conformance::harness::{Cluster, SECOND};
 
 fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
     range.map(NodeId).collect()
-}
-
-fn downs(observations: &[Observation], until: Duration) -> usize {
-    let early = observations
-        .iter()
-        .filter(|observation| observation.at < until);
-    let down = |observation: &&Observation| {
-        matches!(observation.event, MembershipEvent::MemberDown { .. })
-    };
-    early.filter(down).count()
 }
 
 #[test]
@@ -38,24 +28,12 @@ fn indirect_probes_bridge_a_cut_link() {
         let cluster = Cluster::membership(size)
             .fault(CUT, cut.clone(), 3 * SECOND, None)
             .length(end)
-            .drive(move |world| async move {
-                let all: Vec<_> = (1..=size).collect();
-                converge(&world, &all, 2 * SECOND).await.map(drop)
-            });
+            .converges_within(2 * SECOND);
         for seed in seeds(0..20) {
-            let observations = cluster.run(seed).observations();
-            let suspicions = observations.iter().filter(|observation| {
-                let event = &observation.event;
-                observation.at < end
-                    && (matches!(event, MembershipEvent::MemberSuspected { .. })
-                        || matches!(event, MembershipEvent::MemberDown { .. }))
-            });
+            let history = cluster.run(seed);
+            let suspicions = history.count(end, is_suspected) + history.count(end, is_down);
             // Two nodes have no third node for an indirect probe.
-            assert_eq!(
-                suspicions.count() > 0,
-                size == 2,
-                "seed {seed}: {observations:#?}"
-            );
+            assert_eq!(suspicions > 0, size == 2, "seed {seed}");
         }
     }
 }
@@ -93,7 +71,7 @@ fn members_reconnect_after_a_long_partition() {
                     world.sleep_until(123 * SECOND).await;
                     converge(&world, &all, 10 * SECOND).await?;
                     world.sleep_until(139 * SECOND).await;
-                    converge(&world, &all, MILLISECOND).await.map(drop)
+                    converge(&world, &all, MILLISECOND).await
                 }
             });
         cluster.passes(10);
@@ -113,7 +91,7 @@ fn members_reconnect_after_a_one_way_partition() {
             let all = [1, 2, 3, 4, 5];
             converge(&world, &all, 2 * SECOND).await?;
             world.sleep_until(23 * SECOND).await;
-            converge(&world, &all, 10 * SECOND).await.map(drop)
+            converge(&world, &all, 10 * SECOND).await
         });
     cluster.passes(20);
 }
@@ -127,12 +105,10 @@ fn lossy_network_detects_a_crash_without_false_positives() {
             .crash(2, crash_time, None)
             .length(45 * SECOND);
         for seed in seeds(0..count) {
-            let observations = cluster.run(seed).observations();
-            assert_eq!(
-                downs(&observations, crash_time),
-                0,
-                "{size} nodes, seed {seed}"
-            );
+            let history = cluster.run(seed);
+            let observations = history.observations();
+            let early = history.count(crash_time, is_down);
+            assert_eq!(early, 0, "{size} nodes, seed {seed}");
             let mut seen = BTreeMap::new();
             for observation in observations
                 .iter()
@@ -160,12 +136,9 @@ fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (us
         .lossy(probability)
         .length(30 * SECOND);
     let errors = (0..seeds).map(|seed| {
-        let observations = cluster.run(seed).observations();
-        let suspected = |observation: &&Observation| {
-            matches!(observation.event, MembershipEvent::MemberSuspected { .. })
-        };
-        let suspected = observations.iter().filter(suspected).count();
-        (suspected, downs(&observations, 30 * SECOND))
+        let history = cluster.run(seed);
+        let suspected = history.count(Duration::MAX, is_suspected);
+        (suspected, history.count(30 * SECOND, is_down))
     });
     let (suspicions, deaths): (Vec<usize>, Vec<usize>) = errors.unzip();
     (suspicions.iter().sum(), deaths.iter().sum())

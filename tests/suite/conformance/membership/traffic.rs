@@ -6,7 +6,7 @@ use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
 use steadfast_sim::trace::{NetEvent, TraceEvent};
 
-use super::fixture::{History, converge};
+use super::fixture::History;
 use crate::conformance::harness::{Cluster, SECOND};
 
 /// Counts the messages that each node sent in each second.
@@ -33,10 +33,7 @@ fn idle_message_rate_is_independent_of_cluster_size() {
     for size in [10, 20, 40, 100] {
         let history = Cluster::membership(size)
             .length(35 * SECOND)
-            .drive(move |world| async move {
-                let all: Vec<_> = (1..=size).collect();
-                converge(&world, &all, 10 * SECOND).await.map(drop)
-            })
+            .converges_within(10 * SECOND)
             .run(u64::from(size));
         let sends = sends(&history);
         let idle = |node| {
@@ -78,10 +75,7 @@ fn cluster_converges_within_a_tight_rate_limit() {
         })
         .lossy(0.1)
         .length(40 * SECOND)
-        .drive(|world| async move {
-            let all: Vec<_> = (1..=10).collect();
-            converge(&world, &all, 20 * SECOND).await.map(drop)
-        })
+        .converges_within(20 * SECOND)
         .run(1);
     for ((node, second), sends) in sends(&history).into_iter().filter(|((_, at), _)| *at < 39) {
         assert!(sends <= 32, "{node} sent {sends} in second {second}");
@@ -97,10 +91,7 @@ fn cluster_converges_within_the_message_size_limit() {
             config.message_len_max(256)
         })
         .length(30 * SECOND)
-        .drive(|world| async move {
-            let all: Vec<_> = (1..=40).collect();
-            converge(&world, &all, 20 * SECOND).await.map(drop)
-        })
+        .converges_within(20 * SECOND)
         .run(1);
     let mut longest = 0;
     for record in history.trace() {
