@@ -45,23 +45,20 @@ const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop, `xa` for a failed
 /// start.
 fn boot_log(bench: &Bench, mark: Mark) -> Vec<String> {
-    bench.since(mark, |entries| {
-        let words = entries.iter().filter_map(|entry| {
-            let Event::Boot(event) = &entry.event else {
-                return None;
-            };
-            match event {
-                BootEvent::ServiceStarted { service, .. } => Some(format!("+{service}")),
-                BootEvent::ServiceStopped { service } => Some(format!("-{service}")),
-                BootEvent::Failed { service, .. } => Some(format!("x{service}")),
-                BootEvent::Planned { .. }
-                | BootEvent::PhaseStarted { .. }
-                | BootEvent::DependentRestarted { .. }
-                | BootEvent::HealthChanged { .. }
-                | BootEvent::Completed => None,
-            }
-        });
-        words.collect()
+    bench.events(mark, |event| {
+        let Event::Boot(event) = event else {
+            return None;
+        };
+        match event {
+            BootEvent::ServiceStarted { service, .. } => Some(format!("+{service}")),
+            BootEvent::ServiceStopped { service } => Some(format!("-{service}")),
+            BootEvent::Failed { service, .. } => Some(format!("x{service}")),
+            BootEvent::Planned { .. }
+            | BootEvent::PhaseStarted { .. }
+            | BootEvent::DependentRestarted { .. }
+            | BootEvent::HealthChanged { .. }
+            | BootEvent::Completed => None,
+        }
     })
 }
 

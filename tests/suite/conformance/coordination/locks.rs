@@ -104,14 +104,13 @@ async fn waiter_whose_session_ends_does_not_get_the_lock(fixture: Fixture) {
     b.orphan();
     fixture.sleep(TTL * 2).await;
     let ended = waiting.take();
-    let ended = matches!(
+    assert_matches!(
         ended,
         Some(Err(LockError::SessionEnded {
             end: SessionEnd::Orphaned,
             ..
         }))
     );
-    assert!(ended);
     assert_eq!(fixture.keys().await.len(), 1);
     drop(held);
     fixture.assert_no_keys().await;

@@ -32,13 +32,10 @@ async fn elect(session: &Session, value: &str) -> Leadership {
 
 /// Returns the coordination events emitted so far.
 fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
-    fixture.bench.since(Default::default(), |entries| {
-        let entries = entries.iter().filter_map(|entry| {
-            let Event::Coordination(event) = &entry.event else {
-                return None;
-            };
-            Some(event.clone())
-        });
-        entries.collect()
+    fixture.bench.events(Default::default(), |event| {
+        let Event::Coordination(event) = event else {
+            return None;
+        };
+        Some(event.clone())
     })
 }

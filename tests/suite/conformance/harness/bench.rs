@@ -54,6 +54,12 @@ impl Bench {
         self.command(name, Command::Panic("boom"));
     }
 
+    /// Crashes a scripted child, and waits until all tasks are idle.
+    pub(crate) async fn crash_and_settle(&self, name: &str) {
+        self.crash(name);
+        self.settle().await;
+    }
+
     /// Discards a child's pending commands.
     pub(crate) fn clear_commands(&self, name: &str) {
         self.control.clear_commands(name);
@@ -114,6 +120,12 @@ impl Bench {
         self.journal.read(mark, find)
     }
 
+    /// Returns the values that `pick` extracts from the events since `mark`, in order.
+    pub(crate) fn events<T>(&self, mark: Mark, pick: impl Fn(&Event) -> Option<T>) -> Vec<T> {
+        let pick = |entry: &JournalEntry| pick(&entry.event);
+        self.since(mark, |entries| entries.iter().filter_map(pick).collect())
+    }
+
     /// Calls `find` with the events before `mark`.
     pub(crate) fn before<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
         self.journal.read_before(mark, find)
@@ -121,12 +133,8 @@ impl Bench {
 
     /// Counts the matching events since `mark`.
     pub(crate) fn count(&self, mark: Mark, predicate: impl Fn(&Event) -> bool) -> usize {
-        self.since(mark, |entries| {
-            entries
-                .iter()
-                .filter(|entry| predicate(&entry.event))
-                .count()
-        })
+        let matching = self.events(mark, |event| predicate(event).then_some(()));
+        matching.len()
     }
 
     /// Waits until `find` returns a value for all events.

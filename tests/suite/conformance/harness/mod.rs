@@ -19,7 +19,7 @@ pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{JournalEntry, Mark};
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
 pub(crate) use processes::{
-    LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, one_for_one, panicked, process_of,
+    LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, lenient, one_for_one, panicked, process_of,
 };
 pub(crate) use runners::{
     Case, boxed, cases, cases_on, cases_on_threads, in_simulation, in_simulation_under,

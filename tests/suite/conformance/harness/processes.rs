@@ -44,6 +44,11 @@ pub(crate) fn one_for_one() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
+/// Like [`one_for_one`], with a restart limit that no case reaches.
+pub(crate) fn lenient() -> SupervisorSpec {
+    one_for_one().intensity(100, LONG)
+}
+
 /// Returns the exit reason of a process that panicked with `message`.
 pub(crate) fn panicked(message: &'static str) -> ExitReason {
     ExitReason::Panic(message.into())
@@ -83,6 +88,11 @@ impl Bench {
     /// Starts a supervisor at the top of the node.
     pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
         Supervisor::start(self.node(), "top", spec).await.unwrap()
+    }
+
+    /// Starts a default supervisor of one [`worker`](Self::worker).
+    pub(crate) async fn supervise_worker(&self, name: &'static str) -> SupervisorRef {
+        self.supervise(one_for_one().child(self.worker(name))).await
     }
 
     /// Starts a dynamic supervisor at the top of the node.

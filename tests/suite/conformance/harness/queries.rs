@@ -15,17 +15,13 @@ impl Bench {
     pub(crate) fn parent_of(&self, child: ProcessId) -> Option<ProcessId> {
         self.since(Mark::default(), |entries| {
             entries.iter().find_map(|entry| {
-                let Event::Process(event) = &entry.event else {
+                let Event::Process(ProcessEvent::Spawned {
+                    process, parent, ..
+                }) = &entry.event
+                else {
                     return None;
                 };
-                match event {
-                    ProcessEvent::Spawned {
-                        process, parent, ..
-                    } if *process == child => *parent,
-                    ProcessEvent::Spawned { .. }
-                    | ProcessEvent::Exited { .. }
-                    | ProcessEvent::MessageDiscarded { .. } => None,
-                }
+                parent.filter(|_| *process == child)
             })
         })
     }
@@ -76,28 +72,21 @@ impl Bench {
 
     /// Returns the incidents reported since `mark`.
     pub(crate) fn incidents(&self, mark: Mark) -> Vec<(Severity, String)> {
-        self.since(mark, |entries| {
-            let incidents = entries.iter().filter_map(|entry| {
-                let Event::Failure(FailureEvent::Incident { severity, what, .. }) = &entry.event
-                else {
-                    return None;
-                };
-                Some((*severity, what.to_string()))
-            });
-            incidents.collect()
+        self.events(mark, |event| {
+            let Event::Failure(FailureEvent::Incident { severity, what, .. }) = event else {
+                return None;
+            };
+            Some((*severity, what.to_string()))
         })
     }
 
     /// Returns the settlement of each failure since `mark`, in order.
     pub(crate) fn settlements(&self, mark: Mark) -> Vec<Settlement> {
-        self.since(mark, |entries| {
-            let settlements = entries.iter().filter_map(|entry| {
-                let Event::Failure(FailureEvent::Settled { how, .. }) = &entry.event else {
-                    return None;
-                };
-                Some(*how)
-            });
-            settlements.collect()
+        self.events(mark, |event| {
+            let Event::Failure(FailureEvent::Settled { how, .. }) = event else {
+                return None;
+            };
+            Some(*how)
         })
     }
 

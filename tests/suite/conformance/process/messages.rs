@@ -12,7 +12,7 @@ use steadfast::supervision::{ChildSpec, Restart, RestartLimit, ShutdownPolicy, S
 
 use crate::conformance::harness::{
     Bench, Command, LONG, LONG_BACKOFF, Mark, SECOND, STEP, STRATEGIES, SharedLog, assert_matches,
-    cases, one_for_one,
+    cases, lenient, one_for_one,
 };
 
 cases! {
@@ -288,8 +288,7 @@ async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: 
     let handled = SharedLog::default();
     let messages = DurableMailbox::new(16, FullPolicy::Reject);
     let address = messages.address();
-    let spec = one_for_one()
-        .intensity(100, LONG)
+    let spec = lenient()
         .backoff(LONG_BACKOFF)
         .child(handler(messages, &handled));
     let top = bench.supervise(spec).await;
@@ -354,9 +353,7 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
         intensity: 0,
         period: LONG,
     };
-    let spec = one_for_one()
-        .intensity(100, LONG)
-        .child(handler(messages, &handled).limit(limit));
+    let spec = lenient().child(handler(messages, &handled).limit(limit));
     let top = bench.supervise(spec).await;
     for message in [13, 1, 13, 2] {
         address.try_send(message).unwrap();

@@ -29,10 +29,7 @@ fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Shar
         first(&context);
         collect(context, collected).await
     };
-    bench
-        .node()
-        .start(ProcessSpec::new("watcher"), body)
-        .unwrap();
+    bench.start(ProcessSpec::new("watcher"), body);
     received
 }
 
@@ -88,10 +85,7 @@ async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
         signals.write(signal);
         ExitReason::failed(child.to_string())
     };
-    let parent = bench
-        .node()
-        .start(ProcessSpec::new("parent"), parent)
-        .unwrap();
+    let parent = bench.start(ProcessSpec::new("parent"), parent);
     let ended = bench.exit_of(parent).await;
     assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
     let signals = parent_signals.take();

@@ -7,6 +7,7 @@ use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
 use steadfast::registry::{
     Keys, Metadata, Query, Registered, Registration, Registry, RegistryEntry, RegistryError,
+    Removal, Update,
 };
 
 use super::backends::Backend;
@@ -51,6 +52,15 @@ impl Fixture {
         self.bench.start_scripted(name)
     }
 
+    /// Starts a process that uses the registry.
+    pub(super) fn spawn<F>(&self, name: &str, run: impl FnOnce(Context, Registry) -> F) -> ProcessId
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let body = |context| run(context, self.registry.clone());
+        self.bench.start(ProcessSpec::new(name), body)
+    }
+
     /// Makes a scripted process exit and waits for it.
     pub(super) async fn exit(&self, name: &'static str, process: ProcessId, reason: ExitReason) {
         self.bench.command(name, Command::Exit(reason));
@@ -85,6 +95,16 @@ impl Fixture {
     pub(super) async fn join(&self, group: &str, process: ProcessId) {
         let joined = self.try_register(GROUPS, group, process).await;
         assert!(joined.is_ok(), "{process} into {group}: {joined:?}");
+    }
+
+    pub(super) async fn unregister(&self, name: &str) {
+        let removal = Removal::new(NAMES, name);
+        self.registry.unregister(removal).await.unwrap();
+    }
+
+    pub(super) async fn replace(&self, name: &str, metadata: Metadata) {
+        let update = Update::replace(NAMES, name, metadata);
+        self.registry.update(update).await.unwrap();
     }
 
     /// Returns the holder of a name.
@@ -135,14 +155,11 @@ impl Fixture {
 
     /// Returns the registry events since `mark`.
     pub(super) fn events(&self, mark: Mark) -> Vec<RegistryEvent> {
-        self.bench.since(mark, |entries| {
-            let entries = entries.iter().filter_map(|entry| {
-                let Event::Registry(event) = &entry.event else {
-                    return None;
-                };
-                Some(event.clone())
-            });
-            entries.collect()
+        self.bench.events(mark, |event| {
+            let Event::Registry(event) = event else {
+                return None;
+            };
+            Some(event.clone())
         })
     }
 
@@ -159,10 +176,9 @@ impl Fixture {
         let results = SharedLog::default();
         let mut racers = BTreeSet::new();
         for _ in 0..count {
-            let registry = self.registry.clone();
             let results = results.clone();
             let act = act.clone();
-            racers.insert(self.bench.start(ProcessSpec::new("racer"), move |context| {
+            racers.insert(self.spawn("racer", move |context, registry| {
                 let act = act(context, registry);
                 async move {
                     results.write(act.await);

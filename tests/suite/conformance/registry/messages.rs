@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
+use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, mailbox};
 use steadfast::registry::{Outcome, Registration, RegistryError, RegistryKey, ViaError};
 use steadfast::runtime::Clock as _;
 
@@ -21,22 +21,22 @@ registry_cases! {
     killed_waiter_does_not_block_a_name_lock,
 }
 
-/// Returns a new process, its mailbox of capacity one, and a registration with its address.
-fn receiver(
+/// Registers a new process with the address of its mailbox, which has a capacity of one.
+async fn receiver(
     fixture: &Fixture,
     name: &'static str,
     scope: &str,
     key: &str,
-) -> (ProcessId, steadfast::process::Mailbox<u32>, Registration) {
+) -> (ProcessId, steadfast::process::Mailbox<u32>) {
     let process = fixture.process(name);
     let (address, mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
     let registration = Registration::new(scope, key, process).address(&address);
-    (process, mailbox, registration)
+    fixture.registry.register(registration).await.unwrap();
+    (process, mailbox)
 }
 
 async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
-    let (full, mut full_mailbox, registration) = receiver(&fixture, "full", GROUPS, "g");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (full, mut full_mailbox) = receiver(&fixture, "full", GROUPS, "g").await;
     assert_eq!(
         fixture
             .registry
@@ -44,13 +44,11 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
             .map(|received| received.len()),
         Ok(1)
     );
-    let (closed, closed_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (closed, closed_mailbox) = receiver(&fixture, "gone", GROUPS, "g").await;
     drop(closed_mailbox);
     let no_address = fixture.process("mute");
     fixture.join("g", no_address).await;
-    let (open, mut open_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (open, mut open_mailbox) = receiver(&fixture, "well", GROUPS, "g").await;
     let received = fixture.registry.dispatch(GROUPS, "g", &2_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
@@ -79,11 +77,7 @@ impl Clone for PanicsOnClone {
 }
 
 async fn dispatch_continues_past_a_panic(fixture: Fixture) {
-    let members = [
-        fixture.process("a"),
-        fixture.process("b"),
-        fixture.process("c"),
-    ];
+    let members = ["a", "b", "c"].map(|name| fixture.process(name));
     for member in members {
         fixture.join("g", member).await;
     }
@@ -130,22 +124,19 @@ async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
 
 async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
-    let (p, mut first, registration) = receiver(&fixture, "p", NAMES, "k");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (p, mut first) = receiver(&fixture, "p", NAMES, "k").await;
     assert!(via.try_send(1).is_ok());
     assert_eq!(first.try_receive(), Some(1));
     fixture.exit("p", p, ExitReason::Killed).await;
     assert!(via.try_send(2).is_err());
-    let (_q, mut second, registration) = receiver(&fixture, "q", NAMES, "k");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (_q, mut second) = receiver(&fixture, "q", NAMES, "k").await;
     assert!(via.try_send(3).is_ok());
     assert_eq!(second.try_receive(), Some(3));
     assert_eq!(first.try_receive(), None);
 }
 
 async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
-    let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
-    assert!(fixture.registry.register(registration).await.is_ok());
+    let (_p, mut mailbox) = receiver(&fixture, "p", GROUPS, "g").await;
     let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
     assert_matches!(
         rejected,
@@ -195,18 +186,12 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
 
 async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {
     let first = fixture.registry.lock(NAMES, "k", LONG).await.unwrap();
-    let wait = |registry: steadfast::registry::Registry| {
-        move |_context: Context| async move {
-            let guard = registry.lock(NAMES, "k", LONG).await;
-            assert!(guard.is_ok());
-        }
+    let wait = |_, registry: steadfast::registry::Registry| async move {
+        let guard = registry.lock(NAMES, "k", LONG).await;
+        assert!(guard.is_ok());
     };
-    let killed = fixture
-        .bench
-        .start(ProcessSpec::new("killed"), wait(fixture.registry.clone()));
-    let next = fixture
-        .bench
-        .start(ProcessSpec::new("next"), wait(fixture.registry.clone()));
+    let killed = fixture.spawn("killed", wait);
+    let next = fixture.spawn("next", wait);
     fixture.bench.settle().await;
     let short = Duration::from_secs(1);
     let late = fixture.registry.lock(NAMES, "k", short).await;

@@ -1,15 +1,15 @@
 //! Name ownership, and release when the holder exits.
 
 use std::sync::{Arc, Mutex};
-use std::task::{Context as TaskContext, Poll, Waker};
 
+use futures_util::FutureExt as _;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::{
     Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey, Removal,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES, assert_taken};
+use super::fixture::{Fixture, GROUPS, NAMES, assert_taken, tier};
 use super::registry_cases;
 use crate::conformance::harness::{Command, SharedLog};
 
@@ -55,17 +55,13 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
     let results = SharedLog::default();
     let mut racers = Vec::new();
     for _ in 0..20 {
-        let registry = fixture.registry.clone();
         let results = results.clone();
-        racers.push(fixture.bench.start(
-            ProcessSpec::new("racer"),
-            |context: Context| async move {
-                let registration = Registration::new(NAMES, "k", context.id());
-                let result = registry.register(registration).await;
-                results.write((context.id(), result));
-                std::future::pending::<()>().await;
-            },
-        ));
+        racers.push(fixture.spawn("racer", |context, registry| async move {
+            let registration = Registration::new(NAMES, "k", context.id());
+            let result = registry.register(registration).await;
+            results.write((context.id(), result));
+            std::future::pending::<()>().await;
+        }));
     }
     fixture.bench.settle().await;
     let results = results.take();
@@ -87,21 +83,17 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
 async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register("k", p).await;
-    let registry = fixture.registry.clone();
     let result = Arc::new(Mutex::new(None));
     let seen = result.clone();
-    let spec = ProcessSpec::new("q");
-    let q = fixture
-        .bench
-        .start(spec, move |context: Context| async move {
-            context.monitor(p);
-            while !matches!(context.signal().await, Signal::Down { .. }) {}
-            // Register as soon as the exit is observable.
-            let registration = Registration::new(NAMES, "k", context.id());
-            let response = registry.register(registration).await;
-            *seen.lock().unwrap() = Some(response.map(|returned| returned.fresh));
-            std::future::pending::<()>().await;
-        });
+    let q = fixture.spawn("q", move |context, registry| async move {
+        context.monitor(p);
+        while !matches!(context.signal().await, Signal::Down { .. }) {}
+        // Register as soon as the exit is observable.
+        let registration = Registration::new(NAMES, "k", context.id());
+        let response = registry.register(registration).await;
+        *seen.lock().unwrap() = Some(response.map(|returned| returned.fresh));
+        std::future::pending::<()>().await;
+    });
     fixture.bench.settle().await;
     fixture.exit("p", p, ExitReason::failed("gone")).await;
     fixture.bench.settle().await;
@@ -129,9 +121,7 @@ async fn rejected_registrations_use_no_memory(fixture: Fixture) {
 
 async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     let bystander = fixture.process("bystander");
-    fixture
-        .register_with("other", bystander, Metadata::new().with("tier", 1))
-        .await;
+    fixture.register_with("other", bystander, tier(1)).await;
     let exits = [
         Command::Exit(ExitReason::Normal),
         Command::Exit(ExitReason::SHUTDOWN),
@@ -168,19 +158,15 @@ async fn register_many(fixture: &Fixture) -> ProcessId {
 
 async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
     for number in 0..50 {
-        let registry = fixture.registry.clone();
-        let spec = ProcessSpec::new("p");
-        let p = fixture
-            .bench
-            .start(spec, move |context: Context| async move {
-                let name = format!("k{number}");
-                let result = registry
-                    .register(Registration::new(NAMES, name, context.id()))
-                    .await;
-                assert!(result.is_ok(), "{result:?}");
-                context.node().kill(context.id());
-                std::future::pending::<()>().await;
-            });
+        let p = fixture.spawn("p", move |context, registry| async move {
+            let name = format!("k{number}");
+            let result = registry
+                .register(Registration::new(NAMES, name, context.id()))
+                .await;
+            assert!(result.is_ok(), "{result:?}");
+            context.node().kill(context.id());
+            std::future::pending::<()>().await;
+        });
         assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
         fixture.assert_no_entries(p);
     }
@@ -197,21 +183,9 @@ struct RegisterOnDrop {
 impl Drop for RegisterOnDrop {
     fn drop(&mut self) {
         let registration = Registration::new(NAMES, "late", self.parent);
-        let result = poll_once(self.registry.register(registration));
+        let result = self.registry.register(registration).now_or_never();
         let rejected = result.and_then(Result::err);
         *self.result.lock().unwrap() = rejected;
-    }
-}
-
-/// Polls a future once and returns its output if it is ready.
-fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
-    let mut future = Box::pin(future);
-    match future
-        .as_mut()
-        .poll(&mut TaskContext::from_waker(Waker::noop()))
-    {
-        Poll::Ready(result) => Some(result),
-        Poll::Pending => None,
     }
 }
 
@@ -254,19 +228,15 @@ async fn dead_process_cannot_register(fixture: Fixture) {
 async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) {
     let mark = fixture.bench.mark();
     for _ in 0..20 {
-        let registry = fixture.registry.clone();
-        let spec = ProcessSpec::new("p");
-        let p = fixture
-            .bench
-            .start(spec, move |context: Context| async move {
-                let result = registry
-                    .register(Registration::new(NAMES, "k", context.id()))
-                    .await;
-                assert!(result.is_ok(), "{result:?}");
-                context.node().kill(context.id());
-                let removal = Removal::new(NAMES, "k").of(context.id());
-                registry.unregister(removal).await.unwrap();
-            });
+        let p = fixture.spawn("p", move |context, registry| async move {
+            let result = registry
+                .register(Registration::new(NAMES, "k", context.id()))
+                .await;
+            assert!(result.is_ok(), "{result:?}");
+            context.node().kill(context.id());
+            let removal = Removal::new(NAMES, "k").of(context.id());
+            registry.unregister(removal).await.unwrap();
+        });
         fixture.bench.exit_of(p).await;
         fixture.assert_no_entries(p);
     }

@@ -2,11 +2,10 @@
 
 use steadfast::process::ExitReason;
 use steadfast::registry::{
-    Condition, Keys, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
-    Removal, Update,
+    Condition, Keys, Metadata, MetadataValue, Query, RegistryError, Removal, Update,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES};
+use super::fixture::{Fixture, GROUPS, NAMES, tier};
 use super::registry_cases;
 use crate::conformance::harness::{LONG, assert_matches};
 
@@ -54,8 +53,7 @@ async fn special_characters_in_names_are_literal(fixture: Fixture) {
         let found = fixture.select(&Query::all().name(name));
         assert_eq!(Fixture::names_of(&found), [name.to_owned()]);
         assert_eq!(fixture.holder(name), Some(p));
-        let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
-        assert!(gone.is_ok(), "{gone:?}");
+        fixture.unregister(name).await;
         assert_eq!(fixture.holder(name), None);
     }
 }
@@ -113,9 +111,7 @@ async fn count_equals_the_length_of_select(fixture: Fixture) {
 async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     let q = fixture.process("q");
-    fixture
-        .register_with("w/q", q, Metadata::new().with("tier", 1))
-        .await;
+    fixture.register_with("w/q", q, tier(1)).await;
     let query = Query::all().is("tier", 1);
     let gone = fixture
         .registry
@@ -184,10 +180,7 @@ async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
     let removal = Removal::new("nowhere", "k").of(p);
     let update = Update::replace("nowhere", "k", Metadata::new());
     let results = [
-        registry
-            .register(Registration::new("nowhere", "k", p))
-            .await
-            .err(),
+        fixture.try_register("nowhere", "k", p).await.err(),
         registry.unregister(removal).await.err(),
         registry.unregister_matching("nowhere", &all, p).await.err(),
         registry.update(update).await.err(),
@@ -247,16 +240,9 @@ async fn indexed_query_matches_a_full_scan(fixture: Fixture) {
         let metadata = Metadata::new()
             .with("tier", number % 5)
             .with("roles", vec!["new"]);
-        let update = Update::new(NAMES, name.clone(), MetadataUpdate::Replace(metadata));
-        assert!(fixture.registry.update(update).await.is_ok());
+        fixture.replace(&name, metadata).await;
         if number % 8 == 0 {
-            assert!(
-                fixture
-                    .registry
-                    .unregister(Removal::new(NAMES, name))
-                    .await
-                    .is_ok()
-            );
+            fixture.unregister(&name).await;
         }
     }
     let all = fixture.entries();

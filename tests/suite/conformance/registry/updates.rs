@@ -187,8 +187,7 @@ async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
         let removal = Removal::new(NAMES, "k").of(p);
         let not_p = fixture.registry.unregister(removal).await;
         assert!(not_p.is_err(), "{not_p:?}");
-        let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-        assert!(gone.is_ok(), "{gone:?}");
+        fixture.unregister("k").await;
     }
     fixture.exit("p", p, ExitReason::Normal).await;
     assert_eq!(fixture.holder("k"), None);
@@ -221,10 +220,7 @@ async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
     let registry = &fixture.registry;
     for (scope, name) in [(NAMES, "a/"), (GROUPS, "a/"), (NAMES, ""), ("", "a")] {
         for error in [
-            registry
-                .register(Registration::new(scope, name, p))
-                .await
-                .err(),
+            fixture.try_register(scope, name, p).await.err(),
             registry
                 .unregister(Removal::new(scope, name).of(p))
                 .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::process::{Context, ExitReason};
 use steadfast::registry::{
     Cause, Notice, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
-    RegistrySubscription, Removal, Update,
+    RegistrySubscription, Removal,
 };
 use steadfast::runtime::Clock as _;
 
@@ -68,16 +68,10 @@ fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     words.collect()
 }
 
-async fn unregister(fixture: &Fixture, name: &str) {
-    let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
-    assert!(gone.is_ok(), "{gone:?}");
-}
-
 async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    let update = Update::replace(NAMES, "k", tier(2));
-    assert!(fixture.registry.update(update).await.is_ok());
+    fixture.replace("k", tier(2)).await;
     let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), fixture.entries());
     let removal = Removal::new(NAMES, "k").of(p);
@@ -94,9 +88,8 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
     let p = fixture.process("p");
     let q = fixture.process("q");
     fixture.register_with("a", p, tier(1)).await;
-    let update = Update::replace(NAMES, "a", tier(2));
-    assert!(fixture.registry.update(update).await.is_ok());
-    unregister(&fixture, "a").await;
+    fixture.replace("a", tier(2)).await;
+    fixture.unregister("a").await;
     fixture.register_with("a", q, tier(3)).await;
     fixture.exit("q", q, ExitReason::Normal).await;
     let received = batches(&mut subscription);
@@ -124,8 +117,7 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
     );
     // A no-op update produces no notification.
     fixture.register_with("b", p, tier(1)).await;
-    let update = Update::replace(NAMES, "b", tier(1));
-    assert!(fixture.registry.update(update).await.is_ok());
+    fixture.replace("b", tier(1)).await;
     assert_eq!(words(&batches(&mut subscription)), ["held b {tier: 1}"]);
 }
 
@@ -142,7 +134,7 @@ async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
     }
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    unregister(&fixture, "k").await;
+    fixture.unregister("k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let received = words(&batches(&mut subscription));
     assert_eq!(received, expected);
@@ -237,14 +229,10 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
         "{work} polls of tasks while nothing happened, and {idle} without waiting"
     );
     let p = fixture.process("p");
-    let registry = fixture.registry.clone();
-    let waiter = fixture.bench.start(
-        steadfast::process::ProcessSpec::new("waiter"),
-        move |_context: Context| async move {
-            let entry = registry.await_registered(NAMES, "k", LONG).await;
-            assert!(entry.is_ok_and(|entry| entry.process == p));
-        },
-    );
+    let waiter = fixture.spawn("waiter", move |_, registry| async move {
+        let entry = registry.await_registered(NAMES, "k", LONG).await;
+        assert!(entry.is_ok_and(|entry| entry.process == p));
+    });
     fixture.bench.settle().await;
     let before = fixture.bench.now();
     fixture.register("k", p).await;

@@ -22,6 +22,10 @@ cases! {
     dynamic_child_can_be_stopped_in_every_backoff,
 }
 
+const fn counts(count: ChildCount) -> [usize; 4] {
+    [count.specs, count.active, count.supervisors, count.workers]
+}
+
 async fn child_counts_track_exits_and_restarts(bench: Bench) {
     let inner = one_for_one().child(bench.worker("deep"));
     let spec = one_for_one()
@@ -30,48 +34,27 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
         .child(bench.worker("t").restart(Restart::Temporary))
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let count = async || top.count_children().await.unwrap();
-    let initial = ChildCount {
-        specs: 4,
-        active: 4,
-        supervisors: 1,
-        workers: 3,
-    };
+    let count = async || counts(top.count_children().await.unwrap());
+    let initial = [4, 4, 1, 3];
     assert_eq!(count().await, initial);
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     assert_eq!(count().await, initial);
     bench.command("b", Command::Exit(ExitReason::Normal));
     bench.settle().await;
-    let active = 3;
-    assert_eq!(count().await, ChildCount { active, ..initial });
-    bench.crash("t");
-    bench.settle().await;
-    let remaining = ChildCount {
-        specs: 3,
-        active: 2,
-        supervisors: 1,
-        workers: 2,
-    };
-    assert_eq!(count().await, remaining);
+    assert_eq!(count().await, [4, 3, 1, 3]);
+    bench.crash_and_settle("t").await;
+    assert_eq!(count().await, [3, 2, 1, 2]);
     top.terminate_child("inner").await.unwrap();
-    let active = 1;
-    assert_eq!(
-        count().await,
-        ChildCount {
-            active,
-            ..remaining
-        }
-    );
+    assert_eq!(count().await, [3, 1, 1, 2]);
 }
 
 async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    let count = async || top.count_children().await.unwrap();
+    let count = async || counts(top.count_children().await.unwrap());
     let inner = one_for_one().child(bench.worker("deep"));
     for child in [
         bench.worker("a"),
@@ -80,35 +63,15 @@ async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     ] {
         top.start_child(child).await.unwrap();
     }
-    let initial = ChildCount {
-        specs: 3,
-        active: 3,
-        supervisors: 1,
-        workers: 2,
-    };
+    let initial = [3, 3, 1, 2];
     assert_eq!(count().await, initial);
-    bench.crash("a");
-    bench.settle().await;
-    let active = 2;
-    assert_eq!(count().await, ChildCount { active, ..initial });
+    bench.crash_and_settle("a").await;
+    assert_eq!(count().await, [3, 2, 1, 2]);
     bench.command("t", Command::Exit(ExitReason::Normal));
     bench.settle().await;
-    let remaining = ChildCount {
-        specs: 2,
-        active: 1,
-        supervisors: 1,
-        workers: 1,
-    };
-    assert_eq!(count().await, remaining);
+    assert_eq!(count().await, [2, 1, 1, 1]);
     bench.sleep(LONG).await;
-    let active = 2;
-    assert_eq!(
-        count().await,
-        ChildCount {
-            active,
-            ..remaining
-        }
-    );
+    assert_eq!(count().await, [2, 2, 1, 1]);
 }
 
 /// Returns a child whose start function captures `argument`, but whose process does not.
@@ -155,8 +118,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     assert_eq!(rejected, full);
 
     // A restarting child still counts toward the limit.
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     let children = top.which_children().await.unwrap();
     let restarting = |status| status == ChildStatus::Restarting;
     let waiting = children.iter().filter(|child| restarting(child.status));
@@ -206,8 +168,7 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
             if backoff > 0 {
                 bench.sleep(LONG + Duration::from_secs(1)).await;
             }
-            bench.crash("a");
-            bench.settle().await;
+            bench.crash_and_settle("a").await;
         }
         let listed = top.which_children().await.unwrap().remove(0);
         assert_eq!(listed.status, ChildStatus::Restarting);

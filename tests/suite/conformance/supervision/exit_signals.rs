@@ -1,8 +1,5 @@
 //! Exit notifications to supervisors, linked processes and peers.
 
-use std::error::Error;
-use std::fmt;
-
 use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
@@ -12,8 +9,8 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, one_for_one,
-    panicked, process_of,
+    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, lenient,
+    one_for_one, panicked, process_of,
 };
 
 cases! {
@@ -31,52 +28,20 @@ cases! {
     peer_that_does_not_trap_exits_also_exits,
 }
 
-/// An error with a cause.
-#[derive(Debug)]
-struct NoConfiguration;
-
-#[derive(Debug)]
-struct NoFile;
-
-impl fmt::Display for NoConfiguration {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no configuration")
-    }
-}
-
-impl fmt::Display for NoFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no such file")
-    }
-}
-
-impl Error for NoFile {}
-
-impl Error for NoConfiguration {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        Some(&NoFile)
-    }
-}
-
 async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
-    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
-    let chain = ExitReason::error(&NoConfiguration);
+    let top = bench.supervise(lenient().child(bench.worker("a"))).await;
+    let error = anyhow::anyhow!("no such file").context("no configuration");
+    let chain = ExitReason::error(&*error);
     assert_eq!(
         chain.to_string().as_str(),
         "error: no configuration: no such file"
     );
+    let exit = |reason: ExitReason| (Some(Command::Exit(reason.clone())), reason);
     for (command, reason) in [
-        (Some(Command::Exit(ExitReason::Normal)), ExitReason::Normal),
-        (
-            Some(Command::Exit(ExitReason::SHUTDOWN)),
-            ExitReason::SHUTDOWN,
-        ),
-        (
-            Some(Command::Exit(ExitReason::Shutdown(Some("7 left".into())))),
-            ExitReason::Shutdown(Some("7 left".into())),
-        ),
-        (Some(Command::Exit(chain.clone())), chain),
+        exit(ExitReason::Normal),
+        exit(ExitReason::SHUTDOWN),
+        exit(ExitReason::Shutdown(Some("7 left".into()))),
+        exit(chain),
         (Some(Command::Panic("boom")), panicked("boom")),
         (None, ExitReason::Killed),
     ] {
@@ -101,8 +66,7 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
 }
 
 async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
-    let spec = one_for_one().intensity(100, LONG);
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient()).await;
     bench.script_starts("a", [OnStart::Panic("no luck")]);
     let mark = bench.mark();
     let failed = top.start_child(bench.worker("a")).await;
@@ -187,8 +151,7 @@ fn link_exit(process: ProcessId, reason: ExitReason) -> Signal {
 }
 
 async fn duplicate_link_delivers_one_signal(bench: Bench) {
-    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient().child(bench.worker("a"))).await;
     let target = process_of(&top, "a").await;
     let (first, signals) = listener(&bench, move |context| {
         context.link(target);
@@ -209,14 +172,12 @@ async fn duplicate_link_delivers_one_signal(bench: Bench) {
     assert_eq!(other_signals.take(), once);
 
     // The restarted child is a new process without links.
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     assert_eq!(signals.take(), []);
 }
 
 async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
-    let spec = one_for_one().child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
     let (_, signals) = listener(&bench, move |context| {
         context.link(target);
@@ -241,16 +202,11 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
             .clone()
             .run_child("a".into(), OnStop::Untrapped, context)
     });
-    let spec = one_for_one().intensity(100, LONG).child(child);
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient().child(child)).await;
     bench.settle().await;
     for _ in 0..3 {
-        let mark = bench.mark();
         let old = process_of(&top, "a").await;
-        bench.crash("a");
-        bench
-            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-            .await;
+        let mark = bench.assert_crash(&top, "a", &["start a"]).await;
         assert_eq!(bench.observed_exits(old), [(top.id(), panicked("boom"))]);
         assert_eq!(bench.incidents(mark).len(), 1);
     }
@@ -281,8 +237,7 @@ async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
 }
 
 async fn demonitor_removes_a_queued_signal(bench: Bench) {
-    let spec = one_for_one().child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
     bench
@@ -305,8 +260,7 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
 }
 
 async fn each_monitor_delivers_its_own_signal(bench: Bench) {
-    let spec = one_for_one().child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
     bench
@@ -333,16 +287,14 @@ fn signal_recorder(name: &'static str, signals: &SharedLog<Signal>) -> ChildSpec
 
 async fn restart_sends_no_signal_to_peers(bench: Bench) {
     let signals = SharedLog::default();
-    let spec = one_for_one()
-        .intensity(100, LONG)
+    let spec = lenient()
         .child(signal_recorder("a", &signals).peers(["b"]))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     for _ in 0..3 {
         bench.script_starts("b", [OnStart::Fail("no")]);
-        bench.crash("b");
-        bench.settle().await;
+        bench.crash_and_settle("b").await;
     }
     let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
     bench.assert_log(top.id(), mark, &once.repeat(3)).await;
@@ -375,8 +327,7 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
         if let Some(limit) = own_limit {
             b = b.limit(limit);
         }
-        let spec = one_for_one()
-            .intensity(100, LONG)
+        let spec = lenient()
             .child(signal_recorder("a", &declared))
             .child(b)
             .child(signal_recorder("c", &declaring).peers(["b"]))
@@ -404,8 +355,7 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
 }
 
 async fn peer_that_does_not_trap_exits_also_exits(bench: Bench) {
-    let spec = one_for_one()
-        .intensity(100, LONG)
+    let spec = lenient()
         .child(bench.worker("a").peers(["b"]))
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(bench.worker("c").shutdown(ShutdownPolicy::Brutal));

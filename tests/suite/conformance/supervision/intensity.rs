@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
-use steadfast::process::{ExitReason, ProcessId};
+use steadfast::process::ExitReason;
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
 };
 
 use crate::conformance::harness::{
     Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STRATEGIES, cases, one_for_one,
+    process_of,
 };
 
 cases! {
@@ -50,22 +51,13 @@ async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
             ]
         }
     };
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-        Strategy::DependentsForOne,
-    ] {
+    for strategy in STRATEGIES.into_iter().chain([Strategy::DependentsForOne]) {
         let spec = two_workers(&bench, strategy).child(bench.worker("c"));
         let top = bench.supervise(spec).await;
-        let mark = bench.mark();
-        bench.crash("a");
-        let mut expected = vec!["exit a: panic: boom"];
-        expected.extend(restart_log(strategy));
-        bench.assert_log(top.id(), mark, &expected).await;
+        let mark = bench.assert_crash(&top, "a", &restart_log(strategy)).await;
         assert_eq!(bench.count_supervision(mark, escalated), 0);
 
-        let last = started_processes(&bench, top.id(), "a")[1];
+        let last = process_of(&top, "a").await;
         let mark = bench.mark();
         bench.crash("a");
         assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -99,8 +91,7 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
         top.start_child(bench.worker(name)).await.unwrap();
     }
     // All children share one window.
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     assert!(bench.node().is_alive(top.id()));
     let mark = bench.mark();
     bench.crash("b");
@@ -120,25 +111,6 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
     assert_eq!(top.ended().await, reason);
 }
 
-/// Returns the processes that `supervisor` has started for the child `name`.
-fn started_processes(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
-    bench.since(Mark::default(), |entries| {
-        let starts = entries.iter().filter_map(|entry| {
-            let SupervisionEvent::ChildStarted {
-                supervisor: of,
-                child,
-                process,
-                ..
-            } = entry.supervision()?
-            else {
-                return None;
-            };
-            (*of == supervisor && child.as_str() == name).then_some(*process)
-        });
-        starts.collect()
-    })
-}
-
 async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
     let outer = one_for_one()
@@ -146,15 +118,14 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
         .child(inner);
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     bench.crash("a");
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
     // The new supervisor starts with an empty window, so it escalates after two more
     // failures. That is the parent's second failure, which exceeds its limit.
-    let inner = *started_processes(&bench, top.id(), "inner").last().unwrap();
+    let inner = process_of(&top, "inner").await;
     let mark = bench.mark();
     bench.crash("a");
     bench
@@ -177,8 +148,7 @@ async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     let outer = one_for_one().child(inner.restart(Restart::Transient));
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     bench.crash("b");
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown"])
@@ -261,8 +231,7 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
         let child = bench.worker("a").restart(Restart::Transient);
         top.start_child(child).await.unwrap();
         bench.script_starts("a", vec![OnStart::Fail("no"); tries]);
-        bench.crash("a");
-        bench.settle().await;
+        bench.crash_and_settle("a").await;
         let ended = tries == 3;
         assert_eq!(bench.node().is_alive(top.id()), !ended);
         if !ended {
@@ -282,8 +251,7 @@ async fn restarting_child_is_counted_but_not_active(bench: Bench) {
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     let info = top.which_child("a").await.unwrap();
     assert_eq!(info.status, ChildStatus::Restarting);
     assert_eq!(info.process, None);

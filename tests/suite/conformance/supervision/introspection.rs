@@ -15,7 +15,7 @@ use steadfast::supervision::{
 
 use crate::conformance::harness::{
     Bench, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STRATEGIES, SharedLog, cases,
-    cases_on_threads, one_for_one,
+    cases_on_threads, lenient, one_for_one,
 };
 
 cases! {
@@ -153,8 +153,7 @@ async fn crash(bench: &Bench, child: &'static str) -> ProcessId {
 
 async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench) {
     const CRASHES: usize = 30;
-    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient().child(bench.worker("a"))).await;
     let is_done = Arc::new(AtomicBool::new(false));
     let results = SharedLog::default();
     let mut callers = Vec::new();
@@ -211,9 +210,7 @@ async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
 
 async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
     let inner = one_for_one().child(bench.worker("a"));
-    let spec = one_for_one()
-        .intensity(100, LONG)
-        .child(ChildSpec::supervisor("inner", inner));
+    let spec = lenient().child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
     let mut old = find(&top).await;
     for _ in 0..10 {
@@ -238,8 +235,7 @@ async fn find(top: &SupervisorRef) -> SupervisorRef {
 async fn task_supervisor_handle_follows_restarts(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
-    let spec = one_for_one().intensity(100, LONG).child(child);
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient().child(child)).await;
     for _ in 0..10 {
         let mark = bench.mark();
         let old = tasks.id().unwrap();

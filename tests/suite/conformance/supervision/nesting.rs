@@ -192,9 +192,7 @@ async fn init_panic_is_returned_with_its_message(bench: Bench) {
 }
 
 async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
-    let top = bench
-        .supervise(one_for_one().child(bench.worker("a")))
-        .await;
+    let top = bench.supervise_worker("a").await;
     let before = bench.live_processes();
     let ignoring = ChildSpec::supervisor_with("inner", || SupervisorInit::Ignore);
     let ignored = top.start_child(ignoring.restart(Restart::Temporary)).await;

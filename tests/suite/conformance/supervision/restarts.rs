@@ -4,7 +4,7 @@ use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, cases, cases_on_threads, one_for_one, panicked, process_of,
+    Bench, Command, cases, cases_on_threads, lenient, panicked, process_of,
 };
 
 cases! {
@@ -21,54 +21,48 @@ cases_on_threads! {
     group_restart_removes_a_temporary_sibling,
 }
 
-/// Returns every way for a child to exit by itself, with the resulting reason.
-fn exits() -> Vec<(Command, ExitReason)> {
-    let end = |reason: ExitReason| (Command::Exit(reason.clone()), reason);
+/// Returns every way for a child to exit, with the resulting reason.
+fn exits() -> Vec<(Option<Command>, ExitReason)> {
+    let end = |reason: ExitReason| (Some(Command::Exit(reason.clone())), reason);
     vec![
         end(ExitReason::Normal),
         end(ExitReason::SHUTDOWN),
         end(ExitReason::Shutdown(Some("done".into()))),
         end(ExitReason::failed("no")),
-        (Command::Panic("boom"), panicked("boom")),
+        (Some(Command::Panic("boom")), panicked("boom")),
+        (None, ExitReason::Killed),
     ]
 }
 
-/// Returns a supervisor with one child and a restart limit that no case reaches.
-fn supervisor_of(bench: &Bench, restart: Restart) -> SupervisorSpec {
-    one_for_one()
-        .intensity(100, LONG)
-        .child(bench.worker("a").restart(restart))
+/// Starts a supervisor with one child and a restart limit that no case reaches.
+async fn supervise_one(bench: &Bench, restart: Restart) -> SupervisorRef {
+    let spec = lenient().child(bench.worker("a").restart(restart));
+    bench.supervise(spec).await
 }
 
-/// Kills a child's process directly, bypassing the supervisor.
-async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
-    bench.node().kill(process_of(top, child).await);
+/// Sends the command to the child, or else kills its process, bypassing the supervisor.
+async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>) {
+    match command {
+        Some(command) => bench.command("a", command),
+        None => bench.node().kill(process_of(top, "a").await),
+    }
 }
 
 async fn permanent_child_restarts_after_any_exit(bench: Bench) {
-    let top = bench
-        .supervise(supervisor_of(&bench, Restart::Permanent))
-        .await;
+    let top = supervise_one(&bench, Restart::Permanent).await;
     for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.command("a", command);
+        end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
     }
-    let mark = bench.mark();
-    kill(&bench, &top, "a").await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
-        .await;
 }
 
 async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
-    let top = bench
-        .supervise(supervisor_of(&bench, Restart::Transient))
-        .await;
+    let top = supervise_one(&bench, Restart::Transient).await;
     for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.command("a", command);
+        end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         if matches!(reason, ExitReason::Normal | ExitReason::Shutdown(_)) {
             bench.assert_log(top.id(), mark, &[&exit]).await;
@@ -80,20 +74,13 @@ async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
             bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
         }
     }
-    let mark = bench.mark();
-    kill(&bench, &top, "a").await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
-        .await;
 }
 
 async fn temporary_child_never_restarts(bench: Bench) {
-    let top = bench
-        .supervise(supervisor_of(&bench, Restart::Temporary))
-        .await;
+    let top = supervise_one(&bench, Restart::Temporary).await;
     for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.command("a", command);
+        end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit]).await;
         let count = top.count_children().await.unwrap();
@@ -101,9 +88,6 @@ async fn temporary_child_never_restarts(bench: Bench) {
         let again = bench.worker("a").restart(Restart::Temporary);
         top.start_child(again).await.expect("the id is free");
     }
-    let mark = bench.mark();
-    kill(&bench, &top, "a").await;
-    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
 }
 
 async fn group_restart_removes_a_temporary_sibling(bench: Bench) {

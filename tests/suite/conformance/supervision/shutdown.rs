@@ -1,15 +1,14 @@
 //! Stopping children, and the errors reported for unclean stops.
 
-use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
-use steadfast::process::{Context, ExitReason, ProcessId};
+use steadfast::process::{Context, ExitReason};
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild,
     SupervisorCallError,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStop, SECOND, STEP, STOP_LIMIT, cases, cases_on_threads,
+    Bench, Command, LONG, Mark, OnStop, SECOND, STEP, STOP_LIMIT, cases, cases_on_threads, lenient,
     one_for_one, panicked,
 };
 
@@ -36,13 +35,6 @@ fn errors(bench: &Bench, mark: Mark) -> usize {
     severities
         .filter(|severity| *severity == Severity::Error)
         .count()
-}
-
-/// Counts how often a supervisor observed the exit of a process, expected or not.
-fn times_observed(bench: &Bench, exited: ProcessId) -> usize {
-    bench.count_supervision(Mark::default(), |event| {
-        matches!(event, SupervisionEvent::ChildExited { process, .. } if *process == exited)
-    })
 }
 
 async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
@@ -148,8 +140,7 @@ fn own_exits() -> [Command; 3] {
 }
 
 async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
-    let spec = one_for_one().intensity(100, LONG);
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(lenient()).await;
     for command in own_exits() {
         for restart in [Restart::Permanent, Restart::Temporary] {
             let child = bench.scripted("a", OnStop::Exit).restart(restart);
@@ -164,7 +155,7 @@ async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
             }
             let count = top.count_children().await.unwrap();
             assert_eq!(count.specs, 0);
-            assert_eq!(times_observed(&bench, started.process), 1);
+            assert_eq!(bench.observed_exits(started.process).len(), 1);
             assert!(errors(&bench, mark) <= 1);
             // Discard an unconsumed command so that the next incarnation does not receive
             // it.
@@ -187,7 +178,7 @@ async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
         }
         assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         for process in processes {
-            assert_eq!(times_observed(&bench, process), 1);
+            assert_eq!(bench.observed_exits(process).len(), 1);
         }
         for name in ["a", "b", "c"] {
             bench.clear_commands(name);
@@ -212,7 +203,7 @@ async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) 
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(errors(&bench, mark), 2);
     for process in processes {
-        assert_eq!(times_observed(&bench, process), 1);
+        assert_eq!(bench.observed_exits(process).len(), 1);
     }
     let incidents = bench.incidents(mark);
     for text in ["error: no", "panic: boom"] {

@@ -23,26 +23,35 @@ fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec
     bench.worker(name).restart(restart).significant(true)
 }
 
-/// Returns a supervisor with two significant children between two permanent ones.
-fn with_significant_children(
+/// Starts a supervisor with two significant children between two permanent ones.
+async fn supervise(
     bench: &Bench,
     strategy: Strategy,
     auto_shutdown: AutoShutdown,
     restart: Restart,
-) -> SupervisorSpec {
-    SupervisorSpec::new(strategy)
+) -> SupervisorRef {
+    let spec = SupervisorSpec::new(strategy)
         .intensity(10, LONG)
         .auto_shutdown(auto_shutdown)
         .child(bench.worker("first"))
         .child(significant(bench, "s1", restart))
         .child(significant(bench, "s2", restart))
-        .child(bench.worker("last"))
+        .child(bench.worker("last"));
+    bench.supervise(spec).await
 }
 
 /// Asserts that the supervisor stopped its children and shut down automatically.
-async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, expected: &[&str]) {
+async fn assert_auto_shutdown(
+    bench: &Bench,
+    top: &SupervisorRef,
+    mark: Mark,
+    exit: &str,
+    stopped: &[&str],
+) {
+    let stops = Vec::from_iter(stopped.iter().map(|name| format!("exit {name}: shutdown")));
+    let expected = Vec::from_iter([exit].into_iter().chain(stops.iter().map(String::as_str)));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
-    bench.assert_log(top.id(), mark, expected).await;
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(auto_shutdowns(bench, mark), 1);
     let summary = bench.summary(mark);
     let is_ordered = summary.contains("auto:s1 stopping .last -last");
@@ -86,25 +95,17 @@ async fn any_significant_shuts_down_on_a_normal_transient_exit(bench: Bench) {
     for strategy in STRATEGIES {
         for (command, exit) in normal_exits() {
             let any = AutoShutdown::AnySignificant;
-            let spec = with_significant_children(&bench, strategy, any, Restart::Transient);
-            let top = bench.supervise(spec).await;
+            let top = supervise(&bench, strategy, any, Restart::Transient).await;
             let mark = bench.mark();
             bench.command("s1", command);
-            let expected = [
-                exit,
-                "exit last: shutdown",
-                "exit s2: shutdown",
-                "exit first: shutdown",
-            ];
-            assert_auto_shutdown(&bench, &top, mark, &expected).await;
+            assert_auto_shutdown(&bench, &top, mark, exit, &["last", "s2", "first"]).await;
         }
     }
 }
 
 async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient);
-    let top = bench.supervise(spec).await;
+    let top = supervise(&bench, Strategy::OneForOne, any, Restart::Transient).await;
     for (command, exit) in abnormal_exits() {
         let mark = bench.mark();
         bench.command("s1", command);
@@ -122,26 +123,20 @@ async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
 async fn any_significant_shuts_down_on_every_temporary_exit(bench: Bench) {
     for (command, exit) in normal_exits().into_iter().chain(abnormal_exits()) {
         let any = AutoShutdown::AnySignificant;
-        let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Temporary);
-        let top = bench.supervise(spec).await;
+        let top = supervise(&bench, Strategy::OneForOne, any, Restart::Temporary).await;
         let mark = bench.mark();
         bench.command("s1", command);
-        let expected = [
-            exit,
-            "exit last: shutdown",
-            "exit s2: shutdown",
-            "exit first: shutdown",
-        ];
-        assert_auto_shutdown(&bench, &top, mark, &expected).await;
+        assert_auto_shutdown(&bench, &top, mark, exit, &["last", "s2", "first"]).await;
     }
 }
 
 async fn any_significant_ignores_insignificant_children(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient)
-        .child(bench.worker("x").restart(Restart::Transient))
-        .child(bench.worker("y").restart(Restart::Temporary));
-    let top = bench.supervise(spec).await;
+    let top = supervise(&bench, Strategy::OneForOne, any, Restart::Transient).await;
+    for (name, restart) in [("x", Restart::Transient), ("y", Restart::Temporary)] {
+        let child = bench.worker(name).restart(restart);
+        top.start_child(child).await.unwrap();
+    }
     let mark = bench.mark();
     bench.command("x", Command::Exit(ExitReason::Normal));
     bench.settle().await;
@@ -156,21 +151,14 @@ async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
     for strategy in STRATEGIES {
         for restart in [Restart::Transient, Restart::Temporary] {
             let all = AutoShutdown::AllSignificant;
-            let top = bench
-                .supervise(with_significant_children(&bench, strategy, all, restart))
-                .await;
+            let top = supervise(&bench, strategy, all, restart).await;
             let mark = bench.mark();
             bench.command("s2", Command::Exit(ExitReason::Normal));
             bench.assert_log(top.id(), mark, &["exit s2: normal"]).await;
             assert_eq!(auto_shutdowns(&bench, mark), 0);
             let mark = bench.mark();
             bench.command("s1", Command::Exit(ExitReason::Normal));
-            let expected = [
-                "exit s1: normal",
-                "exit last: shutdown",
-                "exit first: shutdown",
-            ];
-            assert_auto_shutdown(&bench, &top, mark, &expected).await;
+            assert_auto_shutdown(&bench, &top, mark, "exit s1: normal", &["last", "first"]).await;
         }
     }
 }
@@ -178,8 +166,7 @@ async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
 async fn all_significant_does_not_wait_for_a_terminated_child(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         let all = AutoShutdown::AllSignificant;
-        let spec = with_significant_children(&bench, Strategy::OneForOne, all, restart);
-        let top = bench.supervise(spec).await;
+        let top = supervise(&bench, Strategy::OneForOne, all, restart).await;
         let mark = bench.mark();
         assert_eq!(top.terminate_child("s2").await, Ok(()));
         bench
@@ -187,12 +174,7 @@ async fn all_significant_does_not_wait_for_a_terminated_child(bench: Bench) {
             .await;
         let mark = bench.mark();
         bench.command("s1", Command::Exit(ExitReason::Normal));
-        let expected = [
-            "exit s1: normal",
-            "exit last: shutdown",
-            "exit first: shutdown",
-        ];
-        assert_auto_shutdown(&bench, &top, mark, &expected).await;
+        assert_auto_shutdown(&bench, &top, mark, "exit s1: normal", &["last", "first"]).await;
     }
 }
 
@@ -200,8 +182,7 @@ async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in STRATEGIES {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
-                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
-                let top = bench.supervise(spec).await;
+                let top = supervise(&bench, strategy, auto_shutdown, restart).await;
                 let mark = bench.mark();
                 assert_eq!(top.terminate_child("s1").await, Ok(()));
                 assert_eq!(top.terminate_child("s2").await, Ok(()));
@@ -218,8 +199,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
-                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
-                let top = bench.supervise(spec).await;
+                let top = supervise(&bench, strategy, auto_shutdown, restart).await;
                 let mark = bench.mark();
                 bench.crash("first");
                 let mut expected = vec![

@@ -132,8 +132,7 @@ async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
 }
 
 async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
-    let spec = one_for_one().child(bench.worker("good"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_worker("good").await;
     let mark = bench.mark();
     let rejected = top.start_child(bench.worker("")).await.err();
     let missing = StartChildError::Invalid(SpecError::MissingId);

@@ -161,9 +161,7 @@ async fn failed_start_leaves_no_spec(bench: Bench) {
 }
 
 async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
-    let top = bench
-        .supervise(one_for_one().child(bench.worker("a")))
-        .await;
+    let top = bench.supervise_worker("a").await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.script_starts("a", [OnStart::Ignore]);
     let ignored = top.restart_child("a").await.err();
@@ -183,9 +181,7 @@ async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
 }
 
 async fn duplicate_child_id_is_rejected(bench: Bench) {
-    let top = bench
-        .supervise(one_for_one().child(bench.worker("a")))
-        .await;
+    let top = bench.supervise_worker("a").await;
     let running = process_of(&top, "a").await;
     let mark = bench.mark();
     let rejected = top.start_child(bench.worker("a")).await.err();
@@ -216,8 +212,7 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     let unknown = Some(RestartChildError::NotFound);
     assert_eq!(error(top.restart_child("unknown").await), unknown);
 
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     let restarting = Some(RestartChildError::Restarting);
     assert_eq!(error(top.restart_child("a").await), restarting);
 
@@ -257,8 +252,7 @@ async fn terminate_child_is_idempotent(bench: Bench) {
         .await;
 
     // A child that is terminated while restarting stays stopped.
-    bench.crash("b");
-    bench.settle().await;
+    bench.crash_and_settle("b").await;
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
     let mark = bench.mark();
     assert_eq!(top.terminate_child("b").await, Ok(()));
@@ -278,8 +272,7 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let a = top.start_child(bench.worker("a")).await.unwrap();
     let b = top.start_child(bench.worker("b")).await.unwrap();
     let mark = bench.mark();
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     // It is identified by its previous process.
     assert_eq!(top.terminate_child(a.process).await, Ok(()));
     assert_eq!(top.terminate_child(b.process).await, Ok(()));

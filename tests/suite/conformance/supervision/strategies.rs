@@ -1,6 +1,6 @@
 //! Restart strategies: which siblings restart after a failure, and in which order.
 
-use steadfast::supervision::{Strategy, SupervisorSpec};
+use steadfast::supervision::{Strategy, SupervisorRef, SupervisorSpec};
 
 use crate::conformance::harness::{Bench, LONG, Mark, OnStart, cases, cases_on_threads};
 
@@ -19,19 +19,16 @@ cases_on_threads! {
     rest_for_one_keeps_earlier_children_after_a_failed_start,
 }
 
-/// Returns a supervisor with three children that allows enough restarts for a case.
-fn three_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
-    SupervisorSpec::new(strategy)
-        .intensity(10, LONG)
-        .child(bench.worker("a"))
-        .child(bench.worker("b"))
-        .child(bench.worker("c"))
+/// Starts a supervisor of these workers that allows enough restarts for a case.
+async fn supervise(bench: &Bench, strategy: Strategy, names: &[&'static str]) -> SupervisorRef {
+    let empty = SupervisorSpec::new(strategy).intensity(10, LONG);
+    let add = |spec: SupervisorSpec, name| spec.child(bench.worker(name));
+    let spec = names.iter().copied().fold(empty, add);
+    bench.supervise(spec).await
 }
 
 async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
-    let top = bench
-        .supervise(three_workers(&bench, Strategy::OneForOne))
-        .await;
+    let top = supervise(&bench, Strategy::OneForOne, &["a", "b", "c"]).await;
     let starts = ["start a", "start b", "start c"];
     bench.assert_log(top.id(), Mark::default(), &starts).await;
     let mark = bench.assert_crash(&top, "b", &["start b"]).await;
@@ -39,9 +36,7 @@ async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
 }
 
 async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
-    let top = bench
-        .supervise(three_workers(&bench, Strategy::OneForAll))
-        .await;
+    let top = supervise(&bench, Strategy::OneForAll, &["a", "b", "c"]).await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
         bench.crash(failed);
@@ -56,14 +51,9 @@ async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
 }
 
 async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
-    let top = bench
-        .supervise(three_workers(&bench, Strategy::OneForAll))
-        .await;
-    let mark = bench.mark();
+    let top = supervise(&bench, Strategy::OneForAll, &["a", "b", "c"]).await;
     bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
-    bench.crash("c");
-    let expected = [
-        "exit c: panic: boom",
+    let then = [
         "exit b: shutdown",
         "exit a: shutdown",
         "start a",
@@ -77,7 +67,7 @@ async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
         "start b",
         "start c",
     ];
-    bench.assert_log(top.id(), mark, &expected).await;
+    let mark = bench.assert_crash(&top, "c", &then).await;
     assert_eq!(
         bench.summary(mark),
         "!c ~c .b -b .a -a +a !b xb ~b .a -a +a !b xb ~b .a -a +a +b +c"
@@ -85,31 +75,23 @@ async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
 }
 
 async fn rest_for_one_restarts_only_later_children(bench: Bench) {
-    let spec = three_workers(&bench, Strategy::RestForOne).child(bench.worker("d"));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
-    bench.crash("b");
-    let expected = [
-        "exit b: panic: boom",
+    let top = supervise(&bench, Strategy::RestForOne, &["a", "b", "c", "d"]).await;
+    let then = [
         "exit d: shutdown",
         "exit c: shutdown",
         "start b",
         "start c",
         "start d",
     ];
-    bench.assert_log(top.id(), mark, &expected).await;
+    let mark = bench.assert_crash(&top, "b", &then).await;
     assert_eq!(bench.summary(mark), "!b ~b .d -d .c -c +b +c +d");
     bench.assert_crash(&top, "d", &["start d"]).await;
 }
 
 async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) {
-    let spec = three_workers(&bench, Strategy::RestForOne).child(bench.worker("d"));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
+    let top = supervise(&bench, Strategy::RestForOne, &["a", "b", "c", "d"]).await;
     bench.script_starts("c", [OnStart::Fail("no"), OnStart::Panic("no!")]);
-    bench.crash("b");
-    let expected = [
-        "exit b: panic: boom",
+    let then = [
         "exit d: shutdown",
         "exit c: shutdown",
         "start b",
@@ -118,7 +100,7 @@ async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) 
         "start c",
         "start d",
     ];
-    bench.assert_log(top.id(), mark, &expected).await;
+    let mark = bench.assert_crash(&top, "b", &then).await;
     assert_eq!(
         bench.summary(mark),
         "!b ~b .d -d .c -c +b !c xc ~c !c xc ~c +c +d"

@@ -177,19 +177,13 @@ fn is_spawn(entry: &JournalEntry) -> bool {
 
 /// Waits until `supervisor` has begun to stop.
 async fn wait_until_stopping(bench: &Bench, supervisor: ProcessId) {
-    let stopping_id = |entry: &JournalEntry| {
-        let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = entry.supervision()
-        else {
-            return None;
-        };
-        Some(*supervisor)
+    let is_stopping = |entry: &JournalEntry| {
+        matches!(
+            entry.supervision(),
+            Some(SupervisionEvent::SupervisorStopping { supervisor: id, .. }) if *id == supervisor
+        )
     };
-    let find = |entries: &[JournalEntry]| {
-        let mut stopping_id = entries.iter().filter_map(stopping_id);
-        stopping_id
-            .find(|stopping| *stopping == supervisor)
-            .map(drop)
-    };
+    let find = |entries: &[JournalEntry]| entries.iter().any(is_stopping).then_some(());
     bench.until("the supervisor stops", find).await;
 }
 
@@ -246,8 +240,7 @@ async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
 }
 
 async fn stop_cancels_a_start_in_progress(bench: Bench) {
-    let spec = one_for_one().child(bench.worker("a"));
-    let fixed = bench.supervise(spec).await;
+    let fixed = bench.supervise_worker("a").await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     bench.script_starts("hung", [OnStart::Hang, OnStart::Hang]);
     let results = SharedLog::<Option<StartChildError>>::default();

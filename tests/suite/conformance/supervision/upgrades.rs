@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
+    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
 };
 
 cases! {
@@ -104,15 +104,13 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
 
     let mark = bench.mark();
     bench.crash("b");
-    bench.crash("a");
-    bench.settle().await;
+    bench.crash_and_settle("a").await;
     let children = top.which_children().await.unwrap();
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
     assert_eq!(ids, ["c", "a"]);
 
     // The new spec of `c` applies from its next start.
-    bench.crash("c");
-    bench.settle().await;
+    bench.crash_and_settle("c").await;
     let started_at = bench.now();
     assert_eq!(top.terminate_child("c").await, Ok(()));
     let took = bench.now().since(started_at);
@@ -168,28 +166,19 @@ async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
         strategy: Strategy::OneForAll,
         ..three_workers(&bench).flags()
     };
-    let limit = |intensity, period| RestartLimit { intensity, period };
+    let limited = |intensity, period| SupervisorFlags {
+        limit: RestartLimit { intensity, period },
+        ..good
+    };
     let wrong_backoff = Backoff {
-        base: SECOND,
         factor: -1.0,
-        cap: SECOND,
-        jitter: 0.0,
-        reset_after: SECOND,
+        ..LONG_BACKOFF
     };
     let too_large = RestartLimit::INTENSITY_MAX + 1;
     let bad = [
+        (limited(1, Duration::ZERO), SpecError::ZeroPeriod),
         (
-            SupervisorFlags {
-                limit: limit(1, Duration::ZERO),
-                ..good
-            },
-            SpecError::ZeroPeriod,
-        ),
-        (
-            SupervisorFlags {
-                limit: limit(too_large, SECOND),
-                ..good
-            },
+            limited(too_large, SECOND),
             SpecError::IntensityTooLarge {
                 intensity: too_large,
             },
@@ -279,13 +268,14 @@ fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
     child.significant(true)
 }
 
-fn with_significant_children(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
-    one_for_one()
+async fn supervise_significant(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorRef {
+    let spec = one_for_one()
         .auto_shutdown(auto_shutdown)
         .child(significant(bench, "s1"))
         .child(significant(bench, "s2"))
         .child(significant(bench, "s3"))
-        .child(bench.worker("last"))
+        .child(bench.worker("last"));
+    bench.supervise(spec).await
 }
 
 /// Makes `name` exit normally. Returns whether its supervisor exited too.
@@ -332,9 +322,7 @@ async fn enabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
 
 async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-        let top = bench
-            .supervise(with_significant_children(&bench, auto_shutdown))
-            .await;
+        let top = supervise_significant(&bench, auto_shutdown).await;
         let upgrade = one_for_one()
             .child(bench.worker("s1").restart(Restart::Transient))
             .child(bench.worker("s2").restart(Restart::Temporary))
@@ -350,17 +338,13 @@ async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
 async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let all = AutoShutdown::AllSignificant;
-    let top = bench
-        .supervise(with_significant_children(&bench, any))
-        .await;
+    let top = supervise_significant(&bench, any).await;
     assert_eq!(set_auto_shutdown(&top, all).await, Ok(()));
     assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     assert!(!exit_stops_supervisor(&bench, &top, "s2").await);
     assert!(exit_stops_supervisor(&bench, &top, "s3").await);
 
-    let top = bench
-        .supervise(with_significant_children(&bench, all))
-        .await;
+    let top = supervise_significant(&bench, all).await;
     assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     // The earlier exit does not trigger a shutdown.
     assert_eq!(set_auto_shutdown(&top, any).await, Ok(()));
@@ -371,9 +355,7 @@ async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
 
 async fn changed_significance_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench
-        .supervise(with_significant_children(&bench, any))
-        .await;
+    let top = supervise_significant(&bench, any).await;
     let upgrade = one_for_one()
         .auto_shutdown(any)
         .child(bench.worker("s1").restart(Restart::Transient))
@@ -390,9 +372,7 @@ async fn changed_significance_applies_to_later_exits(bench: Bench) {
 
 async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench
-        .supervise(with_significant_children(&bench, any))
-        .await;
+    let top = supervise_significant(&bench, any).await;
     let mark = bench.mark();
     let before = processes(&top).await;
     let rejected = |child: &str| {

@@ -60,30 +60,28 @@ fn peak_concurrency(bench: &Bench, mark: Mark) -> usize {
 }
 
 async fn stream_respects_max_concurrency(bench: Bench) {
-    let tasks = task_supervisor(&bench);
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            let running = Arc::new(AtomicUsize::new(0));
-            let work = move |ctx: Context, seconds: u32| {
-                let running = running.clone();
-                async move {
-                    let others = running.fetch_add(1, Ordering::Relaxed);
-                    ctx.runtime().sleep(seconds * SECOND).await;
-                    running.fetch_sub(1, Ordering::Relaxed);
-                    others + 1
-                }
-            };
-            let inputs = (0..40).map(|number| number % 7);
-            let mut stream = tasks.stream(&context, inputs, options(4), work).unwrap();
-            let mut seen = Vec::new();
-            while let Some(item) = stream.next().await {
-                seen.push(item.unwrap());
+    run_caller(&bench, |context, tasks, _| async move {
+        let running = Arc::new(AtomicUsize::new(0));
+        let work = move |ctx: Context, seconds: u32| {
+            let running = running.clone();
+            async move {
+                let others = running.fetch_add(1, Ordering::Relaxed);
+                ctx.runtime().sleep(seconds * SECOND).await;
+                running.fetch_sub(1, Ordering::Relaxed);
+                others + 1
             }
-            assert_eq!(seen.len(), 40);
-            assert_eq!(seen.into_iter().max(), Some(4));
-        })
-        .await;
+        };
+        let inputs = (0..40).map(|number| number % 7);
+        let mut stream = tasks.stream(&context, inputs, options(4), work).unwrap();
+        let mut seen = Vec::new();
+        while let Some(item) = stream.next().await {
+            seen.push(item.unwrap());
+        }
+        assert_eq!(seen.len(), 40);
+        assert_eq!(seen.into_iter().max(), Some(4));
+    })
+    .await;
     assert_eq!(peak_concurrency(&bench, mark), 4);
 }
 
@@ -122,53 +120,47 @@ async fn unordered_stream_yields_in_completion_order(bench: Bench) {
 }
 
 async fn buffered_results_are_bounded(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let started = Arc::new(AtomicUsize::new(0));
-    let counted = started.clone();
-    let count = started;
-    bench
-        .run_process(|context| async move {
-            let work = move |ctx: Context, seconds: u32| {
-                counted.fetch_add(1, Ordering::Relaxed);
-                work(ctx, seconds)
-            };
-            let inputs = std::iter::once(60).chain(std::iter::repeat_n(1, 100));
-            let mut stream = tasks
-                .stream(&context, inputs, options(2).waiting_max(5), work)
-                .unwrap();
-            assert_eq!(stream.next().await, Some(Ok(60)));
-            // The slow task, and five more whose results are buffered.
-            assert_eq!(count.load(Ordering::Relaxed), 6);
-            let mut rest = 0;
-            while let Some(item) = stream.next().await {
-                assert_eq!(item, Ok(1));
-                rest += 1;
-            }
-            assert_eq!(rest, 100);
-        })
-        .await;
+    let count = Arc::new(AtomicUsize::new(0));
+    let counted = count.clone();
+    run_caller(&bench, |context, tasks, _| async move {
+        let work = move |ctx: Context, seconds: u32| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            work(ctx, seconds)
+        };
+        let inputs = std::iter::once(60).chain(std::iter::repeat_n(1, 100));
+        let mut stream = tasks
+            .stream(&context, inputs, options(2).waiting_max(5), work)
+            .unwrap();
+        assert_eq!(stream.next().await, Some(Ok(60)));
+        // The slow task, and five more whose results are buffered.
+        assert_eq!(count.load(Ordering::Relaxed), 6);
+        let mut rest = 0;
+        while let Some(item) = stream.next().await {
+            assert_eq!(item, Ok(1));
+            rest += 1;
+        }
+        assert_eq!(rest, 100);
+    })
+    .await;
 }
 
 async fn dropped_stream_stops_its_tasks_silently(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            context.trap_exit(true);
-            for ordered in [true, false] {
-                let options = options(8).ordered(ordered);
-                let mut stream = tasks.stream(&context, 1.., options, work).unwrap();
-                assert_eq!(stream.next().await, Some(Ok(1)));
-                assert_eq!(stream.next().await, Some(Ok(2)));
-                drop(stream);
-                observer.settle().await;
-                assert_eq!(tasks.task_count(), 0);
-                observer.sleep(LONG).await;
-                assert_eq!(context.try_signal(), None);
-            }
-        })
-        .await;
+    run_caller(&bench, |context, tasks, observer| async move {
+        context.trap_exit(true);
+        for ordered in [true, false] {
+            let options = options(8).ordered(ordered);
+            let mut stream = tasks.stream(&context, 1.., options, work).unwrap();
+            assert_eq!(stream.next().await, Some(Ok(1)));
+            assert_eq!(stream.next().await, Some(Ok(2)));
+            drop(stream);
+            observer.settle().await;
+            assert_eq!(tasks.task_count(), 0);
+            observer.sleep(LONG).await;
+            assert_eq!(context.try_signal(), None);
+        }
+    })
+    .await;
     assert_eq!(bench.incidents(mark), []);
     assert_eq!(bench.settlements(mark), []);
 }
@@ -211,38 +203,36 @@ async fn exhausted_stream_leaves_no_task_or_signal(bench: Bench) {
 }
 
 async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
-    let tasks = task_supervisor(&bench);
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            for keep in [true, false] {
-                let limit = 5 * SECOND;
-                let mut options = StreamOptions::new(2).timeout(limit, OnTimeout::Kill);
-                if keep {
-                    options = options.keep_inputs();
-                }
-                let mut stream = tasks
-                    .stream(&context, [1, 50, 4, 60, 2], options, work)
-                    .unwrap();
-                let mut result = Vec::new();
-                while let Some(item) = stream.next().await {
-                    result.push(item.map_err(|late| {
-                        let timed_out = matches!(
-                            late.error,
-                            TaskError::TimedOut { limit: set, .. } if set == limit
-                        );
-                        assert!(timed_out, "{late:?}");
-                        late.input
-                    }));
-                }
-                let input = |number: u32| keep.then_some(number);
-                let expected = [Ok(1), Err(input(50)), Ok(4), Err(input(60)), Ok(2)];
-                assert_eq!(result, expected);
-                assert_eq!(tasks.task_count(), 0);
-                assert_eq!(context.try_signal(), None);
+    run_caller(&bench, |context, tasks, _| async move {
+        for keep in [true, false] {
+            let limit = 5 * SECOND;
+            let mut options = StreamOptions::new(2).timeout(limit, OnTimeout::Kill);
+            if keep {
+                options = options.keep_inputs();
             }
-        })
-        .await;
+            let mut stream = tasks
+                .stream(&context, [1, 50, 4, 60, 2], options, work)
+                .unwrap();
+            let mut result = Vec::new();
+            while let Some(item) = stream.next().await {
+                result.push(item.map_err(|late| {
+                    let timed_out = matches!(
+                        late.error,
+                        TaskError::TimedOut { limit: set, .. } if set == limit
+                    );
+                    assert!(timed_out, "{late:?}");
+                    late.input
+                }));
+            }
+            let input = |number: u32| keep.then_some(number);
+            let expected = [Ok(1), Err(input(50)), Ok(4), Err(input(60)), Ok(2)];
+            assert_eq!(result, expected);
+            assert_eq!(tasks.task_count(), 0);
+            assert_eq!(context.try_signal(), None);
+        }
+    })
+    .await;
     let killed = bench.exits(mark).into_iter();
     let killed = killed.filter(|(_, reason)| *reason == ExitReason::Killed);
     assert_eq!(killed.count(), 4);
@@ -339,30 +329,28 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
 }
 
 async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {
-    let tasks = task_supervisor(&bench);
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            let zero = Duration::ZERO;
-            for (options, error) in [
-                (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
-                (
-                    StreamOptions::new(1).timeout(zero, OnTimeout::Kill),
-                    StreamOptionsError::NoTime,
-                ),
-                (
-                    StreamOptions::new(1).timeout(zero, OnTimeout::Exit),
-                    StreamOptionsError::NoTime,
-                ),
-                (
-                    StreamOptions::new(1).waiting_max(0),
-                    StreamOptionsError::NoRoom,
-                ),
-            ] {
-                let rejected = tasks.stream(&context, [1], options, work);
-                assert_eq!(rejected.err(), Some(error));
-            }
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        let zero = Duration::ZERO;
+        for (options, error) in [
+            (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
+            (
+                StreamOptions::new(1).timeout(zero, OnTimeout::Kill),
+                StreamOptionsError::NoTime,
+            ),
+            (
+                StreamOptions::new(1).timeout(zero, OnTimeout::Exit),
+                StreamOptionsError::NoTime,
+            ),
+            (
+                StreamOptions::new(1).waiting_max(0),
+                StreamOptionsError::NoRoom,
+            ),
+        ] {
+            let rejected = tasks.stream(&context, [1], options, work);
+            assert_eq!(rejected.err(), Some(error));
+        }
+    })
+    .await;
     assert_eq!(peak_concurrency(&bench, mark), 0);
 }
