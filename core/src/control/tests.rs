@@ -13,6 +13,7 @@ use crate::cluster::{Child, ChildType};
 use crate::process::{Context, ExitReason};
 use crate::store::{Consistency, KeyRange};
 use crate::system::System;
+use crate::testing::assert_matches;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -60,7 +61,7 @@ fn assert_fails(mut stream: UnixStream, kind: FailureKind, text: &str) {
 #[track_caller]
 fn assert_serves(path: &Path) {
     let response = receive(&mut send(path, &request(Command::Status)));
-    assert!(matches!(response, Response::Status(_)), "{response:?}");
+    assert_matches!(response, Response::Status(_));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -185,7 +186,7 @@ async fn child_restart_fails_only_if_the_ended_instance_has_lost_work() {
         send(&path, &request(Command::Apply(change)))
     };
     let response = receive(&mut restart("clean"));
-    assert!(matches!(response, Response::Done(_)), "{response:?}");
+    assert_matches!(response, Response::Done(_));
     assert_fails(restart("lossy"), FailureKind::Failed, "has lost changes");
     assert!(system.stop().await);
 }

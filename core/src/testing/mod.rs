@@ -22,6 +22,7 @@ use crate::runtime::{
     TaskHandle, Timestamp, supervised_task,
 };
 use crate::sync::Mutex;
+use crate::types::Severity;
 
 pub(crate) use self::log::{Log, LogLine};
 pub(crate) use fuzz::read_damaged;
@@ -167,6 +168,43 @@ pub(crate) fn assert_all_settled(events: Vec<Event>) {
     }
     assert!(open.is_empty(), "failures never settled: {open:?}");
     assert!(alive.is_empty(), "processes that never exited: {alive:?}");
+}
+
+/// Asserts that a value matches a pattern, and prints the value otherwise.
+macro_rules! assert_matches {
+    ($value:expr, $pattern:pat) => {{
+        let value = &$value;
+        assert!(matches!(value, $pattern), "{value:?}");
+    }};
+}
+pub(crate) use assert_matches;
+
+/// Returns the ID of a process in the first incarnation of node 1.
+pub(crate) const fn process(local: u64) -> ProcessId {
+    ProcessId {
+        node: NodeId(1),
+        incarnation: Incarnation(1),
+        local,
+    }
+}
+
+pub(crate) const fn seconds(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+pub(crate) const fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// Returns the incidents that a node has reported so far.
+pub(crate) fn incidents(node: &Node<TestRuntime>) -> Vec<(Severity, String)> {
+    let mut incidents = Vec::new();
+    for event in node.runtime().events() {
+        if let Event::Failure(FailureEvent::Incident { severity, what, .. }) = event {
+            incidents.push((severity, what.to_string()));
+        }
+    }
+    incidents
 }
 
 impl TestRuntime {

@@ -184,6 +184,20 @@ fn assert_refused<T: Debug>(result: Result<T, Label>, text: &str) {
     assert!(problem.contains(text), "{problem}");
 }
 
+#[track_caller]
+fn assert_current(state: impl Data) {
+    assert_kept(state, Layout::Current);
+}
+
+#[track_caller]
+fn assert_unstorable(state: impl Data, text: &str) {
+    assert_refused(encode(&State(state)), text);
+}
+
+const fn flat<T>(inner: T) -> Flat<T> {
+    Flat { id: 1, inner }
+}
+
 #[test]
 fn all_versions_have_a_fixed_encoding() {
     let state = State(FIRST);
@@ -219,29 +233,11 @@ fn ordinary_serde_types_and_attributes_are_kept() {
         address: Some([10, 0, 0, 1].into()),
         derived: 0,
     };
-    assert_kept(
-        json!({ "gift": true, "lines": [1, -2, 0.5, null] }),
-        Layout::Current,
-    );
-    assert_kept(
-        (Sparse::default(), Tagged::Invoice(sparse.clone())),
-        Layout::Current,
-    );
-    assert_kept(
-        Flat {
-            id: 1,
-            inner: sparse,
-        },
-        Layout::Current,
-    );
-    assert_kept(
-        (Status::Paid, u128::MAX, i128::MIN, f64::INFINITY),
-        Layout::Current,
-    );
-    assert_kept(
-        BTreeMap::from([((FIRST, Some(1), vec!['a']), ())]),
-        Layout::Current,
-    );
+    assert_current(json!({ "gift": true, "lines": [1, -2, 0.5, null] }));
+    assert_current((Sparse::default(), Tagged::Invoice(sparse.clone())));
+    assert_current(flat(sparse));
+    assert_current((Status::Paid, u128::MAX, i128::MIN, f64::INFINITY));
+    assert_current(BTreeMap::from([((FIRST, Some(1), vec!['a']), ())]));
 }
 
 #[test]
@@ -268,13 +264,7 @@ fn fields_can_be_reordered_widened_added_and_renamed() {
 fn unknown_or_mistyped_field_is_refused_by_name_at_any_depth() {
     let text = "field \"credit\" would be dropped";
     assert_refused(reread::<Replaced>(FIRST), text);
-    assert_refused(
-        reread::<Flat<Replaced>>(Flat {
-            id: 1,
-            inner: FIRST,
-        }),
-        text,
-    );
+    assert_refused(reread::<Flat<Replaced>>(flat(FIRST)), text);
     assert_refused(
         reread::<BTreeMap<Replaced, ()>>(BTreeMap::from([(FIRST, ())])),
         text,
@@ -300,12 +290,9 @@ fn state_at_the_limit_keeps_its_names_and_a_larger_one_is_refused() {
         }
     };
     let mut lines = Vec::from_iter((0..65_534).map(line));
-    assert_kept(lines.clone(), Layout::Current);
+    assert_current(lines.clone());
     lines.push(line(0));
-    assert_refused(
-        encode(&State(lines)),
-        "131073 bytes, but the limit is 131072",
-    );
+    assert_unstorable(lines, "131073 bytes, but the limit is 131072");
 }
 
 #[test]
@@ -320,21 +307,18 @@ fn nested_option_is_kept_by_position_and_refused_by_a_changed_type() {
 
 #[test]
 fn state_that_would_change_when_it_is_loaded_is_not_encoded() {
-    assert_refused(encode(&State(Untagged::Long(FIRST))), "credit");
-    assert_refused(encode(&State(Some(json!(null)))), "would be `None`");
-    assert_refused(
-        encode(&State(Clamped { level: 10 })),
+    assert_unstorable(Untagged::Long(FIRST), "credit");
+    assert_unstorable(Some(json!(null)), "would be `None`");
+    assert_unstorable(
+        Clamped { level: 10 },
         "field \"level\" would decode to another",
     );
     let inner = Quota { used: Size(7) };
-    assert_refused(
-        encode(&State(Flat { id: 1, inner })),
+    assert_unstorable(
+        Flat { id: 1, inner },
         "field \"used\" would decode to another",
     );
-    assert_refused(
-        encode(&State(Owned::Plant(Plant::default()))),
-        "another value",
-    );
+    assert_unstorable(Owned::Plant(Plant::default()), "another value");
     assert_refused(encode_loadable(&Status::Paid), "a variant would change");
     assert_refused(encode_loadable(&Sparse::default()), "omits `address`");
     assert_refused(encode_loadable(&json!(1)), "could not be loaded");
@@ -354,13 +338,7 @@ fn field_that_one_variant_has_lost_is_found_among_others_that_have_it() {
     );
     let moved = json!([{ "t": "In", "c": { "points": 9 } }, { "t": "Out", "c": { "debt": 1 } }]);
     assert_refused(reread::<Vec<Adjacent<Sparse, Replaced>>>(moved), "points");
-    assert_refused(
-        encode(&State(Flat {
-            id: 1,
-            inner: Loose::Y { y: 5 },
-        })),
-        "\"y\"",
-    );
+    assert_unstorable(flat(Loose::Y { y: 5 }), "\"y\"");
 }
 
 #[test]
@@ -389,7 +367,7 @@ fn inexact_readable_form_is_stored_by_position_until_every_host_reads_the_compac
     let layouts = [Readers::WithoutCompact, Readers::All]
         .map(|readers| inspect::<State<Quota>>(&value, readers).unwrap());
     assert_eq!(layouts, [Layout::Positional, Layout::Other]);
-    assert_kept(Steps(vec![2, 1]), Layout::Current);
+    assert_current(Steps(vec![2, 1]));
 }
 
 #[cfg(all(unix, feature = "control"))]
@@ -498,9 +476,9 @@ fn field_that_is_not_compared_hides_no_other_difference() {
 #[test]
 fn difference_without_a_meaning_is_stored_with_names_unlike_a_similar_one() {
     assert_eq!(reread(Decimal("-0.00".into())), Ok(Decimal("0.00".into())));
-    assert_refused(encode(&State(Decimal("-0.01".into()))), "another value");
+    assert_unstorable(Decimal("-0.01".into()), "another value");
     assert_eq!(encode(&State(Joined("ab".into()))).unwrap()[2], 0);
-    assert_refused(encode(&State(Backwards("ab".into()))), "another value");
+    assert_unstorable(Backwards("ab".into()), "another value");
     assert_eq!(reread::<String>(Caseless("Ann".into())).unwrap(), "Ann");
 }
 
@@ -527,10 +505,7 @@ fn part_that_differs_each_time_is_stored_anywhere_and_excuses_no_neighbour() {
         vec![(Sealed(0), Size(1_234))],
     );
     assert_eq!(reread::<Mixed>(state).unwrap().2[0].1, Size(1_234));
-    assert_refused(
-        encode(&State((Sealed(0), Clamped { level: 10 }))),
-        "another value",
-    );
+    assert_unstorable((Sealed(0), Clamped { level: 10 }), "another value");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Test-controlled services and helpers that summarize their events.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use crate::boot::{BootSpec, Health, HealthCheck, ServiceSpec};
 use crate::collections::SortedMap;
@@ -11,21 +10,15 @@ use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, ShutdownPolicy};
 use crate::testing::{self, TestRuntime};
+pub(super) use crate::testing::{millis, seconds};
 
 pub(super) type Rt = TestRuntime;
 
 const SEEDS: u64 = 30;
 
-pub(super) const fn seconds(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
-
-pub(super) const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
-
 /// See [`testing::for_each_seed`].
-pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>, ServiceControl) -> F) {
+    let body = |node| body(node, ServiceControl::default());
     testing::for_each_seed(SEEDS, seconds(600), body);
 }
 

@@ -40,8 +40,8 @@ fn details(node: &Node<Rt>) -> Vec<String> {
 
 #[test]
 fn healthy_service_emits_no_health_event() {
-    for_all_seeds(|node| async move {
-        let boot = checked(&node, &ServiceControl::default()).await;
+    for_all_seeds(|node, control| async move {
+        let boot = checked(&node, &control).await;
         node.runtime().sleep(seconds(10)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
         assert_eq!(boot.service("web").unwrap().detail, "good");
@@ -52,8 +52,7 @@ fn healthy_service_emits_no_health_event() {
 
 #[test]
 fn status_changes_at_its_threshold_and_is_emitted_once() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
         node.runtime().sleep(millis(500)).await;
         control.set("web?", Action::Exit(ExitReason::failed("no route")));
@@ -72,8 +71,7 @@ fn status_changes_at_its_threshold_and_is_emitted_once() {
 
 #[test]
 fn degraded_service_reports_its_detail_and_degrades_the_boot() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
         control.set("mail?", Action::Degraded("queue of 7,000"));
         node.runtime().sleep(seconds(5)).await;
@@ -95,31 +93,27 @@ fn hanging_or_panicking_check_fails_and_runs_again() {
         (Action::Hang, "check timed out after 100ms"),
         (Action::Panic, "check failed: panic: injected"),
     ] {
-        for_all_seeds(|node| {
-            let action = action.clone();
-            async move {
-                let control = ServiceControl::default();
-                let boot = checked(&node, &control).await;
-                control.set("web?", action);
-                node.runtime().sleep(seconds(20)).await;
-                assert_eq!(boot.service("web").unwrap().detail, detail);
-                let tree = boot.supervisor().unwrap().tree().await.unwrap();
-                let runs = tree.to_string().matches("web#").count();
-                assert!(runs <= 1, "checks accumulate:\n{tree}");
-                assert_eq!(boot.service("mail").unwrap().health, HealthStatus::Healthy);
-                control.release("web?");
-                node.runtime().sleep(seconds(2)).await;
-                assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-                assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
-            }
+        let action = &action;
+        for_all_seeds(|node, control| async move {
+            let boot = checked(&node, &control).await;
+            control.set("web?", action.clone());
+            node.runtime().sleep(seconds(20)).await;
+            assert_eq!(boot.service("web").unwrap().detail, detail);
+            let tree = boot.supervisor().unwrap().tree().await.unwrap();
+            let runs = tree.to_string().matches("web#").count();
+            assert!(runs <= 1, "checks accumulate:\n{tree}");
+            assert_eq!(boot.service("mail").unwrap().health, HealthStatus::Healthy);
+            control.release("web?");
+            node.runtime().sleep(seconds(2)).await;
+            assert_eq!(boot.status().overall(), HealthStatus::Healthy);
+            assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
         });
     }
 }
 
 #[test]
 fn crashed_service_is_unhealthy_regardless_of_its_check() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
         node.runtime().sleep(millis(1500)).await;
         control.crash("web");
@@ -132,8 +126,7 @@ fn crashed_service_is_unhealthy_regardless_of_its_check() {
 
 #[test]
 fn restarted_service_does_not_inherit_check_failures() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
         control.set("web?", Action::Exit(ExitReason::failed("no route")));
         node.runtime().sleep(seconds(3)).await;
@@ -148,8 +141,7 @@ fn restarted_service_does_not_inherit_check_failures() {
 
 #[test]
 fn status_reports_the_uptime_of_the_current_process() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
         let running_for = |name| boot.service(name).unwrap().running_for;
         node.runtime().sleep(seconds(5)).await;
@@ -176,12 +168,12 @@ fn panic_of_a_check_that_is_killed_for_its_timeout_is_the_detail() {
         }
     }
 
-    for_all_seeds(|node| async move {
+    for_all_seeds(|node, control| async move {
         let check = HealthCheck::new(seconds(1), |_context, _process| async {
             let _destructor = PanicOnDrop;
             std::future::pending::<Result<Health, ExitReason>>().await
         });
-        let web = ServiceControl::default().service("web", "base", &[]);
+        let web = control.service("web", "base", &[]);
         let spec = BootSpec::new(["base"]).service(web.health(check.limit(millis(100))));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
         node.runtime().sleep(seconds(20)).await;

@@ -44,8 +44,7 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
         ("mail", vec![Stopped("mail"), Started("mail")]),
     ] {
         let expected = expected.as_slice();
-        for_all_seeds(|node| async move {
-            let control = ServiceControl::default();
+        for_all_seeds(|node, control| async move {
             let (_boot, before) = booted(&node, &control).await;
             control.crash(victim);
             node.runtime().sleep(seconds(1)).await;
@@ -56,8 +55,7 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
 
 #[test]
 fn requested_restart_includes_the_dependents() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let (boot, before) = booted(&node, &control).await;
         let bystander = boot.service("mail").unwrap().process;
         assert_eq!(boot.restart_service("disk", seconds(60)).await, Ok(()));
@@ -79,8 +77,7 @@ fn requested_restart_includes_the_dependents() {
 
 #[test]
 fn concurrent_restart_requests_all_succeed() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let (boot, _) = booted(&node, &control).await;
         let callers = ["disk", "store"].map(|name| {
             let boot = boot.clone();
@@ -98,8 +95,8 @@ fn concurrent_restart_requests_all_succeed() {
 
 #[test]
 fn unknown_service_is_rejected() {
-    for_all_seeds(|node| async move {
-        let (boot, before) = booted(&node, &ServiceControl::default()).await;
+    for_all_seeds(|node, control| async move {
+        let (boot, before) = booted(&node, &control).await;
         let error = boot.restart_service("lamp", seconds(1)).await.unwrap_err();
         assert_eq!(error.to_string(), "unknown service `lamp`");
         let unknown = boot.service("lamp").unwrap_err();
@@ -111,8 +108,7 @@ fn unknown_service_is_rejected() {
 
 #[test]
 fn failed_restart_names_the_service_and_is_retried() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let (boot, _) = booted(&node, &control).await;
         let reason = ExitReason::failed("no room");
         // It hangs until it is stopped by request, and fails when it starts again.
@@ -130,9 +126,8 @@ fn failed_restart_names_the_service_and_is_retried() {
 }
 
 /// Starts a boot, and requests a restart that times out because a dependent does not stop.
-async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
-    let control = ServiceControl::default();
-    let (boot, _) = booted(node, &control).await;
+async fn time_out_restart(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
+    let (boot, _) = booted(node, control).await;
     control.set("web once", Action::Hang);
     node.runtime().sleep(millis(20)).await;
     let limit = seconds(1);
@@ -143,8 +138,8 @@ async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
 
 #[test]
 fn restart_continues_after_the_request_times_out() {
-    for_all_seeds(|node| async move {
-        let boot = time_out_restart(&node).await;
+    for_all_seeds(|node, control| async move {
+        let boot = time_out_restart(&node, &control).await;
         node.runtime().sleep(seconds(3)).await;
         assert_eq!(boot.service("web").unwrap().starts, 2);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
@@ -153,8 +148,8 @@ fn restart_continues_after_the_request_times_out() {
 
 #[test]
 fn stop_interrupts_a_restart() {
-    for_all_seeds(|node| async move {
-        let boot = time_out_restart(&node).await;
+    for_all_seeds(|node, control| async move {
+        let boot = time_out_restart(&node, &control).await;
         boot.stop(seconds(60)).await.unwrap();
         let result = boot.restart_service("disk", seconds(1)).await;
         assert_eq!(result, Err(RestartServiceError::NotRunning));
@@ -163,8 +158,7 @@ fn stop_interrupts_a_restart() {
 
 #[test]
 fn service_that_exceeds_its_own_limit_stays_down_alone() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let own = RestartLimit {
             intensity: 3,
             period: seconds(60),
@@ -189,8 +183,7 @@ fn service_that_exceeds_its_own_limit_stays_down_alone() {
 
 #[test]
 fn exceeding_the_restart_limit_stops_the_boot() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let spec = shop(&control).intensity(1, seconds(60));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
         for _ in 0..2 {
@@ -204,8 +197,7 @@ fn exceeding_the_restart_limit_stops_the_boot() {
 
 #[test]
 fn finished_transient_service_is_healthy() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let job = control.child("migrate").restart(Restart::Transient);
         let spec = shop(&control).service(ServiceSpec::new("rest", job));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();

@@ -5,16 +5,9 @@ use crate::boot::plan::{BootPlan, PlannedService};
 use crate::boot::service_table::{ServiceOptions, ServiceTable};
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
 use crate::label::Label;
-use crate::process::{ExitReason, ProcessId};
-use crate::runtime::{Incarnation, NodeId, Timestamp};
-
-const fn process(local: u64) -> ProcessId {
-    ProcessId {
-        node: NodeId(1),
-        incarnation: Incarnation(1),
-        local,
-    }
-}
+use crate::process::ExitReason;
+use crate::runtime::Timestamp;
+use crate::testing::process;
 
 fn started(child: &str, local: u64) -> SupervisionEvent {
     SupervisionEvent::ChildStarted {

@@ -17,8 +17,7 @@ fn assert_ends_with(node: &Node<Rt>, expected: &[Step<'_>]) {
 
 #[test]
 fn hanging_service_is_killed_and_the_others_stop_in_order() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
         control.set("store", Action::Hang);
         node.runtime().sleep(millis(20)).await;
@@ -45,25 +44,21 @@ fn panicking_or_hanging_start_fails_the_boot() {
             "error: the start was not acknowledged in time",
         ),
     ] {
-        for_all_seeds(|node| {
-            let control = ServiceControl::default();
-            let action = action.clone();
-            async move {
-                control.set("disk", action);
-                let failed = Boot::start(&node, "shop", shop(&control)).await;
-                let text = failed.unwrap_err().to_string();
-                assert_eq!(text, format!("service `disk` failed to start: {reason}"));
-                assert_ends_with(&node, &[Phase("base"), Failed("disk")]);
-                assert_eq!(node.process_count(), 0);
-            }
+        let action = &action;
+        for_all_seeds(|node, control| async move {
+            control.set("disk", action.clone());
+            let failed = Boot::start(&node, "shop", shop(&control)).await;
+            let text = failed.unwrap_err().to_string();
+            assert_eq!(text, format!("service `disk` failed to start: {reason}"));
+            assert_ends_with(&node, &[Phase("base"), Failed("disk")]);
+            assert_eq!(node.process_count(), 0);
         });
     }
 }
 
 #[test]
 fn cancelled_boot_stops_its_services_in_reverse() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         control.set("store", Action::Hang);
         let spec = shop(&control);
         let start =
@@ -84,8 +79,7 @@ fn cancelled_boot_stops_its_services_in_reverse() {
 
 #[test]
 fn service_that_declines_to_start_is_skipped() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         control.set("clock", Action::Ignore);
         control.set("mail", Action::Ignore);
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
@@ -105,8 +99,7 @@ fn service_that_declines_to_start_is_skipped() {
 
 #[test]
 fn empty_phases_begin_and_an_empty_boot_completes() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let spec = BootSpec::new(["a", "b", "c"]).service(control.service("only", "b", &[]));
         Boot::start(&node, "one", spec).await.unwrap();
         let expected = [
@@ -127,8 +120,7 @@ fn empty_phases_begin_and_an_empty_boot_completes() {
 
 #[test]
 fn invalid_spec_is_rejected_before_anything_starts() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let temporary = control.child("job").restart(Restart::Temporary);
         let check = control.check("web").limit(seconds(0));
         let twice = ChildSpec::supervisor(
@@ -173,8 +165,7 @@ fn invalid_spec_is_rejected_before_anything_starts() {
 
 #[test]
 fn nested_boot_restarts_from_the_first_service() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
+    for_all_seeds(|node, control| async move {
         let spec = shop(&control).intensity(0, seconds(60));
         let (child, boot) = Boot::child_spec("shop", spec).unwrap();
         assert_eq!(boot.status().state, BootState::Waiting);

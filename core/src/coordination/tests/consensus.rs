@@ -10,7 +10,7 @@ use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::ConsensusEvent;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{Invalid, TransactError};
-use crate::testing::TestRuntime;
+use crate::testing::{TestRuntime, assert_matches};
 
 const WITHIN: Duration = Duration::from_secs(4);
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::faulty_store::{Fault, FaultyStore};
 use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
 use crate::coordination::{Counter, CounterError};
-use crate::event::{CounterEvent, Event, FailureEvent};
+use crate::event::CounterEvent;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
-use crate::testing::TestRuntime;
+use crate::testing::{TestRuntime, assert_matches, incidents};
 
 fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
@@ -39,15 +39,9 @@ fn over(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
 }
 
 fn warnings(fixture: &Fixture) -> usize {
-    let events = fixture.node.runtime().events().into_iter();
-    events
-        .filter(|event| {
-            let Event::Failure(FailureEvent::Incident { severity, .. }) = event else {
-                return false;
-            };
-            *severity == Severity::Warning
-        })
-        .count()
+    let mut incidents = incidents(&fixture.node);
+    incidents.retain(|(severity, _)| *severity == Severity::Warning);
+    incidents.len()
 }
 
 #[test]

@@ -10,6 +10,7 @@ use super::participants::{
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 use crate::runtime::Clock as _;
 use crate::store::{Operation, Transaction};
+use crate::testing::assert_matches;
 
 #[test]
 fn maximum_number_of_participants_enter_together() {

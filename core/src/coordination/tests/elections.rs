@@ -3,6 +3,7 @@
 use super::fixture::{LONG, for_all_seeds};
 use crate::coordination::{Election, ElectionError};
 use crate::store::{KeyRange, Operation};
+use crate::testing::assert_matches;
 
 #[test]
 fn session_cannot_campaign_twice() {

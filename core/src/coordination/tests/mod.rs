@@ -1,13 +1,5 @@
 //! Tests of sessions and recipes, over the local store.
 
-/// Asserts that a value matches a pattern, and prints the value otherwise.
-macro_rules! assert_matches {
-    ($value:expr, $pattern:pat) => {{
-        let value = &$value;
-        assert!(matches!(value, $pattern), "{value:?}");
-    }};
-}
-
 /// Returns a fixture's events of one variant of `CoordinationEvent`.
 macro_rules! events {
     ($fixture:expr, $variant:ident) => {{

@@ -10,7 +10,7 @@ use crate::coordination::{
 use crate::process::Node;
 use crate::runtime::Clock as _;
 use crate::store::{Invalid, LeaseError};
-use crate::testing::{TestRuntime, run};
+use crate::testing::{TestRuntime, assert_matches, run};
 
 #[test]
 fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {

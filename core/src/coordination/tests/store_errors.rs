@@ -17,7 +17,7 @@ use crate::store::{
     Engine, LeaseError, LeaseId, Operation, Pending, Read, ReadError, Reading, Revoked, Store,
     TransactError, Transacted, Transaction, Unavailable, Unknown,
 };
-use crate::testing::run;
+use crate::testing::{assert_matches, run};
 
 /// The active faults of a store.
 #[derive(Default)]

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 use super::{Address, DeliveryError, DurableMailbox, FullPolicy, Mailbox, mailbox};
+use crate::testing::assert_matches;
 
 fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
@@ -21,10 +22,7 @@ fn dropped_mailbox_rejects_sends_and_drops_queued_messages() {
     address.try_send(token.clone()).unwrap();
     drop(mailbox);
     assert_eq!(Arc::strong_count(&token), 1);
-    assert!(matches!(
-        address.try_send(token),
-        Err(DeliveryError::Closed(_))
-    ));
+    assert_matches!(address.try_send(token), Err(DeliveryError::Closed(_)));
 }
 
 #[test]

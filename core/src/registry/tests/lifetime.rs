@@ -8,6 +8,7 @@ use crate::process::{ExitReason, ProcessId};
 use crate::registry::data::{Cause, Keys, Registration, RegistryError};
 use crate::registry::{Registry, RegistryConfig};
 use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use crate::sync::yield_now;
 
 /// Returns the removed names with their causes, in order.
 fn removed(fixture: &Fixture) -> Vec<(String, Cause)> {
@@ -125,17 +126,4 @@ fn started(event: &Event) -> Option<ProcessId> {
     } else {
         None
     }
-}
-
-/// Yields once.
-async fn yield_now() {
-    let mut polled = false;
-    std::future::poll_fn(|context| {
-        if std::mem::replace(&mut polled, true) {
-            return std::task::Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        std::task::Poll::Pending
-    })
-    .await;
 }

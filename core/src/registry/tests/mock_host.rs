@@ -13,6 +13,7 @@ use crate::registry::local::MemoryOptions;
 use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
 use crate::sync::Mutex;
+pub(crate) use crate::testing::process;
 
 /// An entropy source whose streams all have one seed.
 pub(crate) struct Seeded(pub(crate) u8);
@@ -87,15 +88,6 @@ impl Host for MockHost {
 
     fn exit(&self, process: ProcessId, reason: &ExitReason) {
         panic!("a local backend sent {process} an exit signal: {reason:?}");
-    }
-}
-
-/// A process of node 1.
-pub(crate) const fn process(local: u64) -> ProcessId {
-    ProcessId {
-        node: NodeId(1),
-        incarnation: Incarnation(1),
-        local,
     }
 }
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use futures_util::future::join;
 
-use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, on_faulty_backend};
+use super::faulty_backend::Faults;
+use super::fixture::{Fixture, Kind, on_faulty_backend};
 use crate::event::HealthStatus::{self, Healthy, Unhealthy};
-use crate::event::{Event, FailureEvent, ProcessEvent, RegistryEvent};
+use crate::event::{Event, ProcessEvent, RegistryEvent};
 use crate::registry::consistent::ConsistentConfig;
 use crate::registry::data::Registration;
 use crate::registry::{
-    BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig, SwitchOptions,
+    BackendConfig, FailOver, MonitorConfig, Registry, RegistryConfig, SwitchOptions,
 };
 use crate::testing::TestRuntime;
 
@@ -24,8 +24,7 @@ async fn monitored(
     monitor: MonitorConfig,
 ) -> (Arc<Faults>, Registry<TestRuntime>) {
     let faults = Arc::new(Faults::default());
-    let own = faults.clone();
-    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
+    let spec = Kind::Faulty.spec(faults.clone());
     let config = RegistryConfig::new().monitor(monitor);
     (faults, fixture.start_on(spec, config).await)
 }
@@ -43,17 +42,9 @@ fn transitions(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
 }
 
 fn incidents(fixture: &Fixture) -> Vec<String> {
-    let events = fixture.node.runtime().events().into_iter();
-    let incidents = events.filter_map(|event| {
-        if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
-            Some(what.to_string())
-        } else {
-            None
-        }
-    });
-    incidents
-        .filter(|what| what.contains("fail-over"))
-        .collect()
+    let incidents = crate::testing::incidents(&fixture.node).into_iter();
+    let texts = incidents.map(|(_, what)| what);
+    texts.filter(|what| what.contains("fail-over")).collect()
 }
 
 #[test]
@@ -125,8 +116,7 @@ fn drain_suspends_the_failover_until_a_switch() {
         assert_eq!(incidents(&fixture), Vec::<String>::new());
 
         let faults = Arc::new(Faults::default());
-        let own = faults.clone();
-        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
+        let spec = Kind::Faulty.spec(faults.clone());
         let options = SwitchOptions::within(SECOND);
         registry.switch_to(spec, options).await.unwrap();
         faults.report(Unhealthy);

@@ -45,7 +45,7 @@ mod termination;
 mod thread;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use builder::{BuildError, TokioBuilder};
 pub use local::LocalNetwork;

@@ -12,10 +12,10 @@ use crate::runtime::{Clock, timeout};
 use crate::store::{
     Change, Changes, CompactError, Compare, Consistency, Granted, Invalid, KeyRange, LeaseError,
     LeaseId, LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store,
-    TransactError, Transacted, Transaction, Unavailable, Unknown, WatchError,
+    TransactError, Transacted, Transaction, Unavailable, Unknown, Watch, WatchError,
 };
 use crate::sync::join;
-use crate::testing::{TestRuntime, run};
+use crate::testing::{TestRuntime, assert_matches, run};
 
 /// A member's reaction to the next request.
 #[derive(Debug, Clone)]
@@ -203,6 +203,16 @@ fn changes(revision: u64) -> Changes {
     }
 }
 
+fn changed(revisions: &[u64]) -> WireEvent {
+    WireEvent::Changes(revisions.iter().copied().map(changes).collect())
+}
+
+/// Watches all keys from revision 2.
+async fn watch_all(store: &Store) -> Watch {
+    let watch = store.watch_from(KeyRange::all(), Revision(2));
+    watch.await.unwrap()
+}
+
 fn requests(description: &str, endpoints: &[usize]) -> Vec<(usize, String)> {
     let description = |endpoint: &usize| (*endpoint, description.to_owned());
     endpoints.iter().map(description).collect()
@@ -291,21 +301,15 @@ fn missing_lease_of_a_transaction_is_identified() {
 fn broken_watch_resumes_after_the_last_delivered_revision() {
     run(1, |node| async move {
         let wire = Scripted::new([])
+            .with_watch([Ok(changed(&[3, 5])), Err(lost())])
             .with_watch([
-                Ok(WireEvent::Changes(vec![changes(3), changes(5)])),
-                Err(lost()),
-            ])
-            .with_watch([
-                Ok(WireEvent::Changes(vec![changes(5), changes(6)])),
+                Ok(changed(&[5, 6])),
                 Ok(WireEvent::Progress(Revision(11))),
                 Err(lost()),
             ])
-            .with_watch([Ok(WireEvent::Changes(vec![changes(12)]))]);
+            .with_watch([Ok(changed(&[12]))]);
         let store = wire.store(&node);
-        let mut watch = store
-            .watch_from(KeyRange::all(), Revision(2))
-            .await
-            .unwrap();
+        let mut watch = watch_all(&store).await;
         let mut events = Vec::new();
         for _ in 0..4 {
             events.push(watch.next().await.unwrap().revision.0);
@@ -321,15 +325,10 @@ fn broken_watch_resumes_after_the_last_delivered_revision() {
 #[test]
 fn compacted_watch_fails_at_its_position() {
     run(1, |node| async move {
-        let wire = Scripted::new([]).with_watch([
-            Ok(WireEvent::Changes(vec![changes(3)])),
-            Ok(WireEvent::Compacted(Revision(9))),
-        ]);
+        let wire = Scripted::new([])
+            .with_watch([Ok(changed(&[3])), Ok(WireEvent::Compacted(Revision(9)))]);
         let store = wire.store(&node);
-        let mut watch = store
-            .watch_from(KeyRange::all(), Revision(2))
-            .await
-            .unwrap();
+        let mut watch = watch_all(&store).await;
         assert_eq!(watch.next().await.unwrap().revision, Revision(3));
         let error = WatchError::Compacted {
             requested: Revision(4),
@@ -347,18 +346,12 @@ fn write_rejected_over_quota_has_an_unknown_outcome() {
         let wire = Scripted::new([full(), full()]);
         let store = wire.store(&node);
         let put = store.put("a", "1").await.unwrap_err();
-        assert!(
-            matches!(put, TransactError::Unknown(Unknown::Full { .. })),
-            "{put:?}"
-        );
+        assert_matches!(put, TransactError::Unknown(Unknown::Full { .. }));
         for advice in ["compacted", "defragmented", "disarmed"] {
             assert!(put.to_string().contains(advice), "{put}");
         }
         let granted = store.grant(Duration::from_secs(1)).await;
-        assert!(
-            matches!(granted, Err(LeaseError::Unknown(Unknown::Full { .. }))),
-            "{granted:?}"
-        );
+        assert_matches!(granted, Err(LeaseError::Unknown(Unknown::Full { .. })));
         assert_eq!(wire.requests(), [(0, "txn".into()), (0, "grant".into())]);
     });
 }
@@ -414,15 +407,12 @@ fn auxiliary_requests_stay_within_the_requested_range() {
 fn lower_revision_is_a_restore_only_if_the_request_is_linearizable() {
     run(1, |node| async move {
         let wire = Scripted::new([]).with_watch([
-            Ok(WireEvent::Changes(vec![changes(20)])),
+            Ok(changed(&[20])),
             Ok(WireEvent::Progress(Revision(3))),
-            Ok(WireEvent::Changes(vec![changes(21)])),
+            Ok(changed(&[21])),
         ]);
         let store = wire.store(&node);
-        let mut watch = store
-            .watch_from(KeyRange::all(), Revision(2))
-            .await
-            .unwrap();
+        let mut watch = watch_all(&store).await;
         watch.next().await.unwrap();
         watch.next().await.unwrap();
         let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
@@ -556,18 +546,12 @@ fn reconnection_times_out_even_with_maximal_delays() {
         for served in [Reaction::Hang, Reaction::Fail(not_taken())] {
             let wire = Scripted::new([Reaction::Serve, served]).with_watch([Err(lost())]);
             let store = wire.store_with(&node, options.clone());
-            let mut watch = store
-                .watch_from(KeyRange::all(), Revision(2))
-                .await
-                .unwrap();
+            let mut watch = watch_all(&store).await;
             let started_at = node.runtime().now();
             let error = watch.next().await;
-            assert!(
-                matches!(
-                    error,
-                    Err(WatchError::Unavailable(Unavailable::Unreachable { .. }))
-                ),
-                "{error:?}"
+            assert_matches!(
+                error,
+                Err(WatchError::Unavailable(Unavailable::Unreachable { .. }))
             );
             assert!(node.runtime().now().since(started_at) <= limit);
         }

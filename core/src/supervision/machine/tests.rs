@@ -7,25 +7,18 @@ use super::static_machine::StaticMachine;
 use super::table::ChildKey;
 use super::{Effect, Env, Input, Machine};
 use crate::process::reply::reply;
-use crate::process::{ExitReason, ProcessId, SpawnError, Start};
-use crate::runtime::{Incarnation, NodeId, Timestamp};
+use crate::process::{ExitReason, SpawnError, Start};
+use crate::runtime::Timestamp;
 use crate::supervision::policy::{
     Acknowledgement, ChildKind, ChildPolicy, DynamicSupervisorFlags, RestartLimit, SupervisorFlags,
 };
+use crate::testing::process;
 use crate::types::Strategy;
 
 /// No effects.
 const NOTHING: [&str; 0] = [];
 
 const SPAWN_ERROR: SpawnError = SpawnError::TooManyProcesses { limit: 1 };
-
-fn process(local: u64) -> ProcessId {
-    ProcessId {
-        node: NodeId(1),
-        incarnation: Incarnation(1),
-        local,
-    }
-}
 
 /// A state machine and the current time.
 struct Bench<M> {

@@ -281,15 +281,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::runtime::{Incarnation, NodeId};
 
-    const fn process(local: u64) -> ProcessId {
-        ProcessId {
-            node: NodeId(1),
-            incarnation: Incarnation(1),
-            local,
-        }
-    }
+    use crate::testing::process;
 
     fn with_one(shutdown: ShutdownPolicy) -> TaskTable<()> {
         let mut table = TaskTable::new(process(0), 10);

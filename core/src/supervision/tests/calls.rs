@@ -1,5 +1,6 @@
 //! Tests of calls to a static supervisor.
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::supervision::{
     ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Strategy, SupervisorFlags,
@@ -9,15 +10,13 @@ use crate::sync::join;
 
 #[test]
 fn cancelled_start_in_a_group_restart_still_starts_siblings() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let spec = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(1000, seconds(1))
-            .child(starts.child("a", &control))
+            .child(control.scripted("a"))
             .child(idle("b"));
         let supervisor = start(&node, spec).await;
-        starts.plan("a", &[Start::Hang]);
+        control.plan("a", &[Start::Hang]);
         control.exit("a", crash());
         sleep(&node, millis(10)).await;
         let mut cursor = EventCursor::at_end(&node);
@@ -70,18 +69,16 @@ fn child_handle_of_the_wrong_kind_is_not_found() {
 
 #[test]
 fn due_restarts_are_interleaved_with_calls() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let wait = constant_backoff(millis(500));
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
         control.exit("a", crash());
         sleep(&node, millis(1)).await;
         let slow = |id| {
-            starts.plan(id, &[Start::Ready(seconds(1))]);
+            control.plan(id, &[Start::Ready(seconds(1))]);
             let supervisor = supervisor.clone();
-            let child = starts.child(id, &control);
+            let child = control.scripted(id);
             async move { supervisor.start_child(child).await.unwrap() }
         };
         let calls = join(slow("b"), join(slow("c"), slow("d")));
@@ -95,8 +92,7 @@ fn due_restarts_are_interleaved_with_calls() {
 
 #[test]
 fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let backoff = constant_backoff(seconds(5));
         let spec = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(3, seconds(60))

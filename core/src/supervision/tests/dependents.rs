@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::supervision::error::CallError;
@@ -23,8 +24,7 @@ fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
 #[test]
 fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
     for upgrades in [false, true] {
-        for_all_seeds(|node| async move {
-            let control = ChildControl::default();
+        with_control(|node, control| async move {
             let spec = || SupervisorSpec::new(Strategy::DependentsForOne).backoff(slow());
             let restart = if upgrades {
                 Restart::Permanent
@@ -53,17 +53,15 @@ fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
 
 #[test]
 fn failed_start_delays_only_its_dependents() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         // `c` needs `a` too, but not `b`, whose start fails once.
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
             .child(control.worker("a"))
-            .child(starts.child("b", &control).depends_on(["a"]))
+            .child(control.scripted("b").depends_on(["a"]))
             .child(control.worker("c").depends_on(["a"]))
             .child(control.worker("d").depends_on(["b"]));
-        starts.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
+        control.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::at_end(&node);
         control.exit("a", crash());
@@ -75,9 +73,7 @@ fn failed_start_delays_only_its_dependents() {
 
 #[test]
 fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-
+    with_control(|node, control| async move {
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
             .child(control.worker("a").backoff(constant_backoff(seconds(9))))
@@ -116,8 +112,7 @@ fn dependency_must_be_an_earlier_sibling() {
 
 #[test]
 fn dependent_of_two_starts_once_both_have_restarted() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
             .backoff(slow())
@@ -137,19 +132,17 @@ fn dependent_of_two_starts_once_both_have_restarted() {
 
 #[test]
 fn failed_start_with_backoff_delays_only_its_dependents() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
             .backoff(slow())
             .child(control.worker("a"))
-            .child(starts.child("b", &control).depends_on(["a"]))
+            .child(control.scripted("b").depends_on(["a"]))
             .child(idle("c").depends_on(["b"]))
             .child(idle("d").depends_on(["a"]));
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::at_end(&node);
-        starts.plan("b", &[Start::Fail]);
+        control.plan("b", &[Start::Fail]);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
@@ -191,16 +184,14 @@ fn restart_group_starts_a_stopped_child() {
 
 #[test]
 fn failed_restart_group_returns_an_error_and_retries() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let spec = SupervisorSpec::new(Strategy::RestForOne)
             .backoff(slow())
-            .child(starts.child("b", &control))
+            .child(control.scripted("b"))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::at_end(&node);
-        starts.plan("b", &[Start::Fail]);
+        control.plan("b", &[Start::Fail]);
         let child = "b".into();
         let reason = ExitReason::failed("no start");
         assert_eq!(
@@ -243,8 +234,7 @@ fn slow() -> Backoff {
 
 #[test]
 fn terminated_child_does_not_restart_with_a_dependency_that_an_upgrade_removed() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = || SupervisorSpec::new(Strategy::DependentsForOne).child(control.worker("a"));
         let supervisor = start(&node, spec().child(idle("b").depends_on(["a"]))).await;
         supervisor.terminate_child("b").await.unwrap();

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
@@ -131,9 +132,7 @@ fn changes_requested_during_stop_fail_immediately() {
 
 #[test]
 fn queued_call_fails_once_its_caller_must_stop() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let parent = Parent::default();
         let results = Results::default();
         let slot = parent.clone();
@@ -148,11 +147,9 @@ fn queued_call_fails_once_its_caller_must_stop() {
             }
         });
         let caller = caller.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
-        let spec = one_for_one()
-            .child(starts.child("slow", &control))
-            .child(caller);
+        let spec = one_for_one().child(control.scripted("slow")).child(caller);
         let supervisor = start_parent(&node, &parent, spec).await;
-        starts.plan("slow", &[Start::Ready(seconds(10))]);
+        control.plan("slow", &[Start::Ready(seconds(10))]);
         control.exit("slow", crash());
         sleep(&node, seconds(1)).await;
         // Both wait for the slow start: first the stop, then the call from the child being
@@ -203,9 +200,7 @@ fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
 
 #[test]
 fn only_descendants_that_the_supervisor_awaits_are_rejected() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let parent = Parent::default();
         let results = Results::default();
         let caller = runs_during_restart(&parent, |parent| async move {
@@ -231,11 +226,11 @@ fn only_descendants_that_the_supervisor_awaits_are_rejected() {
         });
         let inner = one_for_one()
             .child(free)
-            .child(starts.child("slow", &control))
+            .child(control.scripted("slow"))
             .child(caller);
         let spec = one_for_one().child(ChildSpec::supervisor("inner", inner));
         let supervisor = start_parent(&node, &parent, spec).await;
-        starts.plan("slow", &[Start::Ready(seconds(1))]);
+        control.plan("slow", &[Start::Ready(seconds(1))]);
         node.kill(process(&supervisor, "inner").await);
         sleep(&node, seconds(2)).await;
         assert_eq!(*results.lock().unwrap(), [Ok(())]);

@@ -1,5 +1,6 @@
 //! Dynamic supervisors.
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
@@ -19,8 +20,7 @@ fn lenient() -> DynamicSupervisorSpec<Rt> {
 
 #[test]
 fn restart_policy_restarts_or_removes_the_child() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let pool = pool(&node, lenient()).await;
         for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
             let id = format!("{restart:?}");
@@ -42,18 +42,16 @@ fn restart_policy_restarts_or_removes_the_child() {
 
 #[test]
 fn max_children_counts_starting_and_restarting_children() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let never = constant_backoff(seconds(100));
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
-        starts.plan("b", &[Start::Ready(seconds(5))]);
+        control.plan("b", &[Start::Ready(seconds(5))]);
         let other = pool.clone();
-        let slow = other.start_child(starts.child("b", &control));
+        let slow = other.start_child(control.scripted("b"));
         let rejected = async {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("c")).await.unwrap_err()
@@ -67,14 +65,12 @@ fn max_children_counts_starting_and_restarting_children() {
 
 #[test]
 fn slow_start_does_not_block_other_starts() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let pool = pool(&node, lenient()).await;
-        starts.plan("a", &[Start::Ready(seconds(5))]);
+        control.plan("a", &[Start::Ready(seconds(5))]);
         let started_at = node.runtime().now();
         let other = pool.clone();
-        let slow = other.start_child(starts.child("a", &control));
+        let slow = other.start_child(control.scripted("a"));
         let quick = async {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("b")).await.unwrap();

@@ -7,14 +7,14 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use crate::collections::SortedMap;
-use crate::event::{Event, FailureEvent, SupervisionEvent};
-use crate::failure::Severity;
+use crate::event::{Event, SupervisionEvent};
 use crate::process::{Context, ExitReason, Node, ProcessId, StartInfo};
 use crate::runtime::Clock;
 use crate::supervision::{
     Backoff, ChildSpec, ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
 use crate::testing::{self, TestRuntime};
+pub(super) use crate::testing::{incidents, millis, seconds};
 
 pub(super) type Rt = TestRuntime;
 
@@ -26,12 +26,9 @@ pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F
     testing::for_each_seed(SEEDS, seconds(600), body);
 }
 
-pub(super) const fn seconds(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
-
-pub(super) const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
+/// Like [`for_all_seeds`], with a new [`ChildControl`] for each seed.
+pub(super) fn with_control<F: Future<Output = ()>>(body: impl Fn(Node<Rt>, ChildControl) -> F) {
+    for_all_seeds(|node| body(node, ChildControl::default()));
 }
 
 pub(super) const OTP_STRATEGIES: [Strategy; 3] = [
@@ -61,12 +58,14 @@ pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
     ChildSpec::worker(id, |_context| std::future::pending::<()>())
 }
 
-/// Makes children exit with reasons chosen by the test.
+/// Makes children start and exit as chosen by the test.
 #[derive(Clone, Default)]
-pub(super) struct ChildControl(Arc<Mutex<SortedMap<String, PlannedExits>>>);
+pub(super) struct ChildControl(Arc<Mutex<SortedMap<String, Script>>>);
 
 #[derive(Default)]
-struct PlannedExits {
+struct Script {
+    /// The outcomes of the next starts. Unscripted starts succeed.
+    starts: VecDeque<Start>,
     reasons: VecDeque<ExitReason>,
     waker: Option<Waker>,
 }
@@ -111,42 +110,27 @@ impl ChildControl {
         }
         reason
     }
-}
 
-/// Scripted start outcomes for children, one per start; unscripted starts succeed.
-#[derive(Clone, Default)]
-pub(super) struct Starts(Arc<Mutex<SortedMap<String, Vec<Start>>>>);
-
-/// The outcome of one start.
-#[derive(Clone, Copy)]
-pub(super) enum Start {
-    /// Acknowledged after this time.
-    Ready(Duration),
-    /// The child exits with an error.
-    Fail,
-    /// The child never acknowledges its start.
-    Hang,
-}
-
-impl Starts {
     /// Scripts the next starts of a child.
     pub(super) fn plan(&self, id: &str, starts: &[Start]) {
         let mut plans = self.0.lock().unwrap();
-        plans.entry(id.to_owned()).or_default().extend(starts);
+        plans
+            .entry(id.to_owned())
+            .or_default()
+            .starts
+            .extend(starts);
     }
 
     /// Returns a child that starts as scripted, within a minute, and exits when
     /// [`exit`](ChildControl::exit) is called for it.
-    pub(super) fn child(&self, id: &str, control: &ChildControl) -> ChildSpec<Rt> {
-        let starts = self.clone();
-        let control = control.clone();
+    pub(super) fn scripted(&self, id: &str) -> ChildSpec<Rt> {
+        let control = self.clone();
         let name = id.to_owned();
         ChildSpec::worker(id, move |context: Context<Rt>| {
-            let starts = starts.clone();
             let control = control.clone();
             let name = name.clone();
             async move {
-                match starts.next(&name) {
+                match control.next_start(&name) {
                     Start::Ready(after) => context.runtime().sleep(after).await,
                     Start::Fail => return ExitReason::failed("no start"),
                     Start::Hang => std::future::pending().await,
@@ -158,13 +142,22 @@ impl Starts {
         .acknowledged(seconds(60))
     }
 
-    fn next(&self, id: &str) -> Start {
+    fn next_start(&self, id: &str) -> Start {
         let mut plans = self.0.lock().unwrap();
-        match plans.get_mut(id) {
-            Some(plan) if !plan.is_empty() => plan.remove(0),
-            _ => Start::Ready(Duration::ZERO),
-        }
+        let next = plans.get_mut(id).and_then(|plan| plan.starts.pop_front());
+        next.unwrap_or(Start::Ready(Duration::ZERO))
     }
+}
+
+/// The outcome of one start.
+#[derive(Clone, Copy)]
+pub(super) enum Start {
+    /// Acknowledged after this time.
+    Ready(Duration),
+    /// The child exits with an error.
+    Fail,
+    /// The child never acknowledges its start.
+    Hang,
 }
 
 /// Panics where a body must return an exit reason.
@@ -235,15 +228,8 @@ fn summary(events: &[Event]) -> String {
         let word = match event {
             SupervisionEvent::ChildStarted { child, .. } => format!("+{child}"),
             SupervisionEvent::ChildExited {
-                child,
-                expected: true,
-                ..
-            } => format!("-{child}"),
-            SupervisionEvent::ChildExited {
-                child,
-                expected: false,
-                ..
-            } => format!("!{child}"),
+                child, expected, ..
+            } => format!("{}{child}", if *expected { '-' } else { '!' }),
             SupervisionEvent::RestartScheduled { child, .. } => format!("~{child}"),
             SupervisionEvent::RestartCancelled { child, .. } => format!("^{child}"),
             SupervisionEvent::ChildStopping { child, .. } => format!(".{child}"),
@@ -263,15 +249,4 @@ fn summary(events: &[Event]) -> String {
         words.push(word);
     }
     words.join(" ")
-}
-
-/// The incidents reported so far.
-pub(super) fn incidents(node: &Node<Rt>) -> Vec<(Severity, String)> {
-    let mut incidents = Vec::new();
-    for event in node.runtime().events() {
-        if let Event::Failure(FailureEvent::Incident { severity, what, .. }) = event {
-            incidents.push((severity, what.to_string()));
-        }
-    }
-    incidents
 }

@@ -1,5 +1,6 @@
 //! Tests of backoff, concurrent failures and per-child restart limits.
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
@@ -35,8 +36,7 @@ fn spec(strategy: Strategy) -> SupervisorSpec<Rt> {
 
 #[test]
 fn backoff_delays_only_its_own_child() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = spec(Strategy::OneForOne)
             .child(control.worker("a").backoff(growing(0.0)))
             .child(control.worker("b"));
@@ -55,8 +55,7 @@ fn backoff_delays_only_its_own_child() {
 
 #[test]
 fn jitter_differs_between_children() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = spec(Strategy::OneForOne)
             .backoff(growing(0.5))
             .child(control.worker("a"))
@@ -76,8 +75,7 @@ fn jitter_differs_between_children() {
 
 #[test]
 fn group_siblings_stop_before_the_backoff() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = spec(Strategy::RestForOne)
             .backoff(growing(0.0))
             .child(idle("a"))
@@ -97,8 +95,7 @@ fn group_siblings_stop_before_the_backoff() {
 
 #[test]
 fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = spec(Strategy::RestForOne)
             .child(control.worker("a"))
             .child(control.worker("b").backoff(growing(0.0)))
@@ -116,8 +113,7 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
 #[test]
 fn child_over_its_own_limit_is_abandoned_alone() {
     for strategy in OTP_STRATEGIES {
-        for_all_seeds(|node| async move {
-            let control = ChildControl::default();
+        with_control(|node, control| async move {
             let own = RestartLimit {
                 intensity: 1,
                 period: seconds(60),
@@ -146,20 +142,18 @@ fn child_over_its_own_limit_is_abandoned_alone() {
 
 #[test]
 fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let own = RestartLimit {
             intensity: 0,
             period: seconds(60),
         };
         let spec = spec(Strategy::OneForAll)
             .child(control.worker("a"))
-            .child(starts.child("b", &control).limit(own))
+            .child(control.scripted("b").limit(own))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::at_end(&node);
-        starts.plan("b", &[Start::Fail]);
+        control.plan("b", &[Start::Fail]);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .c -c .b -b +a !b xb limit:b +c");
@@ -169,8 +163,7 @@ fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
 
 #[test]
 fn flapping_dynamic_child_does_not_stop_its_siblings() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         // The limit of 10 restarts in 60 s applies to each child, not to all children
         // together.
         let own = RestartLimit {
@@ -202,9 +195,7 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
 #[test]
 fn maximum_durations_do_not_overflow() {
     const ENDLESS: std::time::Duration = std::time::Duration::MAX;
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let wait = Backoff {
             base: ENDLESS,
             factor: 2.0,
@@ -216,7 +207,7 @@ fn maximum_durations_do_not_overflow() {
             intensity: 1,
             period: ENDLESS,
         };
-        let starting = starts.child("a", &control).acknowledged(ENDLESS);
+        let starting = control.scripted("a").acknowledged(ENDLESS);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(3, ENDLESS)
             .child(
@@ -238,16 +229,14 @@ fn maximum_durations_do_not_overflow() {
 #[test]
 fn concurrently_failed_children_all_restart() {
     for strategy in OTP_STRATEGIES {
-        for_all_seeds(|node| async move {
-            let control = ChildControl::default();
-            let starts = Starts::default();
+        with_control(|node, control| async move {
             let spec = spec(strategy)
-                .child(starts.child("a", &control))
+                .child(control.scripted("a"))
                 .child(control.worker("b"))
                 .child(control.worker("c"));
             let supervisor = start(&node, spec).await;
             // Others fail while the supervisor waits for the start of the first.
-            starts.plan("a", &[Start::Ready(millis(5))]);
+            control.plan("a", &[Start::Ready(millis(5))]);
             control.exit("a", crash());
             control.exit("b", crash());
             control.exit("c", crash());

@@ -1,5 +1,6 @@
 //! Tests of stopping supervisors and children.
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::runtime::Clock;
@@ -21,8 +22,7 @@ fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt
 #[test]
 fn stop_succeeds_while_children_crash() {
     for strategy in OTP_STRATEGIES {
-        for_all_seeds(|node| async move {
-            let control = ChildControl::default();
+        with_control(|node, control| async move {
             let spec = SupervisorSpec::new(strategy)
                 .intensity(100, seconds(60))
                 .child(control.worker("a"))
@@ -40,8 +40,7 @@ fn stop_succeeds_while_children_crash() {
 
 #[test]
 fn killed_supervisor_reports_a_failure_that_waits_for_its_operation() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let spec = one_for_one().child(control.worker("a")).child(slow(
             "b",
             seconds(99),
@@ -62,14 +61,10 @@ fn killed_supervisor_reports_a_failure_that_waits_for_its_operation() {
 
 #[test]
 fn stop_interrupts_a_hung_restart() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
-        let spec = one_for_one()
-            .child(idle("a"))
-            .child(starts.child("b", &control));
+    with_control(|node, control| async move {
+        let spec = one_for_one().child(idle("a")).child(control.scripted("b"));
         let supervisor = start(&node, spec).await;
-        starts.plan("b", &[Start::Hang]);
+        control.plan("b", &[Start::Hang]);
         control.exit("b", crash());
         sleep(&node, millis(10)).await;
         let mut cursor = EventCursor::at_end(&node);

@@ -1,5 +1,6 @@
 //! Tests of supervisor startup and its failures.
 
+use super::fixture::with_control;
 use super::fixture::*;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
@@ -15,13 +16,11 @@ fn empty() -> SupervisorSpec<Rt> {
 
 #[test]
 fn supervisor_start_waits_for_each_child_in_order() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
-        starts.plan("a", &[Start::Ready(seconds(3))]);
+    with_control(|node, control| async move {
+        control.plan("a", &[Start::Ready(seconds(3))]);
         let inner = empty().child(idle("deep"));
         let spec = empty()
-            .child(starts.child("a", &control))
+            .child(control.scripted("a"))
             .child(ChildSpec::supervisor("inner", inner))
             .child(idle("b"));
         let mut cursor = EventCursor::at_end(&node);
@@ -35,11 +34,9 @@ fn supervisor_start_waits_for_each_child_in_order() {
 
 #[test]
 fn unacknowledged_start_is_killed_and_fails() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
-        starts.plan("a", &[Start::Hang]);
-        let spec = empty().child(starts.child("a", &control).acknowledged(seconds(2)));
+    with_control(|node, control| async move {
+        control.plan("a", &[Start::Hang]);
+        let spec = empty().child(control.scripted("a").acknowledged(seconds(2)));
         let mut cursor = EventCursor::at_end(&node);
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
         assert!(
@@ -52,11 +49,9 @@ fn unacknowledged_start_is_killed_and_fails() {
 
 #[test]
 fn nested_start_failure_fails_the_parent() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
-        starts.plan("deep", &[Start::Fail]);
-        let inner = empty().child(starts.child("deep", &control));
+    with_control(|node, control| async move {
+        control.plan("deep", &[Start::Fail]);
+        let inner = empty().child(control.scripted("deep"));
         let spec = empty().child(ChildSpec::supervisor("inner", inner));
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
         let text = error.to_string();
@@ -83,8 +78,7 @@ fn panic_after_ignore_fails_the_start() {
 
 #[test]
 fn nested_init_runs_at_each_start() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
+    with_control(|node, control| async move {
         let below = control.clone();
         let calls = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));
         let counted = calls.clone();
@@ -104,11 +98,9 @@ fn nested_init_runs_at_each_start() {
 
 #[test]
 fn exit_request_during_start_fails_the_start() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
-        starts.plan("a", &[Start::Hang]);
-        let spec = empty().child(starts.child("a", &control));
+    with_control(|node, control| async move {
+        control.plan("a", &[Start::Hang]);
+        let spec = empty().child(control.scripted("a"));
         let (started, stopped) = {
             let start = Supervisor::start(&node, "top", spec);
             let other = node.clone();
@@ -138,14 +130,12 @@ fn invalid_dynamic_spec_is_rejected() {
 
 #[test]
 fn crash_and_failed_restart_are_warnings() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let starts = Starts::default();
+    with_control(|node, control| async move {
         let spec = empty()
             .intensity(5, seconds(5))
-            .child(starts.child("a", &control));
+            .child(control.scripted("a"));
         let _supervisor = start(&node, spec).await;
-        starts.plan("a", &[Start::Fail]);
+        control.plan("a", &[Start::Fail]);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let severities = incidents(&node).into_iter().map(|(severity, _)| severity);

@@ -18,7 +18,7 @@ use crate::store::interceptor::Interceptor;
 use crate::store::{
     Engine, LocalOptions, LocalStore, Pending, Store, Unavailable, Watch, WatchError, WatchFrom,
 };
-use crate::testing::{Log, run};
+use crate::testing::{Log, assert_matches, run};
 use crate::types::{Keys, NodeId};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -97,7 +97,7 @@ async fn lock_excludes_tasks_of_the_same_node() {
     let system = System::builder().store().start().await.unwrap();
     let first = system.lock("archive", LIMIT).await.unwrap();
     let early = system.lock("archive", Duration::from_millis(50)).await;
-    assert!(matches!(early, Err(SystemError::Lock(_))), "{early:?}");
+    assert_matches!(early, Err(SystemError::Lock(_)));
     let token = first.token();
     let (released, second) = tokio::join!(first.release(), system.lock("archive", LIMIT));
     released.unwrap();

@@ -15,6 +15,7 @@ use crate::store::{
     Engine, LeaseError, LeaseId, Pending, Revoked, Store, TransactError, Transacted, Transaction,
     Unavailable,
 };
+use crate::testing::assert_matches;
 
 /// An engine that becomes unreachable after a given number of transactions.
 #[derive(Debug)]
@@ -80,10 +81,7 @@ fn store_outage_at_any_point_leaves_the_registry_unchanged() {
             let store = FailingEngine::store(&fixture.store, transactions);
             let spec = consistent_spec(&store);
             let rejected = fixture.registry.switch_to(spec, WITHIN).await;
-            assert!(
-                matches!(rejected, Err(SwitchError::Import(_))),
-                "{rejected:?}"
-            );
+            assert_matches!(rejected, Err(SwitchError::Import(_)));
             assert_eq!(fixture.registry.backend_kind(), "memory");
             assert_eq!(fixture.registry.list("s").unwrap(), before);
             fixture.sleep(TTL + Duration::from_secs(1)).await;
@@ -105,10 +103,7 @@ fn switch_without_a_store_fails_at_its_timeout() {
         let begun = fixture.node.runtime().now();
         let limit = Duration::from_millis(700);
         let rejected = fixture.switch(SwitchOptions::within(limit)).await;
-        assert!(
-            matches!(rejected, Err(SwitchError::NotReady { .. })),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Err(SwitchError::NotReady { .. }));
         assert_eq!(fixture.node.runtime().now().since(begun), limit);
         fixture.register_in("s", "b", process).await;
         fixture.top.restart_child("store").await.unwrap();
@@ -165,10 +160,7 @@ fn switch_to_the_same_store_fails_and_keeps_all_names() {
         let holder = fixture.register("k").await.unwrap();
         fixture.switch(WITHIN).await.unwrap();
         let rejected = fixture.switch(WITHIN).await;
-        assert!(
-            matches!(rejected, Err(SwitchError::Import(_))),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Err(SwitchError::Import(_)));
         fixture.sleep(TTL * 3).await;
         assert_eq!(fixture.holder("k"), Some(holder));
         assert!(fixture.node.is_alive(holder) && fixture.in_store("k").await);
@@ -190,10 +182,7 @@ fn switch_to_the_same_store_fails_and_keeps_group_memberships() {
         fixture.register_in("groups", "g", fixture.process()).await;
         fixture.switch(WITHIN).await.unwrap();
         let rejected = fixture.switch(WITHIN).await;
-        assert!(
-            matches!(rejected, Err(SwitchError::Import(_))),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Err(SwitchError::Import(_)));
         fixture.sleep(TTL * 3).await;
         assert_eq!(fixture.registry.list("groups").unwrap().len(), 1);
         assert_eq!(fixture.rows().await, 1);

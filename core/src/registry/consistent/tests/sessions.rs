@@ -10,6 +10,7 @@ use crate::registry::consistent::{ConsistentConfig, OnLoss};
 use crate::registry::data::{Cause, Key, Registration, RegistryChange, RegistryError, Removal};
 use crate::runtime::timeout;
 use crate::store::KeyRange;
+use crate::testing::assert_matches;
 
 #[test]
 fn remote_name_is_rejected_until_it_is_released() {
@@ -110,10 +111,7 @@ fn store_outage_rejects_writes_and_expires_names() {
         let holder = fixture.register("k").await.unwrap();
         fixture.top.terminate_child("store").await.unwrap();
         let rejected = fixture.register("other").await;
-        assert!(
-            matches!(rejected, Err(RegistryError::Unavailable { .. })),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Err(RegistryError::Unavailable { .. }));
         assert_eq!(
             fixture.holder("k"),
             Some(holder),

@@ -26,11 +26,7 @@ struct Fixture {
 /// removals as registrations were reported.
 fn on_threads<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
     for partitions in [1, 8] {
-        let executor = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(4)
-            .enable_all()
-            .build()
-            .unwrap();
+        let executor = crate::runtime::tokio::tests::executor(4);
         executor.block_on(async {
             let balance = Arc::new(AtomicI64::new(0));
             let counter = balance.clone();

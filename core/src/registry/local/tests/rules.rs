@@ -7,6 +7,7 @@ use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
     assert_audit_passes, joining, local_backends, named, process, ready,
 };
+use crate::testing::assert_matches;
 
 #[test]
 fn exit_removes_all_entries_and_partition_records() {
@@ -99,25 +100,16 @@ fn batch_is_atomic() {
             ]
         };
         let rejected = ready(backend.register_all(rows("taken")));
-        assert!(matches!(
-            rejected,
-            Err((3, RegistryError::AlreadyRegistered { .. }))
-        ));
+        assert_matches!(rejected, Err((3, RegistryError::AlreadyRegistered { .. })));
         let twice = ready(backend.register_all(vec![named("x", 1), named("x", 2)]));
-        assert!(matches!(
-            twice,
-            Err((1, RegistryError::AlreadyRegistered { .. }))
-        ));
+        assert_matches!(twice, Err((1, RegistryError::AlreadyRegistered { .. })));
         assert!(mock.state().batches.is_empty());
         assert_eq!(backend.stats().entries(), 1);
         let registered = ready(backend.register_all(rows("d"))).unwrap();
         assert_eq!(registered.len(), 4);
         assert_eq!(mock.state().batches.len(), 1);
         let full = ready(backend.register(named("e", 3)));
-        assert!(matches!(
-            full,
-            Err(RegistryError::LimitReached { limit: 5, .. })
-        ));
+        assert_matches!(full, Err(RegistryError::LimitReached { limit: 5, .. }));
         assert_eq!(backend.health().status, HealthStatus::Unhealthy);
         assert_audit_passes(&backend);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::network::{Message, Network, SCOPE, TrafficCount};
+use super::network::{Message, Network, TrafficCount};
 use crate::event::RegistryEvent;
 use crate::registry::replicated::inspection::lagging_peers;
 use crate::registry::replicated::wire::{Body, Codec};
@@ -122,9 +122,7 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
         .iter()
         .position(|message| message.from == 2);
     network.deliver(request.expect("a pull was sent"));
-    network
-        .unregister(1, SCOPE, "old")
-        .expect("the holder is local");
+    network.release(1, "old");
     let process = network.claim(1, "new");
     network.flush(1);
     let delta = network
@@ -146,9 +144,7 @@ fn changes_of_an_unreachable_owner_are_relayed() {
     let process = network.claim(2, "k");
     network.rounds(12);
     assert_eq!(network.holder(3, "k"), Some(process));
-    network
-        .unregister(2, SCOPE, "k")
-        .expect("the holder is local");
+    network.release(2, "k");
     network.rounds(12);
     assert_eq!(network.holder(3, "k"), None);
 }
@@ -283,7 +279,7 @@ fn cached_snapshot_with_a_released_claim_is_not_reused() {
     network.introduce(2);
     network.deliver_all();
     assert!(network.holder(2, "k").is_some(), "the snapshot was applied");
-    network.unregister(1, SCOPE, "k").expect("the name is held");
+    network.release(1, "k");
     network.push(1);
     // At the same instant, so that a cached snapshot could be sent again.
     network.replace(2);

@@ -84,9 +84,7 @@ fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
     let own = network.claim(1, "k");
     network.claim(2, "other");
     network.claim(2, "k");
-    network
-        .unregister(2, SCOPE, "k")
-        .expect("the holder is local");
+    network.release(2, "k");
     network.changes(1);
     network.flush(1);
     network.push(2);
@@ -138,9 +136,7 @@ fn third_node_sees_the_loser_until_its_release_arrives() {
         exchange(&mut network, 2);
     }
     assert_eq!(network.holder(3, "k"), Some(winner));
-    network
-        .unregister(2, SCOPE, "k")
-        .expect("the holder is local");
+    network.release(2, "k");
     exchange(&mut network, 2);
     assert_eq!(network.holder(3, "k"), Some(loser));
     network.heal_and_settle();

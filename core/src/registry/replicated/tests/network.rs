@@ -486,6 +486,12 @@ impl Network {
         self.register(node, SCOPE, name).expect("the name is free")
     }
 
+    /// Unregisters a name that a process of the node must hold.
+    #[track_caller]
+    pub(super) fn release(&mut self, node: u32, name: &str) {
+        self.unregister(node, SCOPE, name).unwrap();
+    }
+
     /// Claims the names `k0`, `k1` and so on.
     pub(super) fn claim_many(&mut self, node: u32, count: usize) {
         for number in 0..count {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::network::{Network, SCOPE};
+use super::network::Network;
 use crate::registry::data::{Keys, Value};
 use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
@@ -30,9 +30,7 @@ fn delayed_delta_does_not_restore_a_removed_name() {
     network.flush(1);
     let late = network.in_flight.clone();
     network.deliver_all();
-    network
-        .unregister(1, SCOPE, "k")
-        .expect("the holder is local");
+    network.release(1, "k");
     network.settle();
     network.report_down(2, 1);
     network.in_flight.extend(late.clone());
@@ -62,9 +60,7 @@ fn stale_snapshot_is_ignored() {
     });
     let late = network.in_flight.clone();
     assert!(!late.is_empty());
-    network
-        .unregister(1, SCOPE, "k")
-        .expect("the holder is local");
+    network.release(1, "k");
     network.settle();
     network.send_update(2, MemberUpdate::Down(one));
     network.send_update(2, MemberUpdate::Up(one));

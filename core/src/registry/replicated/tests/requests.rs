@@ -5,6 +5,7 @@ use crate::registry::data::{
     Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update, Value,
 };
 use crate::registry::replicated::ReplicatedConfig;
+use crate::testing::assert_matches;
 
 #[test]
 fn remote_name_cannot_be_registered_or_changed() {
@@ -49,10 +50,7 @@ fn registering_again_replaces_metadata_and_handle() {
         .submit(1, other)
         .expect("the process holds the name");
     assert!(updated.entry.revision > same.entry.revision);
-    assert!(matches!(
-        network.changes(1)[..],
-        [RegistryChange::Updated { .. }]
-    ));
+    assert_matches!(network.changes(1)[..], [RegistryChange::Updated { .. }]);
     network.settle();
     let remote = network
         .node(2)
@@ -93,10 +91,7 @@ fn batch_is_atomic() {
     };
     network.changes(1);
     let rejected = all(&mut network, &["a", "b", "c"]);
-    assert!(matches!(
-        rejected,
-        Err((1, RegistryError::AlreadyRegistered { .. }))
-    ));
+    assert_matches!(rejected, Err((1, RegistryError::AlreadyRegistered { .. })));
     assert!(network.changes(1).is_empty());
     assert_eq!(
         all(&mut network, &["a", "c", "a"]).map(|all| all.len()),

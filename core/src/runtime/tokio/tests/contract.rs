@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Mutex;
 
 use super::on_current_thread;
@@ -86,11 +86,7 @@ impl TokioHarness {
     }
 
     async fn start(&self, node: NodeId) -> RunningNode {
-        let executor = Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
+        let executor = super::executor(1);
         let directory = self.directory(node);
         let builder = TokioRuntime::builder(node).storage(directory);
         let builder = match &self.network {

@@ -22,13 +22,14 @@ pub(super) fn on_current_thread<T>(body: impl Future<Output = T>) -> T {
     executor.unwrap().block_on(body)
 }
 
+pub(crate) fn executor(threads: usize) -> tokio::runtime::Runtime {
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(threads).enable_all();
+    builder.build().unwrap()
+}
+
 pub(super) fn on_tokio<T>(body: impl Future<Output = T>) -> T {
-    let executor = Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    executor.block_on(body)
+    executor(2).block_on(body)
 }
 
 fn file(name: &str) -> FileName {
@@ -186,11 +187,7 @@ fn system_processes_and_their_children_run_on_the_dedicated_thread() {
 
 #[test]
 fn system_tasks_are_aborted_when_the_executor_shuts_down() {
-    let executor = Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap();
+    let executor = executor(1);
     let (runtime, task) = executor.block_on(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let task = runtime.spawn_system(Label::from("idle"), std::future::pending());

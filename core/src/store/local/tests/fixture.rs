@@ -11,9 +11,6 @@ use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
 pub(super) const TTL: Duration = Duration::from_millis(200);
 
-/// A wrapper that a test inserts between the suite and the store.
-pub(super) type Wrap = fn(Arc<dyn Engine>) -> Arc<dyn Engine>;
-
 pub(super) struct Fixture<R: Runtime> {
     pub(super) node: Node<R>,
     pub(super) supervisor: SupervisorRef<R>,
@@ -25,7 +22,10 @@ impl<R: Runtime> Fixture<R> {
         Self::wrapped(node, |engine| engine).await
     }
 
-    pub(super) async fn wrapped(node: Node<R>, wrap: Wrap) -> Self {
+    pub(super) async fn wrapped(
+        node: Node<R>,
+        wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>,
+    ) -> Self {
         let limits = Limits::default().history_len_max(150);
         let options = LocalOptions::default().limits(limits);
         let (child, store) = LocalStore::child_spec(node.runtime(), "store", options);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::fixture::{Fixture, TTL, Wrap};
+use super::fixture::{Fixture, TTL};
 use crate::store::contract::cases;
 use crate::store::interceptor::Interceptor;
 use crate::store::{
@@ -38,10 +38,6 @@ enum Bug {
 struct FaultyEngine {
     bug: Bug,
     inner: Arc<dyn Engine>,
-}
-
-fn faulty(bug: Bug, inner: Arc<dyn Engine>) -> Arc<dyn Engine> {
-    Arc::new(FaultyEngine { bug, inner })
 }
 
 impl Interceptor for FaultyEngine {
@@ -195,8 +191,9 @@ impl WatchSource for FaultyWatch {
     }
 }
 
-/// Returns the contract cases that fail on the wrapped engine, under one interleaving.
-fn failing_cases(wrap: Wrap) -> Vec<&'static str> {
+/// Returns the contract cases that fail with the bug, under one interleaving.
+fn failing_cases(bug: Bug) -> Vec<&'static str> {
+    let wrap = move |inner| Arc::new(FaultyEngine { bug, inner }) as Arc<dyn Engine>;
     let mut failed = Vec::new();
     for case in cases::<Fixture<TestRuntime>>() {
         let verdict = run(1, |node| async {
@@ -209,10 +206,10 @@ fn failing_cases(wrap: Wrap) -> Vec<&'static str> {
     failed
 }
 
-/// Asserts that each of the `expected` cases fails on the wrapped engine.
+/// Asserts that each of the `expected` cases fails with the bug.
 #[track_caller]
-fn assert_detected(wrap: Wrap, expected: &[&str]) {
-    let failed = failing_cases(wrap);
+fn assert_detected(bug: Bug, expected: &[&str]) {
+    let failed = failing_cases(bug);
     for case in expected {
         assert!(failed.contains(case), "{case} passed; failed: {failed:?}");
     }
@@ -221,7 +218,7 @@ fn assert_detected(wrap: Wrap, expected: &[&str]) {
 #[test]
 fn ignored_comparisons_are_detected() {
     assert_detected(
-        |engine| faulty(Bug::IgnoresCompares, engine),
+        Bug::IgnoresCompares,
         &[
             "contention.one_wins",
             "contention.g21_conflict",
@@ -232,40 +229,28 @@ fn ignored_comparisons_are_detected() {
 
 #[test]
 fn lost_operation_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::LosesPuts, engine),
-        &["transactions.one_revision"],
-    );
+    assert_detected(Bug::LosesPuts, &["transactions.one_revision"]);
 }
 
 #[test]
 fn repeated_write_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::RepeatsWrites, engine),
-        &["keys.revisions"],
-    );
+    assert_detected(Bug::RepeatsWrites, &["keys.revisions"]);
 }
 
 #[test]
 fn skipped_write_of_an_equal_value_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::SkipsEqualValues, engine),
-        &["contention.g21_conflict"],
-    );
+    assert_detected(Bug::SkipsEqualValues, &["contention.g21_conflict"]);
 }
 
 #[test]
 fn stale_read_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::StaleReads, engine),
-        &["contention.order", "keys.put"],
-    );
+    assert_detected(Bug::StaleReads, &["contention.order", "keys.put"]);
 }
 
 #[test]
 fn renewal_of_a_missing_lease_is_detected() {
     assert_detected(
-        |engine| faulty(Bug::RenewsAnything, engine),
+        Bug::RenewsAnything,
         &[
             "leases.e21_unknown",
             "leases.e26_over",
@@ -278,47 +263,35 @@ fn renewal_of_a_missing_lease_is_detected() {
 #[test]
 fn ignored_renewal_is_detected() {
     assert_detected(
-        |engine| faulty(Bug::NeverRenews, engine),
+        Bug::NeverRenews,
         &["expiry.e20_renewed", "expiry.e22_slow_holder"],
     );
 }
 
 #[test]
 fn early_expiry_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::ShortensGrants, engine),
-        &["expiry.e20_time"],
-    );
+    assert_detected(Bug::ShortensGrants, &["expiry.e20_time"]);
 }
 
 #[test]
 fn skipped_change_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::SkipsChanges, engine),
-        &["watches.now", "watches.past"],
-    );
+    assert_detected(Bug::SkipsChanges, &["watches.now", "watches.past"]);
 }
 
 #[test]
 fn duplicated_change_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::DoublesChanges, engine),
-        &["watches.now", "watches.past"],
-    );
+    assert_detected(Bug::DoublesChanges, &["watches.now", "watches.past"]);
 }
 
 #[test]
 fn ignored_watch_range_is_detected() {
-    assert_detected(
-        |engine| faulty(Bug::WatchesEverything, engine),
-        &["watches.range"],
-    );
+    assert_detected(Bug::WatchesEverything, &["watches.range"]);
 }
 
 #[test]
 fn late_watch_start_is_detected() {
     assert_detected(
-        |engine| faulty(Bug::BeginsTooLate, engine),
+        Bug::BeginsTooLate,
         &["watches.past", "watches.future", "watches.reading"],
     );
 }
@@ -326,7 +299,7 @@ fn late_watch_start_is_detected() {
 #[test]
 fn ignored_compaction_is_detected() {
     assert_detected(
-        |engine| faulty(Bug::IgnoresCompaction, engine),
+        Bug::IgnoresCompaction,
         &["history.reads", "history.watches", "history.twice"],
     );
 }
@@ -334,7 +307,7 @@ fn ignored_compaction_is_detected() {
 #[test]
 fn revocation_that_keeps_keys_is_detected() {
     assert_detected(
-        |engine| faulty(Bug::KeepsRevokedKeys, engine),
+        Bug::KeepsRevokedKeys,
         &["leases.e27_revoked", "leases.detached", "expiry.e30_closed"],
     );
 }
@@ -342,7 +315,7 @@ fn revocation_that_keeps_keys_is_detected() {
 #[test]
 fn cases_that_do_not_reach_the_bug_pass() {
     // `LosesPuts` does not affect single-step cases, so the wrapper itself is correct.
-    let failed = failing_cases(|engine| faulty(Bug::LosesPuts, engine));
+    let failed = failing_cases(Bug::LosesPuts);
     assert!(!failed.contains(&"keys.put"), "{failed:?}");
     assert!(!failed.contains(&"watches.now"), "{failed:?}");
 }

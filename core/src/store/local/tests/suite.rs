@@ -8,11 +8,7 @@ use crate::store::contract;
 
 #[test]
 fn contract_holds_in_real_time() {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
+    let executor = crate::runtime::tokio::tests::executor(2);
     let report = executor.block_on(contract::run_all(async || {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         Fixture::new(Node::new(runtime)).await

@@ -10,7 +10,7 @@ use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::{Clock, NodeId};
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::tasks::*;
-use crate::testing::assert_all_settled;
+use crate::testing::{assert_all_settled, assert_matches};
 
 type TaskContext = Context<TokioRuntime>;
 
@@ -27,7 +27,7 @@ async fn run_each_kind_of_task(
 
     let bad = tasks.spawn_async_nolink(context, "bad", |_| async { panic!("injected failure") });
     let bad: Result<(), _> = bad.unwrap().wait(LONG).await;
-    assert!(matches!(bad, Err(TaskError::Exited { .. })), "{bad:?}");
+    assert_matches!(bad, Err(TaskError::Exited { .. }));
 
     // The task's completion races with its cancellation on drop.
     let raced = tasks.spawn_async(context, "raced", |_| async {});
@@ -38,7 +38,7 @@ async fn run_each_kind_of_task(
     raced.ignore();
     let raced = tasks.spawn_async(context, "raced", |_| async { 1 });
     let raced = raced.unwrap().kill().await;
-    assert!(matches!(raced, Ok(None | Some(1))), "{raced:?}");
+    assert_matches!(raced, Ok(None | Some(1)));
 
     let idle = tasks.spawn_async(context, "idle", |_| std::future::pending::<()>());
     let policy = ShutdownPolicy::Timeout(LONG);
@@ -61,11 +61,7 @@ async fn run_stream(context: &TaskContext, tasks: &TaskSupervisorRef<TokioRuntim
 
 #[test]
 fn concurrent_callers_leak_no_task_and_lose_no_failure() {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(4)
-        .enable_all()
-        .build()
-        .unwrap();
+    let executor = crate::runtime::tokio::tests::executor(4);
     let events = Arc::new(Mutex::new(Vec::new()));
     let seen = events.clone();
     let callers = executor.block_on(async {
