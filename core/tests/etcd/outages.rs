@@ -13,7 +13,9 @@ use steadfast::store::{Compare, KeyRange, Transaction, Unavailable, WatchError};
 use steadfast::{System, SystemBuilder, SystemConfig};
 use tokio::sync::{Notify, mpsc};
 
-use super::server::{Server, connect, is_etcdctl_missing, node, wait_until_serving, with_etcd};
+use super::server::{
+    Server, assert_not_ready, connect, is_etcdctl_missing, node, wait_until_serving, with_etcd,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const SESSION_TTL: Duration = Duration::from_secs(4);
@@ -155,19 +157,11 @@ fn restore_ends_watches_and_sessions_and_blocks_restarted_nodes() {
         assert_eq!(seen, guard.token().0);
         assert_eq!(in_time(&node, session.ended()).await, SessionEnd::Gone);
         assert!(!guard.is_held());
-        let ready = system.ready().await;
-        assert!(
-            !ready.ok && ready.reasons[0].contains("went back"),
-            "{ready:?}"
-        );
+        assert_not_ready(&system, "went back").await;
         system.stop().await;
 
         let restarted = builder(&servers, SESSION_TTL).start().await.unwrap();
-        let ready = restarted.ready().await;
-        assert!(
-            !ready.ok && ready.reasons[0].contains("went back"),
-            "{ready:?}"
-        );
+        assert_not_ready(&restarted, "went back").await;
         restarted.lock("a", TIMEOUT).await.unwrap_err();
         restarted.stop().await;
 

@@ -5,21 +5,20 @@ use std::time::Duration;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::KeyRange;
 
-use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+use super::server::{Server, connect, serving, wait_until_serving, with_etcd};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with etcd's default interval of progress notifications.
 fn default_server() -> Server {
-    Server::with(["--experimental-watch-progress-notify-interval", "10m"])
+    Server::cluster_with(1, &["--experimental-watch-progress-notify-interval", "10m"]).remove(0)
 }
 
 #[test]
 fn quiet_watch_survives_a_compaction_and_a_restart() {
     with_etcd(async {
         let mut server = default_server();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let (node, _) = serving(&server).await;
         let status = server.client().await.status().await.unwrap();
         let version = status.version().split('.').flat_map(str::parse);
         let version: Vec<u32> = version.collect();
@@ -57,9 +56,7 @@ fn quiet_watch_survives_a_compaction_and_a_restart() {
 fn slow_watch_skips_no_change_that_the_member_has_queued() {
     with_etcd(async {
         let server = default_server();
-        let node = node();
-        let store = connect(&node, [&server]);
-        wait_until_serving(&node, &store).await;
+        let (node, store) = serving(&server).await;
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
         let progress_is_due = node.runtime().sleep(Duration::from_secs(2));
         // These exceed the stream's flow control window, so most of them wait in the member.

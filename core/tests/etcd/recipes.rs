@@ -2,45 +2,21 @@
 
 use std::time::Duration;
 
-use steadfast::coordination::{
-    Coordinator, CoordinatorOptions, Counter, Election, LockError, Mutex, Session, SessionOptions,
-};
-use steadfast::process::Node;
+use steadfast::coordination::{Counter, Election, LockError, Mutex, SessionOptions};
 use steadfast::runtime::Clock as _;
-use steadfast::runtime::tokio::TokioRuntime;
 
-use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+use super::server::{Server, connect, coordinator, node, serving, session, with_etcd};
 use crate::etcd_lock::report;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-
-async fn coordinator(server: &Server, node: &Node<TokioRuntime>) -> Coordinator<TokioRuntime> {
-    let store = connect(node, [server]);
-    wait_until_serving(node, &store).await;
-    let options = CoordinatorOptions::default();
-    Coordinator::start(node, "coordination", store, options)
-        .await
-        .unwrap()
-}
-
-/// A session on a node of its own.
-async fn session(
-    server: &Server,
-    node: &Node<TokioRuntime>,
-    ttl: Duration,
-) -> Session<TokioRuntime> {
-    let options = SessionOptions::ttl(ttl);
-    let coordinator = coordinator(server, node).await;
-    coordinator.session(options).await.unwrap()
-}
 
 #[test]
 fn lock_has_one_holder_and_increasing_tokens() {
     with_etcd(async {
         let server = Server::start();
-        let nodes = [node(), node()];
-        let one = session(&server, &nodes[0], TIMEOUT).await;
-        let two = session(&server, &nodes[1], TIMEOUT).await;
+        let nodes = [serving(&server).await.0, node()];
+        let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT).await;
+        let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT).await;
         let first = Mutex::new(&one, "a");
         let second = Mutex::new(&two, "a");
         let held = first.lock(TIMEOUT).await.unwrap();
@@ -60,10 +36,10 @@ fn lock_has_one_holder_and_increasing_tokens() {
 fn lock_survives_a_server_restart() {
     with_etcd(async {
         let mut server = Server::start();
-        let nodes = [node(), node()];
+        let nodes = [serving(&server).await.0, node()];
         let ttl = Duration::from_secs(2);
-        let one = session(&server, &nodes[0], ttl).await;
-        let two = session(&server, &nodes[1], ttl).await;
+        let one = session(&nodes[0], connect(&nodes[0], [&server]), ttl).await;
+        let two = session(&nodes[1], connect(&nodes[1], [&server]), ttl).await;
         let held = Mutex::new(&one, "a").lock(TIMEOUT).await.unwrap();
         server.kill();
         server.run();
@@ -85,8 +61,8 @@ fn lock_survives_a_server_restart() {
 fn election_and_counter_work() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        let coordinator = coordinator(&server, &node).await;
+        let (node, store) = serving(&server).await;
+        let coordinator = coordinator(&node, store).await;
         let options = SessionOptions::ttl(TIMEOUT);
         let session = coordinator.session(options).await.unwrap();
         let election = Election::new(&session, "leader");

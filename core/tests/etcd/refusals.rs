@@ -5,21 +5,21 @@ use std::time::Duration;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, CompactionOptions};
 use futures_util::future::join_all;
 use steadfast::System;
-use steadfast::coordination::{Coordinator, CoordinatorOptions, Mutex, Session, SessionOptions};
-use steadfast::process::Node;
-use steadfast::runtime::tokio::TokioRuntime;
+use steadfast::coordination::Mutex;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
 
-use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+use super::server::{
+    Server, assert_not_ready, connect, node, serving, session, wait_until_serving, with_etcd,
+};
 use super::sharing::{Account, configured};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with a small storage quota.
 fn small() -> Server {
-    Server::with(["--quota-backend-bytes", "1000000"])
+    Server::cluster_with(1, &["--quota-backend-bytes", "1000000"]).remove(0)
 }
 
 /// Writes concurrently until the store rejects a put. Returns the rejected keys.
@@ -77,9 +77,7 @@ async fn free_space(servers: &[Server], store: &Store) {
 fn full_store_reports_an_unknown_outcome_and_the_remedy() {
     with_etcd(async {
         let server = small();
-        let node = node();
-        let store = connect(&node, [&server]);
-        wait_until_serving(&node, &store).await;
+        let (_node, store) = serving(&server).await;
         let rejected = fill(&store).await;
         let granted = store.grant(TIMEOUT).await.unwrap_err().to_string();
         assert!(granted.contains("outcome is unknown"), "{granted}");
@@ -110,11 +108,7 @@ fn node_is_not_ready_while_the_cluster_is_full() {
         assert!(system.ready().await.ok);
         assert_eq!(store.put("a", "").await, Ok(revision.next()));
         fill(&store).await;
-        let ready = system.ready().await;
-        assert!(
-            !ready.ok && ready.reasons[0].contains("NOSPACE"),
-            "{ready:?}"
-        );
+        assert_not_ready(&system, "NOSPACE").await;
         free_space(&servers, &store).await;
         let ready = system.ready().await;
         assert!(ready.ok, "{ready:?}");
@@ -146,7 +140,7 @@ async fn count_usage_incidents(system: &System) -> usize {
 #[test]
 fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
     with_etcd(async {
-        let server = Server::with(["--quota-backend-bytes", "10000000"]);
+        let server = Server::cluster_with(1, &["--quota-backend-bytes", "10000000"]).remove(0);
         let builder = configured(&server, "quota_bytes = 10_000_000").etcd_prefix("shop/");
         let system = builder.start().await.unwrap();
         let store = system.store().unwrap();
@@ -174,13 +168,6 @@ fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
     });
 }
 
-async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRuntime> {
-    let options = CoordinatorOptions::default();
-    let coordinator = Coordinator::start(node, "coordination", connect(node, [server]), options);
-    let options = SessionOptions::ttl(Duration::from_secs(5));
-    coordinator.await.unwrap().session(options).await.unwrap()
-}
-
 #[test]
 fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
     with_etcd(async {
@@ -188,8 +175,8 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
         let nodes = [node(), node()];
         let store = connect(&nodes[0], [&server]);
         wait_until_serving(&nodes[0], &store).await;
-        let one = session(&server, &nodes[0]).await;
-        let two = session(&server, &nodes[1]).await;
+        let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT / 4).await;
+        let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT / 4).await;
         let held = Mutex::new(&one, "held").lock(TIMEOUT).await.unwrap();
         fill(&store).await;
         let lock = Mutex::new(&one, "refused");
@@ -212,8 +199,7 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
 fn learner_endpoint_is_skipped() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let (node, _) = serving(&server).await;
         let learner = Server::learner_of(&server).await;
         // Until the learner is running, it is skipped for a different reason.
         let follows = timeout(node.runtime(), TIMEOUT, async {
@@ -239,8 +225,7 @@ fn learner_endpoint_is_skipped() {
 fn maximal_timeouts_do_not_break_connections() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let (node, _) = serving(&server).await;
         let cluster = EtcdCluster::new([server.address()])
             .connect_limit(Duration::MAX)
             .probe(Duration::MAX, Duration::MAX);

@@ -10,7 +10,7 @@ use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
-use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+use super::server::{Server, connect, node, serving, wait_until_serving, with_etcd};
 
 /// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
@@ -166,9 +166,7 @@ fn store_fails_over_to_another_member() {
 fn store_without_a_server_reports_the_cause() {
     with_etcd(async {
         let mut server = Server::start();
-        let node = node();
-        let store = connect(&node, [&server]);
-        wait_until_serving(&node, &store).await;
+        let (_node, store) = serving(&server).await;
         server.kill();
         let store = store.within(Duration::from_millis(500));
         // The first request may be in flight when the connection breaks.

@@ -16,7 +16,9 @@ use steadfast::store::{
     CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, Unavailable,
 };
 
-use super::server::{Server, connect, is_openssl_missing, node, wait_until_serving, with_etcd};
+use super::server::{
+    Server, connect, is_openssl_missing, node, serving, session, wait_until_serving, with_etcd,
+};
 use super::sharing::configured;
 
 const PASSWORD: &str = "of a test";
@@ -58,9 +60,7 @@ fn is_forbidden(error: &TransactError) -> bool {
 fn password_authenticates_also_after_a_restart() {
     with_etcd(async {
         let mut server = Server::start();
-        let node = node();
-        let anonymous = connect(&node, [&server]);
-        wait_until_serving(&node, &anonymous).await;
+        let (node, anonymous) = serving(&server).await;
         enable_users(&server).await;
         for store in [&anonymous, &as_user(&server, "another one")] {
             let error = store.put("a", "1").await.unwrap_err();
@@ -98,8 +98,7 @@ fn logins(server: &Server) -> u32 {
 fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let (node, _) = serving(&server).await;
         enable_users(&server).await;
         let cluster = EtcdCluster::new([server.address()]).user("root", PASSWORD);
         let options = EtcdOptions::default().attempt(Duration::from_millis(10));
@@ -127,8 +126,7 @@ fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
 fn wrong_password_is_not_sent_for_every_request() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        serving(&server).await;
         enable_users(&server).await;
         let store = as_user(&server, "another one").within(Duration::from_secs(30));
         for _ in 0..40 {
@@ -144,8 +142,7 @@ fn wrong_password_is_not_sent_for_every_request() {
 fn configured_credentials_authenticate_and_are_never_shown() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        serving(&server).await;
         let name = "name-of-a-test";
         let mut client = server.client().await;
         client.user_add(name, PASSWORD, None).await.unwrap();
@@ -206,9 +203,8 @@ fn tokens_invalidated_by_a_user_change_are_refreshed() {
             file("public"),
             file("key")
         );
-        let server = Server::with(["--auth-token", &token]);
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let server = Server::cluster_with(1, &["--auth-token", &token]).remove(0);
+        serving(&server).await;
         enable_users(&server).await;
         let store = as_user(&server, PASSWORD);
         let mut last = store.put("a", "").await.unwrap();
@@ -253,8 +249,7 @@ fn password_is_used_only_while_authentication_is_enabled() {
 fn user_of_a_prefix_needs_no_other_permission() {
     with_etcd(async {
         let server = Server::start();
-        let node = node();
-        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let (node, _) = serving(&server).await;
         let mut client = server.client().await;
         client.role_add("mine").await.unwrap();
         let mine = Permission::read_write("mine/").with_prefix();
@@ -397,12 +392,7 @@ fn campaign_continues_when_a_restart_invalidates_the_token() {
         let mut elections = Vec::new();
         for node in &nodes {
             let store = as_user(&server, PASSWORD);
-            let options = CoordinatorOptions::default();
-            let coordinator = Coordinator::start(node, "coordination", store, options)
-                .await
-                .unwrap();
-            let options = SessionOptions::ttl(Duration::from_secs(3));
-            let session = coordinator.session(options).await.unwrap();
+            let session = session(node, store, Duration::from_secs(3)).await;
             elections.push(Election::new(&session, "leader"));
         }
         let limit = Duration::from_secs(20);

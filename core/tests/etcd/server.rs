@@ -7,6 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use steadfast::System;
+use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, NodeId};
@@ -67,16 +69,15 @@ pub(crate) fn with_etcd(test: impl Future<Output = ()>) {
     }
 }
 
+type Client = Node<TokioRuntime>;
+
 /// Creates a client node.
-pub(crate) fn node() -> Node<TokioRuntime> {
+pub(crate) fn node() -> Client {
     Node::new(TokioRuntime::builder(NodeId(1)).build().unwrap())
 }
 
 /// A store over the given members.
-pub(crate) fn connect<'a>(
-    node: &Node<TokioRuntime>,
-    members: impl IntoIterator<Item = &'a Server>,
-) -> Store {
+pub(crate) fn connect<'a>(node: &Client, members: impl IntoIterator<Item = &'a Server>) -> Store {
     let endpoints = members.into_iter().map(Server::address);
     let cluster = EtcdCluster::new(endpoints);
     EtcdStore::connect(node.runtime().clone(), cluster, EtcdOptions::default())
@@ -119,15 +120,6 @@ impl Server {
     /// Starts a single-member cluster.
     pub(crate) fn start() -> Self {
         Self::cluster(1).remove(0)
-    }
-
-    /// Starts a single-member cluster with extra arguments.
-    pub(crate) fn with<A: Into<String>>(more: impl IntoIterator<Item = A>) -> Self {
-        let more = more.into_iter().map(Into::into).collect();
-        let mut server = Self::new("m0".to_owned(), "http", more);
-        server.cluster = server.peer();
-        server.run();
-        server
     }
 
     /// Adds a learner to the cluster of `first` and starts it. Learners do not serve
@@ -307,7 +299,7 @@ impl Drop for Server {
 }
 
 /// Waits until the store serves requests.
-pub(crate) async fn wait_until_serving(node: &Node<TokioRuntime>, store: &Store) {
+pub(crate) async fn wait_until_serving(node: &Client, store: &Store) {
     let serving = async {
         while store.get("any").await.is_err() {
             node.runtime().sleep(Duration::from_millis(20)).await;
@@ -316,4 +308,28 @@ pub(crate) async fn wait_until_serving(node: &Node<TokioRuntime>, store: &Store)
     steadfast::runtime::timeout(node.runtime(), Duration::from_secs(30), serving)
         .await
         .unwrap();
+}
+
+/// Returns a client node and its store, once the server serves requests.
+pub(crate) async fn serving(server: &Server) -> (Client, Store) {
+    let node = node();
+    let store = connect(&node, [server]);
+    wait_until_serving(&node, &store).await;
+    (node, store)
+}
+
+pub(crate) async fn coordinator(node: &Client, store: Store) -> Coordinator<TokioRuntime> {
+    let started = Coordinator::start(node, "coordination", store, CoordinatorOptions::default());
+    started.await.unwrap()
+}
+
+/// Opens a session with a coordinator of its own.
+pub(crate) async fn session(node: &Client, store: Store, ttl: Duration) -> Session<TokioRuntime> {
+    let coordinator = coordinator(node, store).await;
+    coordinator.session(SessionOptions::ttl(ttl)).await.unwrap()
+}
+
+pub(crate) async fn assert_not_ready(system: &System, reason: &str) {
+    let ready = system.ready().await;
+    assert!(!ready.ok && ready.reasons[0].contains(reason), "{ready:?}");
 }
