@@ -68,3 +68,15 @@ mod unsafe_api;
 pub use task::spawn;
 #[cfg(madsim)]
 pub use tokio::{join, main, pin, select, stream, sync, task_local, test, try_join};
+
+/// A proof of `Send` must not descend through the simulator, which slows down the user's build.
+///
+/// ```no_run
+/// #![recursion_limit = "40"]
+/// use steadfast_tokio::{fs::File, net::TcpStream, task::JoinHandle, time::Sleep};
+///
+/// fn is_send<T: Send>() {}
+/// is_send::<(File, TcpStream, JoinHandle<()>, Sleep)>();
+/// ```
+#[cfg(all(doctest, madsim))]
+struct ShallowSend;
