@@ -22,9 +22,10 @@ use crate::run::panic::catch;
 use crate::run::runtime::calls::is_crashed_by_call;
 use crate::run::runtime::ownership::{describe_waits, inspect};
 use crate::run::runtime::{
-    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
-    begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core,
-    heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering, request_exit, run_on,
+    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, Wakeups,
+    arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all,
+    heal_core, heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering, request_exit,
+    run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -104,7 +105,7 @@ impl<'a> Director<'a> {
     /// when the `must_poll_phases` flag is set.
     pub(super) async fn run(&self) {
         let mut phases = pin!(self.phases());
-        let mut wakers = Vec::new();
+        let mut wakeups = Wakeups::default();
         let mut commands = Vec::new();
         std::future::poll_fn(|context| {
             loop {
@@ -113,13 +114,11 @@ impl<'a> Director<'a> {
                 let must_poll_phases = {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
-                    dispatch_due(&mut state, now, &mut wakers, &mut commands);
+                    dispatch_due(&mut state, now, &mut wakeups, &mut commands);
                     must_check_systems = std::mem::take(&mut state.progress.must_check_systems);
                     std::mem::take(&mut state.progress.must_poll_phases)
                 };
-                for waker in wakers.drain(..) {
-                    waker.wake();
-                }
+                wakeups.wake();
                 self.shared.tokio.wakers_ran();
                 for command in commands.drain(..) {
                     self.execute(command);

@@ -302,21 +302,17 @@ impl Kernel<'_> {
         }
     }
 
-    /// Handles an endpoint's due entry in the event queue.
-    pub(crate) fn tick(&mut self, slot: u32, sequence: u64) {
-        let Some(end) = self.sockets.ends.get_mut(slot as usize) else {
-            return;
-        };
-        let is_next = end.timer.is_some_and(|timer| timer.sequence == sequence);
-        if !is_next {
-            return;
-        }
-        end.timer = None;
+    /// Handles an endpoint's due entry in the event queue. Returns its host, unless the entry is stale.
+    pub(crate) fn tick(&mut self, slot: u32, sequence: u64) -> Option<NodeId> {
+        let end = self.sockets.ends.get_mut(slot as usize)?;
+        end.timer.take_if(|timer| timer.sequence == sequence)?;
+        let host = end.host;
         let id = EndpointId {
             slot,
             number: end.number,
         };
         self.change(id, Connection::tick);
+        Some(host)
     }
 
     /// Processes an incoming segment.

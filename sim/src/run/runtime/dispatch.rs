@@ -13,32 +13,32 @@ use madsim::plugin::Simulator;
 use madsim::rand::GlobalRng;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
+use steadfast::runtime::NodeId;
 
 use super::event_queue::{Entry, QueuedEvent};
 use super::faults::{
     NodeCommand, begin_episode, crash, end_episode, heal_all, restart, restart_if_due,
 };
-use super::node::terminate_program;
+use super::node::{SimRuntime, terminate_program};
 use super::shared::Shared;
-use super::state::{State, nanoseconds};
+use super::state::{NodeState, State, nanoseconds};
+use super::task::swap_current;
 use crate::plan::Key;
 use crate::run::net::kernel::Exit;
 
-/// Dispatches all due events. The caller must process `wakers` and `commands` outside the
+/// Dispatches all due events. The caller must process `wakeups` and `commands` outside the
 /// world's lock.
 pub(crate) fn dispatch_due(
     state: &mut State,
     now: u64,
-    wakers: &mut Vec<Waker>,
+    wakeups: &mut Wakeups,
     commands: &mut Vec<NodeCommand>,
 ) {
     reseed_at(state, now);
     while let Some(entry) = state.event_queue.pop_due(now) {
         match entry.event {
-            QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
-            QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            QueuedEvent::Socket(slot) => {
-                state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
+            QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_) => {
+                dispatch_to_host(state, now, &entry, wakeups)
             }
             QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
             QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),
@@ -61,45 +61,78 @@ pub(crate) fn dispatch_due(
             }
         }
     }
-    wakers.append(&mut state.event_queue.released);
+    let released = state.event_queue.released.drain(..);
+    wakeups.all.extend(released.map(|waker| (None, waker)));
     state.event_queue.rearm(now);
-    state.event_queue.prepend_immediate(wakers);
+    wakeups.prepend_immediate(state);
 }
 
 /// Dispatches the due events that need no call into madsim, and leaves the rest to the
 /// pump. madsim's timers are locked here, so no alarm can be registered.
-fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
+fn dispatch_in_alarm(state: &mut State, now: u64, wakeups: &mut Wakeups) {
     reseed_at(state, now);
-    while let Some(
-        event @ (QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_)),
-    ) = state.event_queue.peek_due(now)
+    while let Some(QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_)) =
+        state.event_queue.peek_due(now)
         && let Some(entry) = state.event_queue.pop_due(now)
     {
-        match event {
-            QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
-            QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            QueuedEvent::Socket(slot) => {
-                state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
-            }
-            QueuedEvent::EpisodeStart(_)
-            | QueuedEvent::EpisodeEnd(_)
-            | QueuedEvent::HealAll
-            | QueuedEvent::Restart(_)
-            | QueuedEvent::PollPhases
-            | QueuedEvent::ProgramExit(_) => {}
-        }
+        dispatch_to_host(state, now, &entry, wakeups);
     }
     if state.event_queue.peek_due(now).is_some() || !state.event_queue.is_armed() {
         state.event_queue.wake_pump();
     }
-    state.event_queue.prepend_immediate(wakers);
+    wakeups.prepend_immediate(state);
 }
 
-fn fire_timer(state: &mut State, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
-    if let Some((node, waker)) = state.event_queue.fire_timer(slot, entry) {
+/// Dispatches a timer, a message or the timer of a connection, unless its entry is stale.
+fn dispatch_to_host(state: &mut State, now: u64, entry: &Entry, wakeups: &mut Wakeups) {
+    let wakers = &mut wakeups.of_event;
+    let host = if let QueuedEvent::Timer(slot) = entry.event
+        && let Some((node, waker)) = state.event_queue.fire_timer(slot, entry)
+    {
         wakers.push(waker);
-        if let Some(node) = node {
-            state.note_runnable(now, node);
+        node.inspect(|node| state.note_runnable(now, *node))
+    } else if let QueuedEvent::Message(slot) = entry.event
+        && let Some(message) = state.links.take_arrival(slot, entry.sequence)
+    {
+        let receiver = message.id.to;
+        state.deliver(now, message, wakers);
+        Some(receiver)
+    } else if let QueuedEvent::Socket(slot) = entry.event {
+        state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
+    } else {
+        None
+    };
+    for waker in wakers.drain(..) {
+        wakeups.all.push((runtime_of(&state.nodes, host), waker));
+    }
+}
+
+fn runtime_of(nodes: &[NodeState], host: Option<NodeId>) -> Option<SimRuntime> {
+    nodes[host?.0 as usize - 1].instance.clone().map(SimRuntime)
+}
+
+/// The wakers of one dispatch. Its buffers can be reused.
+#[derive(Default)]
+pub(crate) struct Wakeups {
+    of_event: Vec<Waker>,
+    all: Vec<(Option<SimRuntime>, Waker)>,
+}
+
+impl Wakeups {
+    fn prepend_immediate(&mut self, state: &mut State) {
+        let immediate = &mut state.event_queue.immediate;
+        if !immediate.is_empty() {
+            let with_runtime = |(host, waker)| (runtime_of(&state.nodes, host), waker);
+            self.all.splice(..0, immediate.drain(..).map(with_runtime));
+        }
+    }
+
+    /// Calls each waker as code of its host, so that it can read the clock or spawn a task.
+    pub(crate) fn wake(&mut self) {
+        for (mut runtime, waker) in self.all.drain(..) {
+            swap_current(&mut runtime);
+            waker.wake();
+            swap_current(&mut runtime);
         }
     }
 }
@@ -132,22 +165,22 @@ impl Wake for Alarm {
     fn wake(self: Arc<Self>) {
         let world = &self.0;
         let mut state = world.lock();
-        let mut wakers = std::mem::take(&mut state.event_queue.fired);
+        let mut wakeups = std::mem::take(&mut state.wakeups);
         // madsim fires its timers before it advances the readable time.
         let now = world.after_spin(state.event_queue.pop_alarm());
         state.event_queue.set_firing(true);
-        dispatch_in_alarm(&mut state, now, &mut wakers);
-        if !wakers.is_empty() {
+        dispatch_in_alarm(&mut state, now, &mut wakeups);
+        if !wakeups.all.is_empty() {
             drop(state);
             // A waker can do anything, such as close a socket or set a timer.
-            world.no_earlier_than(now, || wakers.drain(..).for_each(Waker::wake));
+            world.no_earlier_than(now, || wakeups.wake());
             state = world.lock();
             if !state.event_queue.is_armed() {
                 state.event_queue.wake_pump();
             }
         }
         state.event_queue.set_firing(false);
-        state.event_queue.fired = wakers;
+        state.wakeups = wakeups;
         drop(state);
         world.tokio.wake_dormant();
     }

@@ -148,12 +148,10 @@ pub(crate) struct EventQueue {
     /// registered.
     is_firing: bool,
     /// The wakers of the inboxes that have received a message in this dispatch, and that of the pump
-    /// if it was woken after one of them.
-    immediate: Vec<Waker>,
+    /// if it was woken after one of them. They precede those of timers and sockets.
+    pub(super) immediate: Vec<(Option<NodeId>, Waker)>,
     /// The wakers that the pump wakes after its next dispatch.
     pub(crate) released: Vec<Waker>,
-    /// A reusable buffer for the wakers of an alarm.
-    pub(super) fired: Vec<Waker>,
 }
 
 impl EventQueue {
@@ -187,7 +185,6 @@ impl EventQueue {
             is_firing: false,
             immediate: Vec::new(),
             released: Vec::new(),
-            fired: Vec::new(),
         }
     }
 
@@ -204,25 +201,12 @@ impl EventQueue {
     }
 
     /// Wakes the pump. The schedule depends on the order of wakeups, so it waits for its turn behind
-    /// those of [`wake_first`](Self::wake_first).
+    /// those in `immediate`.
     pub(crate) fn wake_pump(&mut self) {
         if self.immediate.is_empty() {
             self.pump.wake_by_ref();
         } else {
-            self.immediate.push(self.pump.clone());
-        }
-    }
-
-    /// Adds a waker that precedes those of timers and sockets in the current dispatch.
-    pub(super) fn wake_first(&mut self, waker: Waker) {
-        self.immediate.push(waker);
-    }
-
-    /// Ends a dispatch by moving those wakers to the front of its `wakers`.
-    pub(super) fn prepend_immediate(&mut self, wakers: &mut Vec<Waker>) {
-        if !self.immediate.is_empty() {
-            self.immediate.append(wakers);
-            std::mem::swap(&mut self.immediate, wakers);
+            self.immediate.push((None, self.pump.clone()));
         }
     }
 

@@ -15,7 +15,7 @@ use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
 use super::annotate::Annotator;
 use super::clock::NodeClock;
-use super::dispatch::Reseed;
+use super::dispatch::{Reseed, Wakeups};
 use super::event_queue::{EventQueue, QueuedEvent};
 use super::event_waits::EventWaits;
 use super::faults::apply_clock_faults;
@@ -89,6 +89,8 @@ pub(crate) struct State {
     pub(crate) annotator: Option<Annotator>,
     pub(crate) progress: Progress,
     pub(crate) panics: Panics,
+    /// The buffers that alarms reuse.
+    pub(super) wakeups: Wakeups,
     pub(crate) seed: u64,
     /// The time of the wall clocks at the start, unless it is the default.
     pub(crate) start_date: Option<Duration>,
@@ -140,6 +142,7 @@ impl State {
                 ..Progress::default()
             },
             panics: Panics::default(),
+            wakeups: Wakeups::default(),
             start_date: None,
             seed: plan.seed,
             behaviors,

@@ -21,6 +21,7 @@ struct Owner {
 impl Wake for Owner {
     fn wake(self: Arc<Self>) {
         drop(self);
+        tokio::spawn(async {});
     }
 }
 

@@ -268,11 +268,8 @@ impl State {
         if is_traced { packet.content() } else { None }
     }
 
-    /// Delivers the message of a due entry.
-    pub(crate) fn deliver(&mut self, now: u64, slot: u32, sequence: u64, wakers: &mut Vec<Waker>) {
-        let Some(message) = self.links.take_arrival(slot, sequence) else {
-            return;
-        };
+    /// Delivers a message that has arrived.
+    pub(super) fn deliver(&mut self, now: u64, message: InFlight, wakers: &mut Vec<Waker>) {
         let InFlight {
             id, copy, packet, ..
         } = message;
@@ -299,7 +296,7 @@ impl State {
         let from = id.from;
         let (offer, receiver) = enqueue(inbox, Message { from, payload });
         if let Some(receiver) = receiver {
-            self.event_queue.wake_first(receiver);
+            self.event_queue.immediate.push((Some(id.to), receiver));
         }
         match offer {
             Offer::Taken => {

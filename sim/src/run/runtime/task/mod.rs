@@ -24,7 +24,6 @@ use steadfast::__private::with_marker;
 use steadfast::Label;
 use steadfast::runtime::{NodeId, TaskEnd, TaskHandle};
 
-use self::current::swap_current;
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::progress::TaskPanic;
@@ -32,7 +31,7 @@ use crate::record::TaskLine;
 use crate::run::call_site::portable_path;
 use crate::trace::TaskEvent;
 
-pub(crate) use current::{current, run_on};
+pub(crate) use current::{current, run_on, swap_current};
 pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
