@@ -59,6 +59,8 @@ behaviors! {
 
     /// Clock faults affect the clocks of `std::time`.
     has_node_clocks: V2,
+    /// A spin on the monotonic clock is recognized after few reads.
+    detects_spins_early: V5,
     /// With the `libraries` feature, a program has a tokio runtime from its start.
     starts_tokio: V2,
     /// An idle tokio runtime without timers is rarely polled.

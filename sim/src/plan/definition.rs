@@ -85,7 +85,8 @@ pub enum SimulationModel {
     V4,
     /// Buffer sizes have an effect, and accepted connections inherit all options. Datagrams can be
     /// multicast or broadcast. Connections to different peers can share an ephemeral port, and
-    /// `getaddrinfo` resolves simulated hosts.
+    /// `getaddrinfo` resolves simulated hosts. Sockets reject more of the addresses that Linux
+    /// rejects, and `TCP_USER_TIMEOUT` is exact. A spin on the monotonic clock ends sooner.
     #[default]
     V5,
 }

@@ -107,10 +107,19 @@ impl Shared {
 
     /// Like [`now`](Self::now), for the code under test. Advances the time if that code spins.
     pub(crate) fn read_clock(&self) -> u64 {
+        self.count_read(self.behaviors.detects_spins_early)
+    }
+
+    /// The same, for the wall clock of `std::time`.
+    pub(crate) fn read_wall_clock(&self) -> u64 {
+        self.count_read(false)
+    }
+
+    fn count_read(&self, is_early: bool) -> u64 {
         let poll_start = self.poll_start();
         let now = self.after_spin(poll_start);
         if self.backend.is_simulated()
-            && let Some(later) = self.spins.on_read(poll_start, now)
+            && let Some(later) = self.spins.on_read(poll_start, now, is_early)
         {
             self.spin_end.store(later, Ordering::Relaxed);
             return later;

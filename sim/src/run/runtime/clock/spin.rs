@@ -12,6 +12,10 @@ const READS_FIRST: u32 = 250_000;
 /// The reads that identify a spin at each further site.
 const READS_FURTHER: u32 = 25_000;
 
+/// Replaces both for the monotonic clock, which loggers rarely read. A lock may do thousands of
+/// turns between two reads.
+const READS_EARLY: u32 = 2_048;
+
 /// The reads per step at a site that has spun before.
 const READS_PER_STEP: u32 = 32;
 
@@ -48,7 +52,7 @@ impl SpinDetector {
     }
 
     /// Counts a read of `now`. If the caller spins, returns the later time that it reads instead.
-    pub(crate) fn on_read(&self, poll_start: u64, now: u64) -> Option<u64> {
+    pub(crate) fn on_read(&self, poll_start: u64, now: u64, is_early: bool) -> Option<u64> {
         let stack_address = (&raw const now).addr();
         let site = &self.sites[stack_address / FRAME_ALIGNMENT % SITES];
         let is_repeated = site.time.load(Relaxed) == now;
@@ -60,6 +64,7 @@ impl SpinDetector {
         site.time.store(now, Relaxed);
         site.reads.store(reads, Relaxed);
         let limit = match (self.has_spun.load(Relaxed), site.has_spun.load(Relaxed)) {
+            (_, false) if is_early => READS_EARLY,
             (false, _) => READS_FIRST,
             (true, false) => READS_FURTHER,
             (true, true) => READS_PER_STEP,

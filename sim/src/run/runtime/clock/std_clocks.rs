@@ -59,7 +59,10 @@ pub(super) fn read(clock: StdClock) -> Option<Duration> {
 
 fn read_on_node(clock: StdClock) -> Option<Duration> {
     let instance = current()?.0;
-    let now = instance.shared.read_clock();
+    let now = match clock {
+        StdClock::Wall => instance.shared.read_wall_clock(),
+        StdClock::Monotonic => instance.shared.read_clock(),
+    };
     if clock == StdClock::Monotonic && instance.fast_clock(now).is_some() {
         return Some(Duration::from_nanos(now));
     }
