@@ -45,6 +45,8 @@ pub(super) struct Twin {
     pub(super) has_unseen_port: bool,
     /// Whether the program has started to connect it, with any result.
     pub(super) has_connected: bool,
+    /// Set if it listens.
+    pub(super) backlog: Option<u32>,
 }
 
 // A run has a thread of its own.
@@ -59,7 +61,7 @@ pub(super) fn open(socket: Arc<Socket>) -> RawFd {
 }
 
 pub(super) fn find(descriptor: RawFd) -> Option<Arc<Socket>> {
-    let key = usize::try_from(descriptor - FIRST).ok()?;
+    let key = usize::try_from(descriptor.checked_sub(FIRST)?).ok()?;
     OPEN.try_with(|open| open.borrow().get(key).cloned()).ok()?
 }
 
@@ -82,6 +84,7 @@ pub(super) fn add_twin(real: RawFd, socket: Arc<Socket>) {
             socket,
             has_unseen_port: false,
             has_connected: false,
+            backlog: None,
         };
         TWINS.with_borrow_mut(|twins| twins.insert(real, twin));
     }
@@ -131,6 +134,9 @@ fn replace(
     drop(real);
 
     let has_unseen_port = twin.as_ref().is_some_and(|twin| twin.has_unseen_port);
+    // A TCP socket from outside the simulation is taken for a listener if it is bound.
+    let inherited = (protocol == Protocol::Tcp && local.port() != 0).then_some(128);
+    let backlog = twin.as_ref().map_or(inherited, |twin| twin.backlog);
     let new = || Arc::new(Socket::new(runtime, protocol, local.is_ipv6()));
     let socket = twin.map_or_else(new, |twin| twin.socket);
     socket.settings.lock().is_blocking = !flags.contains(OFlag::O_NONBLOCK);
@@ -144,6 +150,9 @@ fn replace(
             local.set_port(0);
         }
         socket.bind(local)?;
+    }
+    if let Some(backlog) = backlog {
+        socket.listen(backlog)?;
     }
     if let Some(peer) = peer {
         socket.connect(peer)?;
@@ -179,6 +188,8 @@ impl OwnedSocket {
                 OnceLock::new(),
             ),
         };
+        socket.require_full()?;
+        socket.register();
         Ok(Self { socket, descriptor })
     }
 
@@ -191,6 +202,7 @@ impl OwnedSocket {
         if !IS_SUPPORTED {
             return Err(io::Error::new(io::ErrorKind::Unsupported, UNSUPPORTED));
         }
+        self.require_full()?;
         Ok(self.descriptor.take().unwrap_or_else(|| self.open()))
     }
 

@@ -22,7 +22,7 @@ pub(crate) struct Binding {
     pub(super) number: u64,
     pub(super) reuses_address: bool,
     pub(super) reuses_port: bool,
-    is_only_v6: bool,
+    pub(super) is_only_v6: bool,
 }
 
 impl Binding {

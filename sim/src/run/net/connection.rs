@@ -21,8 +21,8 @@ pub(crate) struct Segment {
     pub(crate) bytes: Vec<u8>,
     /// Whether the stream ends after `bytes` (FIN).
     pub(crate) ends: bool,
-    /// Whether a small send buffer waits for the acknowledgement. Linux acknowledges every second
-    /// frame, which such a buffer holds, whereas it never holds two of the largest segments.
+    /// Whether the sender cannot continue without the acknowledgement, because it has filled a small
+    /// buffer or is resending a large one. Linux would not delay it, because it counts frames.
     pub(crate) is_awaited: bool,
     /// The cumulative acknowledgement: the peer's stream has been received up to this
     /// offset.
@@ -204,6 +204,10 @@ pub(crate) struct Connection {
     keepalive: Option<Keepalive>,
     pub(crate) timeouts: PeerTimeouts,
     pub(super) buffers: Buffers,
+    /// Whether `TCP_USER_TIMEOUT` has a timer of its own, instead of waiting for a retransmission.
+    pub(super) has_exact_timeout: bool,
+    /// The time since which data has waited for the peer to open its window.
+    blocked_since: Option<u64>,
     /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
     /// Whether a reset must be sent to the peer.
@@ -543,8 +547,18 @@ impl Connection {
         }
     }
 
+    /// Returns the time at which `TCP_USER_TIMEOUT` ends a wait for the peer.
+    fn give_up_at(&self) -> Option<u64> {
+        let silence = self.timeouts.silence?;
+        let applies = self.has_exact_timeout && self.retransmit_at.is_some();
+        applies.then(|| self.blocked_since.unwrap_or(self.progress_at) + silence)
+    }
+
     /// Handles the expiry of [`deadline`](Self::deadline).
     pub(crate) fn tick(&mut self, now: u64) {
+        if self.give_up_at().is_some_and(|at| at <= now) {
+            return self.abort(Errno::ETIMEDOUT);
+        }
         if let Some(Keepalive {
             next_probe_at,
             unanswered,
@@ -595,6 +609,7 @@ impl Connection {
             self.retransmit_at,
             self.acknowledge_at,
             self.forget_at(),
+            self.give_up_at(),
             probe_at,
         ];
         // This runs after every segment, and is much faster than the minimum of the present times.
@@ -634,6 +649,7 @@ impl Connection {
         }
         if self.sent < self.written && self.retransmit_at.is_none() {
             // The window is closed, and the update that reopens it may be lost.
+            self.blocked_since.get_or_insert(now);
             self.retransmit_at = Some(now + self.timeout());
         }
         if self.probe {
@@ -667,7 +683,8 @@ impl Connection {
             .bytes
             .extend_from_slice(&second[start..start + rest]);
         segment.offset = offset;
-        segment.is_awaited = self.buffers.send < Self::UNSENT_MAX && !self.is_writable();
+        segment.is_awaited = self.buffers.send < Self::UNSENT_MAX && !self.is_writable()
+            || self.buffers.send > Self::UNSENT_MAX && offset < self.recover;
         let end = offset + len as u64;
         segment.ends = self.write_ended && end == self.written;
         if segment.ends && self.sent <= self.written {
@@ -698,7 +715,10 @@ impl Connection {
     /// Processes the acknowledgement and window of a segment.
     fn receive_ack(&mut self, now: u64, segment: &Segment) {
         let opens = segment.window_end > self.window_end;
-        self.window_end = self.window_end.max(segment.window_end);
+        if opens {
+            self.window_end = segment.window_end;
+            self.blocked_since = None;
+        }
         if segment.acknowledged > self.acknowledged && segment.acknowledged <= self.sent {
             let bytes = segment.acknowledged.min(self.written) - self.acknowledged;
             self.unacknowledged.drain(..bytes as usize);

@@ -71,7 +71,7 @@ impl Kernel<'_> {
             opening: 0,
             ready: VecDeque::new(),
             arrivals: 0,
-            waiting: Waiters::default(),
+            waiting: Waiters::new(self.sockets.behaviors),
         };
         self.sockets.host(host).listeners.insert(bound, listener);
         Ok(bound)
@@ -182,6 +182,7 @@ impl Kernel<'_> {
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
                 self.sockets.check_bindable(host, from)?;
+                self.sockets.check_route(host, from.ip(), to.ip())?;
                 from.ip()
             }
             _ if to.ip().to_canonical().is_loopback() || to.ip().is_unspecified() => to.ip(),
@@ -192,7 +193,7 @@ impl Kernel<'_> {
         let port = self.sockets.connection_port(host, port, to)?;
         let variation = self.variation((host, port), (peer_host, to.port()));
         let buffers = self.sockets.buffers(options);
-        let end = Endpoint {
+        let mut end = Endpoint {
             task,
             program,
             opened_at: self.now,
@@ -209,11 +210,12 @@ impl Kernel<'_> {
             remote: to,
             connection: Connection::connecting(self.now, variation),
             listener: None,
-            readers: Waiters::default(),
-            writers: Waiters::default(),
+            readers: Waiters::new(self.sockets.behaviors),
+            writers: Waiters::new(self.sockets.behaviors),
             timer: None,
             arrival: 0,
         };
+        end.connection.timeouts = options.peer_timeouts();
         let id = self.insert(buffers, end);
         self.flush(id);
         Ok(id)
@@ -238,6 +240,7 @@ impl Kernel<'_> {
 
     fn insert(&mut self, buffers: Buffers, mut end: Endpoint) -> EndpointId {
         end.connection.buffers = buffers;
+        end.connection.has_exact_timeout = self.sockets.behaviors.has_full_sockets;
         let number = end.number;
         let slot = self.sockets.ends.insert(end) as u32;
         EndpointId { slot, number }
@@ -444,8 +447,8 @@ impl Kernel<'_> {
             remote: reported(behaviors, bound, remote),
             connection: Connection::accepting(self.now, segment, variation),
             listener: Some(bound),
-            readers: Waiters::default(),
-            writers: Waiters::default(),
+            readers: Waiters::new(self.sockets.behaviors),
+            writers: Waiters::new(self.sockets.behaviors),
             timer: None,
             arrival: 0,
         };

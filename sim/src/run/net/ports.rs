@@ -1,7 +1,7 @@
 //! The allocation of local addresses and ports.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use nix::errno::Errno;
 use steadfast::runtime::NodeId;
@@ -38,6 +38,21 @@ impl Sockets {
             return Ok(());
         }
         Err(Errno::EADDRNOTAVAIL.into())
+    }
+
+    /// Checks that a socket that is bound to `from` can reach `to`.
+    pub(super) fn check_route(&self, host: NodeId, from: IpAddr, to: IpAddr) -> Result<(), Errno> {
+        let (from, to) = (from.to_canonical(), to.to_canonical());
+        if from.is_unspecified() || !self.behaviors.has_full_sockets {
+            return Ok(());
+        }
+        if from.is_ipv4() != to.is_ipv4() {
+            return Err(Errno::ENETUNREACH);
+        }
+        if from.is_loopback() && self.owner_of(to).is_some_and(|peer| peer != host) {
+            return Err(Errno::EINVAL);
+        }
+        Ok(())
     }
 
     /// Returns the next ephemeral port that is not taken.

@@ -2,6 +2,8 @@
 
 use std::task::Waker;
 
+use crate::plan::Behaviors;
+
 /// A snapshot of a socket's readiness, from which a process host implements `poll` and
 /// `epoll`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,34 +26,43 @@ pub struct Readiness {
 }
 
 /// Tasks waiting for the same socket event.
-#[derive(Default)]
-pub(crate) struct Waiters(Vec<Waker>);
+pub(crate) struct Waiters {
+    wakers: Vec<Waker>,
+    /// When full, the oldest is woken and evicted, and its task polls again. This bounds the stale
+    /// entries of tasks that have ended. More waiting tasks than this evict each other endlessly.
+    max: usize,
+}
 
 impl Waiters {
-    /// The maximum number of wakers. When full, the oldest is woken and evicted, and its
-    /// task polls again. This bounds stale entries from tasks that polled with many
-    /// different wakers.
-    const MAX: usize = 64;
+    pub(super) const fn new(behaviors: Behaviors) -> Self {
+        let max = if behaviors.has_full_sockets {
+            16_384
+        } else {
+            64
+        };
+        let wakers = Vec::new();
+        Self { wakers, max }
+    }
 
     /// Registers `waker`.
     pub(crate) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
         let is_known = |known: &Waker| known.will_wake(waker);
-        if self.0.iter().any(is_known) || waker.will_wake(Waker::noop()) {
+        if self.wakers.iter().any(is_known) || waker.will_wake(Waker::noop()) {
             return;
         }
-        if self.0.len() == Self::MAX {
-            wakers.push(self.0.remove(0));
+        if self.wakers.len() == self.max {
+            wakers.push(self.wakers.remove(0));
         }
-        self.0.push(waker.clone());
+        self.wakers.push(waker.clone());
     }
 
     /// Returns whether any waker satisfies the predicate.
     pub(crate) fn any(&self, is_task: impl Fn(&Waker) -> bool) -> bool {
-        self.0.iter().any(is_task)
+        self.wakers.iter().any(is_task)
     }
 
     /// Moves all wakers to `wakers`. The caller wakes them outside the world's lock.
     pub(crate) fn wake(&mut self, wakers: &mut Vec<Waker>) {
-        wakers.append(&mut self.0);
+        wakers.append(&mut self.wakers);
     }
 }

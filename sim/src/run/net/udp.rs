@@ -137,7 +137,7 @@ impl Sockets {
             len: 0,
             error: None,
             arrivals: 0,
-            readers: Waiters::default(),
+            readers: Waiters::new(self.behaviors),
         };
         self.host(host).udp.insert(bound, socket);
         Ok(bound)
@@ -164,6 +164,10 @@ impl Sockets {
         let ip = to.ip().to_canonical();
         if behaviors.separates_families && bound.ip.is_ipv4() && ip.is_ipv6() {
             return Err(Errno::EAFNOSUPPORT.into());
+        }
+        self.check_route(host, bound.ip, ip)?;
+        if bound.is_only_v6 && ip.is_ipv4() {
+            return Err(Errno::ENETUNREACH.into());
         }
         let has_groups = behaviors.has_full_sockets && (ip.is_ipv4() || self.settings.has_ipv6);
         if !is_group(ip) || !has_groups {

@@ -23,7 +23,7 @@ fn adopt(runtime: &SimRuntime, descriptor: OwnedFd, protocol: Protocol) -> io::R
 }
 
 macro_rules! conversions {
-    ($type:ident, $protocol:ident $(, $prepare:ident($argument:expr))?) => {
+    ($type:ident, $protocol:ident ) => {
         impl $type {
             /// Wraps a standard socket, which must be in non-blocking mode. On a simulated node, a
             /// real socket is [replaced](super#file-descriptors).
@@ -37,7 +37,6 @@ macro_rules! conversions {
                     return Ok(Self(System(tokio::net::$type::from_std(socket)?)));
                 };
                 let socket = adopt(&runtime, socket.into(), Protocol::$protocol)?;
-                $(socket.$prepare($argument)?;)?
                 Ok(Self(Simulated(socket)))
             }
 
@@ -64,7 +63,7 @@ macro_rules! conversions {
     };
 }
 
-conversions!(TcpListener, Tcp, listen(TcpListener::BACKLOG));
+conversions!(TcpListener, Tcp);
 conversions!(TcpStream, Tcp);
 conversions!(UdpSocket, Udp);
 

@@ -19,7 +19,7 @@ pub struct TcpListener(pub(super) Backend<tokio::net::TcpListener>);
 
 impl TcpListener {
     /// Maximum number of pending connections. Same value as in tokio.
-    pub(super) const BACKLOG: u32 = 1024;
+    const BACKLOG: u32 = 1024;
 
     /// Creates a listener on the first address that can be bound.
     ///

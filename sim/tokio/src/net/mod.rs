@@ -13,19 +13,19 @@
 //! On Linux with glibc, `as_fd` and `into_std` give a simulated socket a descriptor that counts
 //! against no limit of the machine. `socket2` and `std::net` can then use its options, addresses and
 //! data. A call that would block the thread fails with `Unsupported`, and an unknown option with
-//! `ENOPROTOOPT`. Raw system calls, `poll`, `recvmmsg` and `splice` treat the descriptor as closed.
+//! `ENOPROTOOPT`. Raw system calls, `epoll`, `recvmmsg` and `splice` treat the descriptor as closed.
 //!
 //! A socket that `std::net` or `socket2` creates is a real one, unless the test has
 //! `SocketSettings::simulate_std`. `from_std` and `from_std_stream` replace it with a simulated
 //! socket that has the same address, and the options that the program has set. They fail for a TCP
-//! socket that has connected.
+//! socket that has connected. An earlier clone of the socket stays real.
 //!
 //! # Limits on a simulated node
 //!
 //! - `TCP_NODELAY`, `TCP_QUICKACK`, the type of service, a unicast TTL and a linger duration other
 //!   than zero are stored, but have no effect.
 //! - `bind_device` fails with `Unsupported`.
-//! - A `TcpSocket` accepts addresses of either family.
+//! - With `SO_REUSEADDR`, a socket can bind the port of any connection, even one without the option.
 
 /// Evaluates the same expression for a real or a simulated socket.
 macro_rules! either {

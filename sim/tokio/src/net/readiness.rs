@@ -56,7 +56,7 @@ macro_rules! readiness {
             }
 
             /// Calls `f` if the socket is ready. If `f` returns `WouldBlock`, the socket is no longer
-            /// readable until more data arrives.
+            /// ready until more data arrives.
             pub fn try_io<R>(
                 &self,
                 interest: Interest,
@@ -68,8 +68,8 @@ macro_rules! readiness {
                 };
                 at_once(|cx| socket.poll_ready(cx, interest))?;
                 let result = f();
-                if would_block(&result) && interest.is_readable() {
-                    socket.clear_readable();
+                if would_block(&result) {
+                    socket.clear_ready(interest);
                 }
                 result
             }

@@ -34,6 +34,9 @@ cases! {
     async_io_waits_for_more_data
     small_buffers_block_a_writer_and_drop_datagrams
     ephemeral_ports_run_out_for_each_peer
+    misuse_is_rejected
+    user_timeout_ends_a_wait_for_the_window
+    many_tasks_wait_for_one_socket
     listeners_share_a_port_by_family_or_with_reuseport
     broadcast_needs_permission_and_reaches_wildcards
     multicast_reaches_a_host_while_any_socket_is_a_member
@@ -118,7 +121,8 @@ async fn async_io_waits_for_more_data() -> io::Result<()> {
         2 => Ok(()),
         _ => Err(WouldBlock.into()),
     };
-    let mut peeked = std::pin::pin!(server.async_io(Interest::READABLE, peek_two));
+    let mut peeked =
+        std::pin::pin!(server.async_io(Interest::READABLE | Interest::WRITABLE, peek_two));
     client.write_u8(1).await?;
     assert!(timeout(QUIET, &mut peeked).await.is_err());
     client.write_u8(2).await?;
@@ -234,4 +238,41 @@ async fn multicast_reaches_a_host_while_any_socket_is_a_member() -> io::Result<(
     member.send_to(&[5], (group, 10)).await?;
     assert_eq!(received(&member).await, [4]);
     Ok(())
+}
+
+async fn misuse_is_rejected() -> io::Result<()> {
+    let closed = SocketAddr::from(([10, 0, 0, 1], 80));
+    assert!(std::net::TcpStream::connect_timeout(&closed, QUIET).is_err());
+    assert_eq!(kind(TcpSocket::new_v6()?.bind(closed)), Some(InvalidInput));
+    let local = UdpSocket::bind("127.0.0.1:0").await?;
+    assert_eq!(
+        kind(local.connect("10.255.0.1:9").await),
+        Some(InvalidInput)
+    );
+
+    let new = || Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None);
+    let (never_listens, connecting) = (new()?, new()?);
+    never_listens.bind(&closed.into())?;
+    let _listener = TcpListener::from_std(never_listens.into())?;
+    connecting.connect(&closed.into()).unwrap_err();
+    let mut stream = TcpStream::from_std(connecting.into())?;
+    assert_eq!(kind(stream.write_u8(1).await), Some(ConnectionRefused));
+    Ok(())
+}
+
+async fn user_timeout_ends_a_wait_for_the_window() -> io::Result<()> {
+    let (mut client, _server) = connect(&TcpListener::bind("10.0.0.1:80").await?).await?;
+    SockRef::from(&client).set_tcp_user_timeout(Some(QUIET))?;
+    let copied = tokio::io::copy(&mut tokio::io::repeat(0), &mut client).await;
+    assert_eq!(kind(copied), Some(ErrorKind::TimedOut));
+    Ok(())
+}
+
+async fn many_tasks_wait_for_one_socket() -> io::Result<()> {
+    let socket = std::sync::Arc::new(UdpSocket::bind("10.0.0.1:80").await?);
+    let wait = |socket: std::sync::Arc<UdpSocket>| async move { socket.readable().await };
+    let tasks = tokio::task::JoinSet::from_iter(std::iter::repeat_n(socket.clone(), 100).map(wait));
+    tokio::time::sleep(10 * QUIET).await;
+    socket.send_to(&[], "10.0.0.1:80").await?;
+    tasks.join_all().await.into_iter().collect()
 }

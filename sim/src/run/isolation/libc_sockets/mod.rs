@@ -35,9 +35,6 @@ fn serve<T: From<i8>>(
     real: impl FnOnce() -> T,
     simulated: impl FnOnce(&Arc<Socket>) -> io::Result<T>,
 ) -> T {
-    if descriptor < descriptors::FIRST {
-        return real();
-    }
     let Some(socket) = descriptors::find(descriptor) else {
         return real();
     };
@@ -53,6 +50,7 @@ fn code(error: &io::Error) -> c_int {
         (Some(code), _) => code,
         (None, ErrorKind::NetworkUnreachable) => libc::ENETUNREACH,
         (None, ErrorKind::AddrNotAvailable) => libc::EADDRNOTAVAIL,
+        (None, ErrorKind::Unsupported) => libc::EOPNOTSUPP,
         (None, _) => libc::ENOTCONN,
     }
 }
@@ -62,13 +60,17 @@ fn refuse_to_block(socket: &Socket, flags: c_int) -> io::Result<()> {
     if !socket.settings.lock().is_blocking || flags & libc::MSG_DONTWAIT != 0 {
         return Ok(());
     }
+    Err(would_block().into())
+}
+
+fn would_block() -> Errno {
     warn_once("blocking socket", || {
         let site = program_frames(&Backtrace::force_capture().to_string());
         format!(
             "a call on a simulated socket failed, because it would block all nodes:\n{site}\nuse tokio's sockets, or run the program on a process host (`steadfast-host`)"
         )
     });
-    Err(Errno::EOPNOTSUPP.into())
+    Errno::EOPNOTSUPP
 }
 
 fn at_once<T>(
@@ -177,6 +179,16 @@ fn control(socket: &Arc<Socket>, command: c_int, argument: c_int) -> io::Result<
     }
 }
 
+fn events(socket: &Socket) -> i16 {
+    let readiness = socket.readiness();
+    let flag = |is_set: bool, flag| if is_set { flag } else { 0 };
+    flag(readiness.readable, libc::POLLIN)
+        | flag(readiness.writable, libc::POLLOUT)
+        | flag(readiness.read_closed, libc::POLLRDHUP)
+        | flag(readiness.closed, libc::POLLHUP)
+        | flag(readiness.has_error, libc::POLLERR)
+}
+
 define!(socket(family: c_int, kind: c_int, protocol: c_int) -> c_int, -1, |real| {
     create(family, kind, real)
 });
@@ -231,7 +243,9 @@ define!(connect(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, |r
 
 define!(listen(fd: c_int, backlog: c_int) -> c_int, -1, |real| {
     // The default of `somaxconn`, which a negative number also selects.
-    serve(fd, real, |socket| socket.listen((backlog as u32).min(4_096)).map(|()| 0))
+    let backlog = (backlog as u32).min(4_096);
+    with_twin(fd, |twin| twin.backlog = Some(backlog));
+    serve(fd, real, |socket| socket.listen(backlog).map(|()| 0))
 });
 
 define!(accept4(fd: c_int, peer: *mut sockaddr, len: *mut socklen_t, flags: c_int) -> c_int, -1, |real| {
@@ -240,6 +254,25 @@ define!(accept4(fd: c_int, peer: *mut sockaddr, len: *mut socklen_t, flags: c_in
         write_address(address, peer, len);
         Ok(open(socket, flags))
     })
+});
+
+// The kernel reports the descriptors as invalid, which `connect_timeout` would take for a success.
+define!(poll(all: *mut libc::pollfd, len: libc::nfds_t, timeout: c_int) -> c_int, -1, |real| {
+    let mut ready = real();
+    if ready <= 0 {
+        return ready;
+    }
+    for polled in std::slice::from_raw_parts_mut(all, len as usize) {
+        if let Some(socket) = descriptors::find(polled.fd) {
+            polled.revents = events(&socket) & (polled.events | libc::POLLERR | libc::POLLHUP);
+            ready -= c_int::from(polled.revents == 0);
+        }
+    }
+    if ready == 0 && timeout != 0 {
+        would_block().set();
+        return -1;
+    }
+    ready
 });
 
 define!(shutdown(fd: c_int, how: c_int) -> c_int, -1, |real| {

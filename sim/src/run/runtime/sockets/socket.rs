@@ -5,6 +5,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -50,8 +51,6 @@ pub(crate) struct Settings {
     /// Keeps an explicitly bound TCP port reserved.
     reservation: Option<PortReservation>,
     pub(crate) is_blocking: bool,
-    /// The number of arrivals when the program last found the available data insufficient.
-    cleared_at: Option<u64>,
 }
 
 /// A simulated socket.
@@ -62,6 +61,9 @@ pub struct Socket {
     pub(crate) is_ipv6: bool,
     role: OnceLock<Role>,
     pub(crate) settings: Mutex<Settings>,
+    /// The numbers of arrivals before which it is not ready; see [`Self::clear_ready`].
+    readable_from: AtomicU64,
+    writable_from: AtomicU64,
 }
 
 impl Socket {
@@ -74,12 +76,35 @@ impl Socket {
             is_ipv6,
             role: OnceLock::new(),
             settings: Mutex::default(),
+            readable_from: AtomicU64::new(0),
+            writable_from: AtomicU64::new(0),
         }
     }
 
     /// Returns a copy, because an operation may call wakers, which may use this socket.
     fn options(&self) -> Options {
         self.settings.lock().options.clone()
+    }
+
+    fn is_full(&self) -> bool {
+        self.runtime.0.shared.behaviors.has_full_sockets
+    }
+
+    /// Fails an operation under the earlier models, whose runs may have taken a fallback.
+    pub(crate) fn require_full(&self) -> io::Result<()> {
+        if self.is_full() {
+            return Ok(());
+        }
+        let text = "this operation on a socket needs `SimulationModel::V5`; for a snapshot, add `.sockets(SocketSettings::default())` to the test";
+        Err(io::Error::new(io::ErrorKind::Unsupported, text))
+    }
+
+    fn check_family(&self, address: SocketAddr) -> Result<(), Errno> {
+        match (self.is_ipv6, address.is_ipv6()) {
+            (false, true) if self.is_full() => Err(Errno::EAFNOSUPPORT),
+            (true, false) if self.is_full() => Err(Errno::EINVAL),
+            _ => Ok(()),
+        }
     }
 
     fn assume(&self, role: Role) -> io::Result<()> {
@@ -93,7 +118,8 @@ impl Socket {
 
     /// Binds the socket. Port 0 selects a free port.
     pub fn bind(&self, address: SocketAddr) -> io::Result<()> {
-        if self.role.get().is_some() {
+        self.check_family(address)?;
+        if self.role.get().is_some() || self.reserved().is_some() && self.is_full() {
             return Err(Errno::EINVAL.into());
         }
         if self.protocol == Protocol::Udp {
@@ -131,7 +157,7 @@ impl Socket {
         };
         let (stream, peer) = ready!(listener.poll_accept(context))?;
         let mut options = self.options();
-        if !self.runtime.0.shared.behaviors.has_full_sockets {
+        if !self.is_full() {
             let inherited = SocketOption::KeepAlive;
             options = Options::with(inherited, options.is_on(inherited));
         }
@@ -147,7 +173,12 @@ impl Socket {
             return self.datagrams()?.connect(to);
         }
         if self.role.get().is_some() {
-            return Err(Errno::EISCONN.into());
+            let repeated = self.peer_addr().map_or(Errno::EALREADY, |_| Errno::EISCONN);
+            return Err(self.take_error()?.unwrap_or(repeated.into()));
+        }
+        self.check_family(to)?;
+        if self.options().is_on(SocketOption::OnlyV6) && to.ip().to_canonical().is_ipv4() {
+            return Err(Errno::ENETUNREACH.into());
         }
         let stream = TcpStream::connect_with(&self.runtime, self.reserved(), to, &self.options())?;
         self.assume(Role::Stream(stream))
@@ -186,6 +217,9 @@ impl Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<usize>> {
+        if self.is_cleared(&self.readable_from, context) {
+            return Poll::Pending;
+        }
         let max = buffer.remaining();
         let take = |part: &[u8]| buffer.put_slice(part);
         self.stream()?.read(context, max, ReadMode::Consume, take)
@@ -207,19 +241,37 @@ impl Socket {
         self.watch(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// Makes [`poll_readable`](Self::poll_readable) wait for the next arrival, even if there is data.
-    pub fn clear_readable(&self) {
-        self.settings.lock().cleared_at = Some(self.readiness().arrivals);
+    /// Hides the current readiness until the next arrival, as `epoll` does after `WouldBlock`.
+    pub fn clear_ready(&self, interest: Interest) {
+        let readiness = self.readiness();
+        if interest.is_readable() {
+            self.readable_from.store(readiness.arrivals + 1, Relaxed);
+        }
+        // A full buffer reports by itself when it has room again.
+        if interest.is_writable() && readiness.writable {
+            self.writable_from.store(readiness.arrivals + 1, Relaxed);
+        }
+    }
+
+    /// Reports the current readiness again, as a new registration does.
+    pub(crate) fn register(&self) {
+        self.readable_from.store(0, Relaxed);
+        self.writable_from.store(0, Relaxed);
+    }
+
+    fn is_cleared(&self, ready_from: &AtomicU64, context: &mut Context<'_>) -> bool {
+        let arrivals = ready_from.load(Relaxed);
+        if arrivals == 0 {
+            return false;
+        }
+        let readiness = self.watch(context);
+        readiness.arrivals < arrivals && !readiness.read_closed
     }
 
     /// Polls for read readiness.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let cleared_at = self.settings.lock().cleared_at;
-        if let Some(arrivals) = cleared_at {
-            let readiness = self.watch(context);
-            if readiness.arrivals == arrivals && !readiness.read_closed {
-                return Poll::Pending;
-            }
+        if self.is_cleared(&self.readable_from, context) {
+            return Poll::Pending;
         }
         match self.protocol {
             Protocol::Tcp => self.stream()?.poll_readable(context).map(Ok),
@@ -229,6 +281,9 @@ impl Socket {
 
     /// Polls for write readiness.
     pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.is_cleared(&self.writable_from, context) {
+            return Poll::Pending;
+        }
         match self.protocol {
             Protocol::Tcp => self.stream()?.poll_writable(context).map(Ok),
             Protocol::Udp => Poll::Ready(Ok(())),
@@ -243,7 +298,7 @@ impl Socket {
     ) -> Poll<io::Result<Ready>> {
         let is_readable = interest.is_readable() && self.poll_readable(context)?.is_ready();
         let is_writable = interest.is_writable() && self.poll_writable(context)?.is_ready();
-        let details = if !self.runtime.0.shared.behaviors.has_full_sockets {
+        let details = if !self.is_full() {
             Readiness::default()
         } else if interest.is_error() {
             self.watch(context)
@@ -329,12 +384,15 @@ impl Socket {
 
     /// Sets an option.
     pub fn set_option(&self, option: SocketOption, mut value: u32) -> io::Result<()> {
+        if option == SocketOption::ReusePort {
+            self.require_full()?;
+        }
         // Earlier models stored any value for the options that they had.
         let was_stored = matches!(
             option,
             SocketOption::SendBuffer | SocketOption::ReceiveBuffer | SocketOption::Ttl
         );
-        if self.runtime.0.shared.behaviors.has_full_sockets || !was_stored {
+        if self.is_full() || !was_stored {
             value = option.accept(value)?;
         }
         if option == SocketOption::OnlyV6 && self.local_addr()?.port() != 0 {
@@ -350,13 +408,17 @@ impl Socket {
         self.options().linger
     }
 
-    /// Sets `SO_LINGER`. A close cannot block, so only a duration of zero has an effect.
-    pub fn set_linger(&self, linger: Option<Duration>) {
+    /// Sets `SO_LINGER`, in whole seconds. A close cannot block, so only zero has an effect.
+    pub fn set_linger(&self, mut linger: Option<Duration>) {
+        if self.is_full() {
+            linger = linger.map(|time| Duration::from_secs(time.as_secs()));
+        }
         self.update(|options| options.linger = linger);
     }
 
     /// Joins a multicast group.
     pub fn join(&self, group: IpAddr, interface: InterfaceId) -> io::Result<()> {
+        self.require_full()?;
         if group.is_ipv6() && !self.is_ipv6 {
             return Err(Errno::ENOPROTOOPT.into());
         }

@@ -344,7 +344,12 @@ impl TcpStream {
             let Some(end) = state.sockets.end(self.end) else {
                 return Some(Err(crashed()));
             };
-            let written = end.connection.write(parts);
+            let is_connecting = !end.connection.is_open() && !end.connection.is_broken();
+            let written = if is_connecting && state.behaviors.has_full_sockets {
+                None
+            } else {
+                end.connection.write(parts)
+            };
             match written {
                 None => end.writers.add(context.waker(), wakers),
                 Some(Ok(len)) => {
