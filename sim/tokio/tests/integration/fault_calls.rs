@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -221,12 +221,28 @@ fn shrunk_report_keeps_the_called_fault() {
 }
 
 #[test]
-fn invalid_call_panics_at_the_caller() {
-    let unknown = with_client(|| async { fault::crash("sever") });
+fn invalid_call_fails_the_run_at_the_caller() {
+    let unknown = with_client(|| async { drop(catch_unwind(|| fault::crash("sever"))) });
     assert_fails_with(unknown, &["n1, server, client, workload", file!()]);
     let client = with_client(|| async { fault::pause("client") });
     assert_fails_with(client, &["a client cannot crash or pause"]);
     let same = with_client(|| async { fault::hold("client", "workload") });
     assert_fails_with(same, &["both are on one machine"]);
     assert!(failure(|| fault::crash("n1")).contains("not in a simulation"));
+}
+
+#[test]
+fn panic_fails_the_run_although_a_destructor_crashes_its_host() {
+    struct Guard;
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            fault::crash("buggy");
+        }
+    }
+    async fn buggy() {
+        let _guard = Guard;
+        panic!("real bug");
+    }
+    let test = with_client(|| sleep(TICK)).allow_failure("buggy");
+    assert_fails_with(test.host("buggy", buggy), &["real bug"]);
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::fmt::Display;
+use std::panic::Location;
 use std::sync::{OnceLock, Weak};
 
 use madsim::runtime::Handle;
@@ -9,6 +10,9 @@ use steadfast::runtime::NodeId;
 
 use super::{NodeCommand, apply_episode, kill_tasks, on_healed};
 use crate::fault::{Fault, Target};
+use crate::record::Outcome;
+use crate::run::call_site::portable_path;
+use crate::run::panic::latest_panic;
 use crate::run::runtime::{QueuedEvent, Shared, SimRuntime, State};
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -74,7 +78,8 @@ pub fn release(one: impl Display, other: impl Display) {
 /// Crashes a host, which loses its memory and unsynced data, and stays down until [`restart`].
 ///
 /// If a host crashes itself, the call does not return. The task unwinds, which does not fail the
-/// run, but poisons any `std::sync::Mutex` that it holds.
+/// run, but poisons any `std::sync::Mutex` that it holds. If the task is already panicking, that
+/// panic fails the run.
 #[track_caller]
 pub fn crash(host: impl Display) {
     call("crash", Scope::Host(&host), &[Step::Begin(CRASH)]);
@@ -150,7 +155,7 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     }
     let targets = match targets(&shared, scope) {
         Ok(targets) => targets,
-        Err(cause) => panic!("{call} failed: {cause}"),
+        Err(cause) => return reject(&shared, &format!("{call} failed: {cause}")),
     };
     let caller = SimRuntime::current().filter(|caller| caller.0.is_alive());
     let now = shared.now();
@@ -164,10 +169,30 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     for command in commands {
         execute(&shared, now, command);
     }
-    // The sockets of a dead host fail at once, so a loop that retries would never yield.
-    if caller.is_some_and(|caller| !caller.0.is_alive()) && !std::thread::panicking() {
+    if caller.is_none_or(|caller| caller.0.is_alive()) {
+        return;
+    }
+    if !std::thread::panicking() {
+        // The sockets of a dead host fail at once, so a loop that retries would never yield.
         std::panic::resume_unwind(Box::new("the host has crashed itself"));
     }
+    // The panics of a dead host are ignored, but this one has started before the crash.
+    if let Some(caught) = latest_panic() {
+        shared.lock().end(caught.into());
+    }
+}
+
+/// Fails the run because of an invalid call, even if the caller catches the panic.
+#[track_caller]
+fn reject(shared: &Shared, text: &str) {
+    let caller = Location::caller();
+    let file = portable_path(caller.file());
+    shared.lock().end(Outcome::Panicked {
+        text: text.to_owned(),
+        place: Some(format!("{file}:{}:{}", caller.line(), caller.column())),
+    });
+    // A second panic would abort the process.
+    assert!(std::thread::panicking(), "{text}");
 }
 
 /// Returns the targets of a call. Each direction of a link is one, so that it can end alone.
