@@ -31,6 +31,8 @@ pub(super) struct Summary {
     planned_faults: SortedSet<String>,
     /// The number of episodes that calls have started.
     called: u64,
+    /// Whether any of those has had an effect, by fault name.
+    call_effects: SortedMap<String, bool>,
     /// The number of effective episodes of the plans, by fault name.
     effective: SortedMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
@@ -72,6 +74,7 @@ impl Summary {
             self.planned_faults.insert(episode.fault.clone());
             if episode.is_from_call() {
                 self.called += 1;
+                *self.call_effects.entry(episode.fault.clone()).or_default() |= episode.effective;
                 continue;
             }
             self.planned += 1;
@@ -150,6 +153,12 @@ impl Summary {
                      overlaps with the workload, and that its target exists at that time"
                 ));
             }
+        }
+        for (fault, _) in self.call_effects.iter().filter(|(_, effect)| !**effect) {
+            warnings.push(format!(
+                "{name} passed, but its calls of `{fault}` had no effect: check that their hosts \
+                 are in use before the fault ends"
+            ));
         }
         for ((fault, at), has_started) in &self.starts {
             if !has_started && self.effective.contains_key(fault) {

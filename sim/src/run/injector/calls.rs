@@ -47,6 +47,13 @@ impl Injector {
         self.finish(now, self.find_call(fault, target)?)
     }
 
+    /// An active pause counts, because its effect on a task that was already runnable is not recorded.
+    pub(super) fn has_effective_call(&self) -> bool {
+        self.episodes[self.planned..].iter().any(|state| {
+            state.is_effective() || state.is_active() && state.episode.fault == Fault::Pause
+        })
+    }
+
     pub(crate) const fn has_active_call(&self) -> bool {
         !self.active_calls.is_empty()
     }

@@ -365,16 +365,15 @@ impl Injector {
         self.episodes.extend(called);
     }
 
-    /// Returns whether the plan has an episode, or a call has started one.
-    pub(crate) const fn has_episodes(&self) -> bool {
-        !self.episodes.is_empty()
+    /// Returns whether the plan has an episode, or a call has had an effect.
+    pub(crate) fn has_episodes(&self) -> bool {
+        self.planned > 0 || self.has_effective_call()
     }
 
-    /// Returns whether any episode has started.
+    /// Returns whether a planned episode has started, or a call has had an effect.
     pub(crate) fn has_fired(&self) -> bool {
-        self.episodes
-            .iter()
-            .any(|state| state.stage.fired().is_some())
+        let mut planned = self.episodes[..self.planned].iter();
+        planned.any(|state| state.stage.fired().is_some()) || self.has_effective_call()
     }
 
     /// Returns the healed nodes in ascending order. Empty before the healing.

@@ -246,3 +246,12 @@ fn panic_fails_the_run_although_a_destructor_crashes_its_host() {
     let test = with_client(|| sleep(TICK)).allow_failure("buggy");
     assert_fails_with(test.host("buggy", buggy), &["real bug"]);
 }
+
+#[test]
+fn ineffective_call_excuses_no_error() {
+    let test = with_client(|| sleep(TICK)).host("buggy", || async {
+        fault::hold("client", "server");
+        Err::<(), _>(TestError::from("real bug"))
+    });
+    assert_fails_with(test, &["in the absence of faults"]);
+}

@@ -285,6 +285,9 @@ fn begin(
     if fault == Fault::Hold {
         let covers = state.injector.traffic.links_of(target);
         state.hold_in_flight(now, index, covers);
+    } else if fault == CRASH {
+        // On a host that is down, it delays or repeats the start of the program.
+        state.injector.mark_effective_untraced(index);
     }
     Ok(())
 }
