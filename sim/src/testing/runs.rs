@@ -262,16 +262,18 @@ impl Runs {
     }
 
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
-        let mut warnings = self.monitor.warnings();
+        let mut remarks = Vec::new();
+        for text in self.monitor.warnings() {
+            remarks.extend(format!("warning: {text}").lines().map(str::to_owned));
+        }
         let findings =
             first_findings(&self.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
-        warnings.extend(
+        remarks.extend(
             findings
                 .iter()
                 .take(FINDINGS_MAX)
-                .map(|(_, finding)| finding.heading()),
+                .map(|(_, finding)| format!("warning: {}", finding.heading())),
         );
-        let remarks = warnings.iter().map(|text| format!("warning: {text}"));
         Failure {
             scenario: &*self.scenario,
             planned,
@@ -279,7 +281,7 @@ impl Runs {
             command: self.id.command(seed),
             id: &self.id,
             monitor: &self.monitor,
-            remarks: remarks.collect(),
+            remarks,
             shrink: self.shrink,
             watchdog,
         }

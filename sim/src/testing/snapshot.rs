@@ -277,6 +277,12 @@ fn passing_run(
     let scenario = &*runs.scenario;
     let planned = run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog)
         .map_err(|error| not_run(seed, &error))?;
+    // `exact_snapshot_model` cannot see the crashes of calls.
+    let crash = Fault::Crash { wipe_disk: false }.word();
+    let mut episodes = planned.run.report.episodes.iter();
+    if watchdog.model == SimulationModel::V1 && episodes.any(|episode| episode.fault == crash) {
+        return passing_run(runs, seed, watchdog.with_model(SimulationModel::V3));
+    }
     if planned.run.report.outcome != Outcome::Passed {
         let replay = AnnotatedRun::replay(scenario, &planned, watchdog).ok();
         let command = runs.id.command(Some(seed));
@@ -392,7 +398,7 @@ macro_rules! assert_behavior {
 /// nothing is written.
 ///
 /// So that upgrading Steadfast does not shift its timestamps, the exact form runs under
-/// `SimulationModel::V1`, or `V3` if the plan has a crash or a clock fault. `V1` does not split
+/// `SimulationModel::V1`, or `V3` if the run has a crash or a clock fault. `V1` does not split
 /// socket reads or delay file writes, so the run can differ from the one that `run` performs for
 /// the same seed.
 ///
