@@ -81,7 +81,15 @@ impl Director<'_> {
             state.journal.stop_checking();
             state.panics.are_ignored = true;
         }
+        let start = self.shared.now();
         let observed = self.observe_growth().await;
+        let crashed = self.shared.lock().injector.crashed_by_calls(start);
+        for host in crashed {
+            observe(&self.shared, Observation::CountsReset(host));
+            if self.shared.lock().injector.protected == Some(host) {
+                self.update(|run| run.omission = Some(format!("{host} exits or crashes itself")));
+            }
+        }
         let now = self.shared.now();
         if observed.is_ok() {
             let tasks = self.survey(|it| it.reported_tasks());

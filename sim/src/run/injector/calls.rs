@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+use steadfast::__private::collections::SortedSet;
+use steadfast::runtime::NodeId;
+
 use super::{Effect, EpisodeState, Healed, Injector, Stage};
 use crate::fault::{Episode, Fault, Placeholders, Start, Target};
 
@@ -52,6 +55,14 @@ impl Injector {
         self.episodes[self.planned..].iter().any(|state| {
             state.is_effective() || state.is_active() && state.episode.fault == Fault::Pause
         })
+    }
+
+    /// Returns the hosts that calls have crashed at or after `time`.
+    pub(crate) fn crashed_by_calls(&self, time: u64) -> SortedSet<NodeId> {
+        (self.episodes[self.planned..].iter())
+            .filter(|state| state.episode.fault.ends_program() && state.stage.fired() >= Some(time))
+            .flat_map(|state| state.episode.target.nodes())
+            .collect()
     }
 
     pub(crate) const fn has_active_call(&self) -> bool {

@@ -10,7 +10,9 @@ use crate::fault::AnyFault;
 use crate::fault::ExtendedFault::{FailedSync, FailedWrite};
 use crate::plan::Plan;
 use crate::record::Syntax;
-use crate::run::runtime::ownership::census_run::{with_census, without_restarts};
+use crate::run::runtime::ownership::census_run::{
+    protected_host, with_census, with_protection, without_restarts,
+};
 use crate::run::runtime::ownership::{Observation, is_orphan};
 use crate::sweep::{PlannedRun, Source, Watchdog};
 use crate::trace::render::OneLine;
@@ -163,7 +165,35 @@ impl Examiner<'_> {
         Ok(None)
     }
 
+    /// Makes the census run of a plan, and one that protects each host that its calls crash.
     fn take_census(&self, plan: Plan) -> Result<Census, String> {
+        let mut result = self.run_census(plan.clone())?;
+        if matches!(result, Census::Leaks | Census::Failed(_)) || protected_host(&plan).is_some() {
+            return Ok(result);
+        }
+        let mut hosts = SortedSet::new();
+        for (seed, observation) in observations(self.policy)? {
+            if let Observation::CountsReset(host) = observation
+                && seed == plan.seed
+                && hosts.insert(host)
+            {
+                match self.run_census(with_protection(plan.clone(), host))? {
+                    Census::Incomplete { reason, .. } if matches!(result, Census::Level) => {
+                        result = Census::Incomplete {
+                            reason: format!("{reason} (calls that crash {host} paused it instead)"),
+                            // Correct clients may rely on the crash.
+                            is_expected: true,
+                        };
+                    }
+                    Census::Level | Census::Incomplete { .. } => {}
+                    leak @ (Census::Leaks | Census::Failed(_)) => return Ok(leak),
+                }
+            }
+        }
+        Ok(result)
+    }
+
+    fn run_census(&self, plan: Plan) -> Result<Census, String> {
         let plan = with_census(plan);
         let earlier = observations(self.policy)?;
         if let Some(census) = Census::recorded(&plan, &earlier) {
@@ -235,6 +265,7 @@ impl Examiner<'_> {
                 | Observation::UnreadError(_)
                 | Observation::LiveTasks(_)
                 | Observation::Suspects(..)
+                | Observation::CountsReset(_)
                 | Observation::CensusPassed(_)
                 | Observation::CensusEnded { .. } => {}
             }

@@ -15,6 +15,7 @@ use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::failure;
+use crate::ownership::stderr_of;
 
 const TICK: Duration = Duration::from_millis(100);
 const RESTART: u8 = 200;
@@ -168,6 +169,8 @@ fn census_repeats_calls_and_heals_their_faults() {
     // It leaks a task per repetition, but only if the partition both starts and ends each time.
     static OUTAGE: Notify = Notify::const_new();
     let client = || async {
+        // This must not hide the leak.
+        fault::restart("leaky");
         assert!(add(0).await.is_some());
         fault::partition("client", "server");
         assert_eq!(add(0).await, None);
@@ -254,4 +257,22 @@ fn ineffective_call_excuses_no_error() {
         Err::<(), _>(TestError::from("real bug"))
     });
     assert_fails_with(test, &["in the absence of faults"]);
+}
+
+#[test]
+fn client_may_rely_on_a_restart() {
+    let test = this_test().seeds(0..1).check_tasks().host("server", server);
+    let client = || async {
+        fault::restart("server");
+        assert_eq!(add(1).await, Some(1));
+        fault::hold("client", "server");
+    };
+    test.client("client", client).run_programs();
+}
+
+#[test]
+fn ineffective_calls_and_unchecked_leaks_get_warnings() {
+    let text = stderr_of("client_may_rely_on_a_restart");
+    assert!(text.contains("calls of `hold` had no effect"), "{text}");
+    assert!(text.contains("crash n1 paused it instead"), "{text}");
 }

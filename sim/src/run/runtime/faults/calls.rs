@@ -161,7 +161,8 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     let now = shared.now();
     let mut commands = Vec::new();
     let mut state = shared.lock();
-    if let Err(cause) = apply(&mut state, now, steps, &targets, &mut commands) {
+    let own_host = caller.as_ref().map(|caller| caller.0.node);
+    if let Err(cause) = apply(&mut state, now, own_host, steps, &targets, &mut commands) {
         let text = format!("{call} has no effect: {cause}").into();
         state.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
     }
@@ -246,14 +247,24 @@ fn machine(shared: &Shared, name: &dyn Display) -> Result<NodeId, String> {
 fn apply(
     state: &mut State,
     now: u64,
+    own_host: Option<NodeId>,
     steps: &[Step],
     targets: &[Target],
     commands: &mut Vec<NodeCommand>,
 ) -> Result<(), &'static str> {
     let mut result = Err("no call has started such a fault, or it has ended");
+    // A host that crashes itself cannot be protected, because its call must not return.
+    let protected = (state.injector.protected)
+        .filter(|host| state.journal.ownership.is_repeating() && Some(*host) != own_host)
+        .filter(|host| state.node(*host).instance.is_some())
+        .map(Target::Node);
     for target in targets {
         for step in steps {
             match *step {
+                // A paused host is unresponsive too, but keeps the tasks that a census counts.
+                Step::Begin(fault) if fault == CRASH && protected.as_ref() == Some(target) => {
+                    result = result.or(begin(state, now, Fault::Pause, target, commands));
+                }
                 Step::Begin(fault) => {
                     result = result.or(begin(state, now, fault, target, commands))
                 }

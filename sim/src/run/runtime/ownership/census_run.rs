@@ -57,12 +57,18 @@ pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
     // Only the run can determine whether a placeholder, such as the busiest node, is `host`.
     let has_restarts = plan.episodes.iter().any(|it| it.fault.ends_program());
     if has_restarts && plan.topology.ids().any(|it| it == host) {
-        add_operation(&mut plan, PROTECT, host);
+        return with_protection(plan, host);
     }
     plan
 }
 
-/// Returns the host that [`without_restarts`] has left to the injector.
+/// Protects `host` from the crashes of episodes, and from those of calls during the repetitions.
+pub(crate) fn with_protection(mut plan: Plan, host: NodeId) -> Plan {
+    add_operation(&mut plan, PROTECT, host);
+    plan
+}
+
+/// Returns the host that [`with_protection`] has left to the injector.
 pub(crate) fn protected_host(plan: &Plan) -> Option<NodeId> {
     Some(plan.operations.iter().find(|it| it.action == PROTECT)?.node)
 }

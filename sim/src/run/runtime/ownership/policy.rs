@@ -32,6 +32,8 @@ pub(crate) enum Observation {
     Suspects(Site, Suspicion, u64),
     /// A process of this host may leak on the path of a disk error.
     DiskError(NodeId),
+    /// A call has crashed this host in the repetitions of a census run, which has reset its counts.
+    CountsReset(NodeId),
     /// A census run has ended, with the reasons why it is incomplete.
     CensusEnded {
         failure: Option<String>,
