@@ -30,7 +30,7 @@ pub(super) struct Summary {
     /// The names of their faults, and of those of calls.
     planned_faults: SortedSet<String>,
     /// The number of episodes that calls have started.
-    called: u64,
+    pub(super) called: u64,
     /// Whether any of those has had an effect, by fault name.
     call_effects: SortedMap<String, bool>,
     /// The number of effective episodes of the plans, by fault name.
@@ -156,7 +156,7 @@ impl Summary {
         }
         for (fault, _) in self.call_effects.iter().filter(|(_, effect)| !**effect) {
             warnings.push(format!(
-                "{name} passed, but its calls of `{fault}` had no effect: check that their hosts \
+                "{name} passed, but no {fault} from a call had any effect: check that its hosts \
                  are in use before the fault ends"
             ));
         }

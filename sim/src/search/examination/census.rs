@@ -180,7 +180,7 @@ impl Examiner<'_> {
                 match self.run_census(with_protection(plan.clone(), host))? {
                     Census::Incomplete { reason, .. } if matches!(result, Census::Level) => {
                         result = Census::Incomplete {
-                            reason: format!("{reason} (calls that crash {host} paused it instead)"),
+                            reason: format!("{reason} (in a run that avoids crashes of {host})"),
                             // Correct clients may rely on the crash.
                             is_expected: true,
                         };

@@ -112,8 +112,9 @@ impl Test {
         };
         match relay_with_digest(digest, run) {
             Ok(Ok(TestResult::Passed(summary))) => {
-                // One run need not exercise random faults, but must exercise scheduled ones.
-                summary.print(!is_single_run || !summary.scheduled.is_empty());
+                // One run need not exercise random faults, but must exercise the others.
+                let names_faults = !summary.scheduled.is_empty() || summary.called > 0;
+                summary.print(!is_single_run || names_faults);
             }
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.

@@ -273,6 +273,6 @@ fn client_may_rely_on_a_restart() {
 #[test]
 fn ineffective_calls_and_unchecked_leaks_get_warnings() {
     let text = stderr_of("client_may_rely_on_a_restart");
-    assert!(text.contains("calls of `hold` had no effect"), "{text}");
-    assert!(text.contains("crash n1 paused it instead"), "{text}");
+    assert!(text.contains("no hold from a call had any"), "{text}");
+    assert!(text.contains("avoids crashes of n1"), "{text}");
 }
