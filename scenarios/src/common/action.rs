@@ -11,12 +11,16 @@ pub(crate) trait PlanAction: Copy {
 
     /// Returns the action that is stored as `name`, if any.
     fn from_name(name: &str) -> Option<Self>;
+
+    /// Returns all actions in declaration order, each repeated according to its weight.
+    fn weighted() -> Vec<Self>;
 }
 
 /// Declares an enum that implements [`PlanAction`]. A variant has one of these forms:
 ///
 /// - `Restart = "restart"` is stored under that name.
 /// - `Recover = "recover" | "cure"` also accepts a name that older capsules use.
+/// - `Call = "call" * 3` has a [weight](PlanAction::weighted) of 3 instead of 1.
 /// - `Worker(WorkerAction)` includes the actions of another such enum.
 macro_rules! actions {
     (
@@ -24,7 +28,8 @@ macro_rules! actions {
         $visibility:vis enum $action:ident {
             $(
                 $(#[$variant_attribute:meta])*
-                $variant:ident $(($inner:ty))? $(= $name:literal $(| $alias:literal)*)?,
+                $variant:ident $(($inner:ty))?
+                $(= $name:literal $(| $alias:literal)* $(* $weight:literal)?)?,
             )+
         }
     ) => {
@@ -50,6 +55,15 @@ macro_rules! actions {
                     return Some(Self::$variant(inner));
                 })?)+
                 None
+            }
+
+            fn weighted() -> Vec<Self> {
+                let mut actions = Vec::new();
+                $(
+                    $(actions.extend([Self::$variant; [$($weight,)? 1][0]]);)?
+                    $(actions.extend(<$inner>::weighted().into_iter().map(Self::$variant));)?
+                )+
+                actions
             }
         }
 

@@ -36,24 +36,7 @@ const AMPLE: Duration = Duration::from_secs(40);
 /// More than the requests of a round.
 const REQUESTS_MAX: usize = 48;
 
-const WORKLOAD: Workload<Call> = Workload {
-    nodes: 1,
-    operations: 30,
-    actions: &[
-        Call::Mutex,
-        Call::MultiLock,
-        Call::ReadWriteLock,
-        Call::Semaphore,
-        Call::Campaign,
-        Call::Observe,
-        Call::Barrier,
-        Call::DoubleBarrier,
-        Call::DoubleBarrier,
-        Call::Rendezvous,
-        Call::Counter,
-        Call::Consensus,
-    ],
-};
+const WORKLOAD: Workload<Call> = Workload::DEFAULT.operations(30);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

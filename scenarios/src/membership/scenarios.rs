@@ -33,7 +33,7 @@ actions! {
         Leave = "leave",
         /// Join through the node whose index is the operation's value.
         Join = "join",
-        CrashDriver = "crash_driver",
+        CrashDriver = "crash_driver" * 2,
     }
 }
 
@@ -164,12 +164,7 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = nodes;
     generate_latency(plan);
     let count = rng.between(0, 6);
-    let actions = [
-        Action::Leave,
-        Action::Join,
-        Action::CrashDriver,
-        Action::CrashDriver,
-    ];
+    let actions = Action::weighted();
     let until = Duration::from_secs(9);
     if rng.chance(0.25) {
         // No faults, except that one node may crash and stay down.

@@ -21,7 +21,7 @@ use crate::common::{Mutex, Rng, actions};
 
 actions! {
     enum Action {
-        Call = "call",
+        Call = "call" * 3,
         StoreFault = "store_fault",
         StaleSave = "stale_save",
         CancelledSave = "cancelled_save",
@@ -36,26 +36,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 25,
-    actions: &[
-        Action::Call,
-        Action::Call,
-        Action::Call,
-        Action::StoreFault,
-        Action::StaleSave,
-        Action::CancelledSave,
-        Action::FillMailbox,
-        Action::MessageItself,
-        Action::Restart,
-        Action::RestartNode,
-        Action::Passivate,
-        Action::SlowStart,
-        Action::ExceedRestartLimit,
-        Action::FullStore,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(25);
 
 const KEY: &str = "puppet";
 const IDLE: Duration = ms(2_000);

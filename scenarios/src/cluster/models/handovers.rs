@@ -24,7 +24,7 @@ use crate::common::{Mutex, Rng, actions};
 
 actions! {
     enum Action {
-        HandOver = "hand_over",
+        HandOver = "hand_over" * 2,
         Activate = "activate",
         Arrive = "arrive",
         Carry = "carry",
@@ -32,18 +32,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 6,
-    actions: &[
-        Action::HandOver,
-        Action::HandOver,
-        Action::Activate,
-        Action::Arrive,
-        Action::Carry,
-        Action::QueueCasts,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(6);
 
 const TYPE: &str = Puppet::NAME;
 const STOP_LIMIT: Duration = ms(2_000);

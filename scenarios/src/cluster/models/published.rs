@@ -41,22 +41,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 8,
-    actions: &[
-        Action::Reply,
-        Action::Drop,
-        Action::TimeOut,
-        Action::Fail,
-        Action::ReplyAndFail,
-        Action::Panic,
-        Action::Kill,
-        Action::Stop,
-        Action::ReplyInStop,
-        Action::Move,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(8);
 
 const NAMES: &str = "names";
 const GROUPS: &str = "groups";

@@ -111,7 +111,7 @@ mod tests {
         let workload = || Workload {
             nodes: 1,
             operations: 2,
-            actions: &["lock"],
+            actions: || vec!["lock"],
         };
         let wrong_value = builder("value", "", workload(), |world, context| {
             client(world, context, false)

@@ -29,14 +29,29 @@ pub(crate) const fn ms(milliseconds: u64) -> Duration {
 /// The parameters from which plans are generated. Only the order of operations matters, not
 /// their times.
 #[derive(Clone, Copy)]
-pub(crate) struct Workload<A: 'static> {
+pub(crate) struct Workload<A> {
     pub(crate) nodes: u32,
     pub(crate) operations: u64,
-    /// The actions to choose from. Repeating an action makes it more likely.
-    pub(crate) actions: &'static [A],
+    /// Returns the actions to choose from. Repeating an action makes it more likely.
+    pub(crate) actions: fn() -> Vec<A>,
 }
 
 impl<A: PlanAction + Send> Workload<A> {
+    /// One operation on one node, chosen from all actions by their weights.
+    pub(crate) const DEFAULT: Self = Self {
+        nodes: 1,
+        operations: 1,
+        actions: A::weighted,
+    };
+
+    pub(crate) const fn nodes(self, nodes: u32) -> Self {
+        Self { nodes, ..self }
+    }
+
+    pub(crate) const fn operations(self, operations: u64) -> Self {
+        Self { operations, ..self }
+    }
+
     /// Like [`operations`], but decodes the actions. Fails if the plan has an unknown one.
     pub(crate) fn steps(self, world: &World) -> Checked<impl Iterator<Item = (A, Rng)> + Send> {
         let mut actions = Vec::new();
@@ -60,7 +75,7 @@ where
     F: Future<Output = Checked> + Send + 'static,
 {
     let client = move |world, context| Box::pin(client(world, context)) as BoxFuture<'static, _>;
-    let actions = workload.actions.iter().copied().map(Into::into).collect();
+    let actions = (workload.actions)().into_iter().map(Into::into).collect();
     boxed_builder(
         name,
         description,

@@ -40,7 +40,7 @@ actions! {
         Campaign = "campaign",
         Observe = "observe",
         Barrier = "barrier",
-        DoubleBarrier = "double_barrier",
+        DoubleBarrier = "double_barrier" * 2,
         Rendezvous = "rendezvous",
         Counter = "counter",
         Consensus = "consensus",

@@ -28,27 +28,14 @@ actions! {
         Barrier = "barrier",
         DoubleBarrier = "double_barrier",
         IncompleteBarrier = "incomplete",
-        UseCounter = "count",
+        UseCounter = "count" * 2,
         Propose = "agree",
         OpenSession = "session",
         DeliverLate = "deliver_late",
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 20,
-    actions: &[
-        Action::Barrier,
-        Action::DoubleBarrier,
-        Action::IncompleteBarrier,
-        Action::UseCounter,
-        Action::UseCounter,
-        Action::Propose,
-        Action::OpenSession,
-        Action::DeliverLate,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(20);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

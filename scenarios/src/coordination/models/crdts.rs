@@ -19,11 +19,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 30,
-    actions: &[Action::Change, Action::Merge],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(30);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "vector clocks and PN counters count each update once, in any merge order";

@@ -29,7 +29,7 @@ const SETTLED: Duration = ms(500);
 
 actions! {
     enum Action {
-        Acquire = "acquire",
+        Acquire = "acquire" * 3,
         TryAcquire = "try",
         Abandon = "abandon",
         Release = "release",
@@ -43,25 +43,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 40,
-    actions: &[
-        Action::Acquire,
-        Action::Acquire,
-        Action::Acquire,
-        Action::TryAcquire,
-        Action::Abandon,
-        Action::Release,
-        Action::DropGuard,
-        Action::EndSession,
-        Action::DowngradeOrProclaim,
-        Action::Resume,
-        Action::Inspect,
-        Action::DeliverLate,
-        Action::DeleteEntry,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(40);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

@@ -42,25 +42,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 1,
-    actions: &[
-        Action::CorruptRecord,
-        Action::Close,
-        Action::Limits,
-        Action::Expire,
-        Action::Revoke,
-        Action::Stop,
-        Action::FullStore,
-        Action::Delete,
-        Action::NoResponse,
-        Action::LockEvents,
-        Action::ElectionEvents,
-        Action::AbandonResume,
-        Action::Proclaim,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

@@ -16,7 +16,7 @@ const CAPACITY: u64 = 3;
 const WORKLOAD: Workload<&str> = Workload {
     nodes: 1,
     operations: 6,
-    actions: &["left", "right"],
+    actions: || vec!["left", "right"],
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {

@@ -28,22 +28,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 2,
-    actions: &[
-        Action::Join,
-        Action::Partition,
-        Action::Refute,
-        Action::IndirectProbe,
-        Action::Forget,
-        Action::FailSends,
-        Action::Duplicate,
-        Action::LowerIncarnation,
-        Action::BadNetwork,
-        Action::InterruptLeave,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(2);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members are suspected, declared down and rediscovered on time; duplicate \

@@ -37,23 +37,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 3,
-    actions: &[
-        Action::FullByGossip,
-        Action::Leave,
-        Action::Stop,
-        Action::KillDriver,
-        Action::LeaveUnacknowledged,
-        Action::ForeignCluster,
-        Action::Garbage,
-        Action::Full,
-        Action::UnreachableSeed,
-        Action::RateLimit,
-        Action::Config,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(3);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members leave, stop and rejoin promptly; foreign clusters and exceeded \

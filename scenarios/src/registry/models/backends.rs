@@ -28,7 +28,7 @@ const TIER: &str = "tier";
 
 actions! {
     enum Action {
-        Register = "register",
+        Register = "register" * 2,
         RegisterAll = "register_all",
         Unregister = "unregister",
         UnregisterMatching = "unregister_matching",
@@ -42,24 +42,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 2,
-    operations: 25,
-    actions: &[
-        Action::Register,
-        Action::Register,
-        Action::RegisterAll,
-        Action::Unregister,
-        Action::UnregisterMatching,
-        Action::Update,
-        Action::Exit,
-        Action::CloseScope,
-        Action::InvalidRequests,
-        Action::Lock,
-        Action::SwitchBackend,
-        Action::Connect,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(2).operations(25);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

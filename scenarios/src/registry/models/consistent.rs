@@ -38,20 +38,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 2,
-    operations: 1,
-    actions: &[
-        Action::Outage,
-        Action::ExpireSession,
-        Action::KillDriver,
-        Action::Exit,
-        Action::Queue,
-        Action::Overtake,
-        Action::SwitchBackend,
-        Action::FailOver,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(2).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "store-backed names survive short outages and driver restarts, and expire \

@@ -36,7 +36,7 @@ actions! {
         ConflictingScope = "clash",
         Conflict = "conflict",
         Meta = "meta",
-        Repair = "repair",
+        Repair = "repair" * 2,
         Lag = "lag",
         Large = "large",
         FailSends = "refuse",
@@ -45,24 +45,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 1,
-    actions: &[
-        Action::RestartDriver,
-        Action::Drain,
-        Action::ConflictingScope,
-        Action::Conflict,
-        Action::Meta,
-        Action::Repair,
-        Action::Repair,
-        Action::Lag,
-        Action::Large,
-        Action::FailSends,
-        Action::SwitchBackend,
-        Action::ForeignRegistry,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "registry replicas recover missed changes, directly or through peers, and \

@@ -36,21 +36,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 5,
-    actions: &[
-        Action::CloseScope,
-        Action::Filters,
-        Action::Overflow,
-        Action::TieToProcess,
-        Action::Wait,
-        Action::Limit,
-        Action::OwnerOnly,
-        Action::ClearScope,
-        Action::Meta,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(5);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "subscribers receive exactly the changes that match their filters; limits \

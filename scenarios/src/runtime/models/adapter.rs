@@ -22,16 +22,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 20,
-    actions: &[
-        Action::Inbox,
-        Action::Task,
-        Action::FileName,
-        Action::Shuffle,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(20);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "inboxes and tasks terminate in every way and wake their waiters; invalid \

@@ -37,21 +37,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 12,
-    actions: &[
-        Action::Respond,
-        Action::Decline,
-        Action::RespondLate,
-        Action::RespondTwice,
-        Action::WrongPeer,
-        Action::Garbage,
-        Action::Overload,
-        Action::Close,
-        Action::Probe,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(12);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a request returns the first response from its target; late and invalid \

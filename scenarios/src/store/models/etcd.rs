@@ -47,24 +47,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 1,
-    actions: &[
-        Action::Options,
-        Action::Disconnect,
-        Action::InvalidRequests,
-        Action::FailOver,
-        Action::Unreachable,
-        Action::Watch,
-        Action::Limits,
-        Action::Leases,
-        Action::Hang,
-        Action::Restore,
-        Action::SafeRestore,
-        Action::FullStore,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "the etcd client fails over to the next member, never retries a write and \

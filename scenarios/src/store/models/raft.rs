@@ -41,20 +41,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 4,
-    actions: &[
-        Action::Write,
-        Action::TransferLeadership,
-        Action::CallFollower,
-        Action::Stop,
-        Action::Wipe,
-        Action::Remove,
-        Action::ChangeVoters,
-        Action::Restore,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(4);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

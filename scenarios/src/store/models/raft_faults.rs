@@ -42,26 +42,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 4,
-    operations: 1,
-    actions: &[
-        Action::Batch,
-        Action::IsolateLeader,
-        Action::IsolateLeaderOneWay,
-        Action::IsolateFollower,
-        Action::FailSends,
-        Action::Stall,
-        Action::Large,
-        Action::Stop,
-        Action::Lease,
-        Action::TransferLeadership,
-        Action::Learner,
-        Action::NoLeader,
-        Action::ForeignCluster,
-        Action::ShutDown,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(4).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a Raft store with a partition or stalled disk responds promptly or returns \

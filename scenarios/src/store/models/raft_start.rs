@@ -29,18 +29,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 1,
-    actions: &[
-        Action::AllVoters,
-        Action::Majority,
-        Action::Minority,
-        Action::MismatchedVoters,
-        Action::NoCluster,
-        Action::Options,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

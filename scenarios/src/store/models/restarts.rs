@@ -21,7 +21,7 @@ const WATCHES_MAX: usize = 2;
 
 actions! {
     enum Action {
-        Restart = "restart",
+        Restart = "restart" * 2,
         Stop = "stop",
         Kill = "kill",
         Watch = "watch",
@@ -29,18 +29,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 6,
-    actions: &[
-        Action::Restart,
-        Action::Restart,
-        Action::Stop,
-        Action::Kill,
-        Action::Watch,
-        Action::ExpireLease,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(6);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

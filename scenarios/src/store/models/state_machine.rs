@@ -17,7 +17,7 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
 actions! {
     enum Action {
-        Put = "put",
+        Put = "put" * 2,
         Delete = "delete",
         Grant = "grant",
         Revoke = "revoke",
@@ -25,29 +25,12 @@ actions! {
         Compact = "compact",
         SkipRevisions = "skip",
         OpenSession = "open",
-        Stamped = "stamped",
+        Stamped = "stamped" * 2,
         Snapshot = "snapshot",
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 150,
-    actions: &[
-        Action::Put,
-        Action::Put,
-        Action::Delete,
-        Action::Grant,
-        Action::Revoke,
-        Action::Expire,
-        Action::Compact,
-        Action::SkipRevisions,
-        Action::OpenSession,
-        Action::Stamped,
-        Action::Stamped,
-        Action::Snapshot,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(150);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

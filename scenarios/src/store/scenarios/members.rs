@@ -34,15 +34,6 @@ const HEALED_TIME: Duration = Duration::from_millis(500);
 /// Time to watch for disruption by a removed node: several election timeouts.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
-const CHANGES: [Change; 6] = [
-    Change::AddLearner,
-    Change::AddVoter,
-    Change::AddVoter,
-    Change::RemoveVoter,
-    Change::RemoveLeader,
-    Change::TransferLeadership,
-];
-
 /// The configuration of a joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum JoinMode {
@@ -171,7 +162,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = episodes.filter_map(|it| truncate(it, end)).collect();
     let mut rng = Rng::new(plan.seed, "members");
     let changes = rng.between(4, 16);
-    plan.operations = rng.operations(changes, end, NODES, &CHANGES, 1);
+    plan.operations = rng.operations(changes, end, NODES, &Change::weighted(), 1);
     cues::add_cues(plan, cues::STORE);
 }
 

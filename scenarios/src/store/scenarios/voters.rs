@@ -34,26 +34,15 @@ const CHANGE_TIMEOUTS: [u32; 8] = [2, 3, 4, 5, 6, 8, 12, 400];
 actions! {
     enum Action {
         /// Request a set of voters.
-        Change = "change",
+        Change = "change" * 2,
         /// Request a set of voters, and repeat the request while the change is in progress.
         ChangeAndRetry = "retry",
         /// Request a set of voters, and then the previous set while the change is in progress.
-        ChangeAndRevert = "revert",
+        ChangeAndRevert = "revert" * 3,
         RemoveNode = "remove",
         TransferLeadership = "lead",
     }
 }
-
-const ACTIONS: [Action; 8] = [
-    Action::Change,
-    Action::Change,
-    Action::ChangeAndRetry,
-    Action::ChangeAndRevert,
-    Action::ChangeAndRevert,
-    Action::ChangeAndRevert,
-    Action::RemoveNode,
-    Action::TransferLeadership,
-];
 
 /// The number of operations.
 const OPERATIONS: u32 = 50;
@@ -126,7 +115,7 @@ fn plan(plan: &mut Plan) {
         OPERATIONS.into(),
         CHANGES_END,
         nodes,
-        &ACTIONS,
+        &Action::weighted(),
         Step::VALUES,
     );
     cues::add_cues(plan, cues::STORE);

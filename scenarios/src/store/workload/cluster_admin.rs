@@ -25,7 +25,7 @@ actions! {
     /// A change to the membership of the store.
     pub(crate) enum Change {
         AddLearner = "follow",
-        AddVoter = "decide",
+        AddVoter = "decide" * 2,
         RemoveVoter = "leave",
         RemoveLeader = "abdicate",
         TransferLeadership = "lead",

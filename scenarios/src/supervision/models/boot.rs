@@ -37,19 +37,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 3,
-    actions: &[
-        Action::DeclineStart,
-        Action::Restart,
-        Action::Crash,
-        Action::FailCheck,
-        Action::FailStart,
-        Action::Cycle,
-        Action::InvalidSpec,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(3);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

@@ -28,19 +28,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 8,
-    actions: &[
-        Action::Return,
-        Action::Escalate,
-        Action::Report,
-        Action::Drop,
-        Action::Panic,
-        Action::Kill,
-        Action::Exit,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(8);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

@@ -15,7 +15,7 @@ use crate::supervision::workload::discards::{self, Discards};
 
 actions! {
     enum Action {
-        Send = "send",
+        Send = "send" * 2,
         TrySend = "try_send",
         Cancel = "cancel",
         Receive = "receive",
@@ -28,23 +28,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 60,
-    actions: &[
-        Action::Send,
-        Action::Send,
-        Action::TrySend,
-        Action::Cancel,
-        Action::Receive,
-        Action::TryReceive,
-        Action::Lend,
-        Action::Close,
-        Action::Call,
-        Action::LastAddress,
-        Action::LimitBytes,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(60);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a mailbox is filled, drained, lent and closed; it matches a queue model \

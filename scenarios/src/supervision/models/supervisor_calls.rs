@@ -45,24 +45,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 4,
-    actions: &[
-        Action::CancelSelf,
-        Action::AbandonStart,
-        Action::Cancel,
-        Action::Flood,
-        Action::ExceedRestartLimit,
-        Action::Upgrade,
-        Action::UpgradeWaiting,
-        Action::Tree,
-        Action::Busy,
-        Action::Restarting,
-        Action::Pool,
-        Action::StopSelf,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(4);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

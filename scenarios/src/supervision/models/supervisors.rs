@@ -41,25 +41,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 6,
-    actions: &[
-        Action::TaskKill,
-        Action::BusyMailbox,
-        Action::EndedParent,
-        Action::Signals,
-        Action::BackoffDelays,
-        Action::FailStart,
-        Action::Kind,
-        Action::Peers,
-        Action::CallParent,
-        Action::Pool,
-        Action::TaskLimit,
-        Action::TaskLink,
-        Action::TaskShutdown,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(6);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

@@ -24,11 +24,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 4,
-    actions: &[Action::Stream, Action::TimeOut, Action::WaitMany],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(4);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "task streams and `wait_many` return results in the order and at the times \

@@ -30,33 +30,14 @@ use crate::common::model::{
 
 actions! {
     enum Action {
-        Restart = "restart",
-        Run = "run",
-        Etcd = "etcd",
+        Restart = "restart" * 6,
+        Run = "run" * 5,
+        Etcd = "etcd" * 2,
         Cluster = "cluster",
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 5,
-    operations: 8,
-    actions: &[
-        Action::Restart,
-        Action::Restart,
-        Action::Restart,
-        Action::Restart,
-        Action::Restart,
-        Action::Restart,
-        Action::Run,
-        Action::Run,
-        Action::Run,
-        Action::Run,
-        Action::Run,
-        Action::Etcd,
-        Action::Etcd,
-        Action::Cluster,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(5).operations(8);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a system applies or rejects each setting, and its start, run and stop \

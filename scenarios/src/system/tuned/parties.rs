@@ -44,27 +44,6 @@ actions! {
 }
 
 impl Wait {
-    pub(super) const ALL: &[Self] = &[
-        Self::Mutex,
-        Self::MultiLock,
-        Self::Read,
-        Self::Write,
-        Self::Semaphore,
-        Self::Revocation,
-        Self::Campaign,
-        Self::Observe,
-        Self::Barrier,
-        Self::Enter,
-        Self::Leave,
-        Self::StoreWatch,
-        Self::RegistryWatch,
-        Self::Name,
-        Self::NameLock,
-        Self::Monitor,
-        Self::Call,
-        Self::Drain,
-    ];
-
     /// Returns `true` if the condition holds only once the holder has succeeded. The others also
     /// hold after its failure or crash.
     pub(super) const fn needs_holder(self) -> bool {

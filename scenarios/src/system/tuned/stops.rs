@@ -29,12 +29,12 @@ actions! {
         /// A follower is busy for longer than an election, and the leader stops just before the others.
         Race = "race",
         Handler = "handler",
-        Conversation = "conversation",
+        Conversation = "conversation" * 3,
         /// Each actor of a ring begins a conversation.
-        Crossing = "crossing",
+        Crossing = "crossing" * 2,
         /// A conversation whose `start` hooks together exceed its limit.
         SlowStarts = "slow_starts",
-        FailingStarts = "failing_starts",
+        FailingStarts = "failing_starts" * 2,
         Endless = "endless",
         Backlog = "backlog",
         LargeState = "large_state",
@@ -55,23 +55,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan, rng: &mut Rng) {
-    use Load::{
-        Backlog, Conversation, Crossing, Endless, FailingStarts, Handler, LargeState, SlowStarts,
-    };
-    let loads = [
-        Handler,
-        Conversation,
-        Conversation,
-        Conversation,
-        Crossing,
-        Crossing,
-        SlowStarts,
-        FailingStarts,
-        FailingStarts,
-        Endless,
-        Backlog,
-        LargeState,
-    ];
+    let mut loads = Load::weighted();
+    loads.retain(|load| *load != Load::Race);
     // Races between the voters matter most if elections are slow, and such runs have few heartbeats.
     let Settings {
         election,

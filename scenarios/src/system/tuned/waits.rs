@@ -38,13 +38,8 @@ fn plan(plan: &mut Plan, rng: &mut Rng) {
         session_ttl,
         ..
     } = Settings::of(plan);
-    plan.operations = rng.operations(
-        ROUNDS as u64,
-        ms(1_000),
-        plan.topology.nodes,
-        Wait::ALL,
-        1 << 40,
-    );
+    let nodes = plan.topology.nodes;
+    plan.operations = rng.operations(ROUNDS as u64, ms(1_000), nodes, &Wait::weighted(), 1 << 40);
     for operation in &plan.operations[ROUNDS - FAULTS..] {
         let limit = rng.one_of(&[election, election * 2, session_ttl * 2 / 3, session_ttl]);
         let fault = rng.one_of(&[CUT, CUT, CRASH, Fault::Pause]);

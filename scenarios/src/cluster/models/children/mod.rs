@@ -26,7 +26,7 @@ use crate::common::{Mutex, Rng, actions};
 
 actions! {
     enum Action {
-        Start = "start",
+        Start = "start" * 2,
         Stop = "stop",
         Recreate = "recreate",
         Set = "set",
@@ -44,28 +44,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 20,
-    actions: &[
-        Action::Start,
-        Action::Start,
-        Action::Stop,
-        Action::Recreate,
-        Action::Set,
-        Action::Return,
-        Action::Restart,
-        Action::Move,
-        Action::Stream,
-        Action::Fail,
-        Action::Drain,
-        Action::Undrain,
-        Action::ToggleNode,
-        Action::Isolate,
-        Action::Herd,
-        Action::InvalidRequest,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(20);
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 

@@ -16,24 +16,13 @@ use crate::common::model::{Checked, Host, LONG, Workload, builder};
 
 actions! {
     enum Action {
-        Stop = "stop",
+        Stop = "stop" * 4,
         Overload = "overload",
         Sample = "sample",
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 1,
-    operations: 8,
-    actions: &[
-        Action::Stop,
-        Action::Stop,
-        Action::Stop,
-        Action::Stop,
-        Action::Overload,
-        Action::Sample,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(8);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "local actors fail, hang and are overloaded; their restarts, losses, \

@@ -29,13 +29,13 @@ use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, retry_start};
 
 actions! {
     enum Action {
-        Calm = "calm",
+        Calm = "calm" * 2,
         Fail = "fail",
         Passivate = "passivate",
         Drain = "drain",
         Kill = "kill",
         Disconnect = "disconnect",
-        Crash = "crash",
+        Crash = "crash" * 2,
         Stop = "stop",
         Skew = "skew",
         Convert = "convert",
@@ -43,25 +43,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 3,
-    operations: 6,
-    actions: &[
-        Action::Calm,
-        Action::Calm,
-        Action::Fail,
-        Action::Passivate,
-        Action::Drain,
-        Action::Kill,
-        Action::Disconnect,
-        Action::Crash,
-        Action::Crash,
-        Action::Stop,
-        Action::Skew,
-        Action::Convert,
-        Action::Restore,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(6);
 
 const CLIENT: NodeId = NodeId(1);
 const HOSTS: [NodeId; 2] = [NodeId(2), NodeId(3)];
@@ -95,7 +77,7 @@ fn generate(plan: &mut Plan) {
     plan.topology.nodes = nodes;
     plan.limits.safety = LONG * 2;
     let mut rng = Rng::new(plan.seed, "rounds");
-    plan.operations = rng.operations(operations, ms(1_000), nodes, actions, 1 << 32);
+    plan.operations = rng.operations(operations, ms(1_000), nodes, &actions(), 1 << 32);
     for operation in &plan.operations {
         let fault = match Action::from_name(&operation.action) {
             Some(Action::Crash) => Fault::Crash { wipe_disk: false },

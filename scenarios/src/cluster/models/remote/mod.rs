@@ -27,7 +27,7 @@ use crate::common::{Mutex, Rng, actions};
 
 actions! {
     enum Action {
-        Request = "request",
+        Request = "request" * 6,
         LoseCasts = "lose_casts",
         Backlog = "backlog",
         Abandon = "abandon",
@@ -36,23 +36,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 2,
-    operations: 25,
-    actions: &[
-        Action::Request,
-        Action::Request,
-        Action::Request,
-        Action::Request,
-        Action::Request,
-        Action::Request,
-        Action::LoseCasts,
-        Action::Backlog,
-        Action::Abandon,
-        Action::Kill,
-        Action::Cut,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(2).operations(25);
 
 const MODES: [Mode; 4] = [Mode::Call, Mode::Send, Mode::Cast, Mode::Task];
 const LIMIT: Duration = ms(2_000);

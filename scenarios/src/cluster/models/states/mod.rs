@@ -30,7 +30,7 @@ use crate::common::{Rng, actions};
 
 actions! {
     enum Action {
-        Call = "call",
+        Call = "call" * 4,
         CallMany = "call_many",
         Unstorable = "unstorable",
         BadRow = "bad_row",
@@ -38,34 +38,13 @@ actions! {
         Passivate = "passivate",
         Move = "move",
         Delete = "delete",
-        Check = "check",
+        Check = "check" * 2,
         Convert = "convert",
-        Deploy = "deploy",
+        Deploy = "deploy" * 2,
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload {
-    nodes: 2,
-    operations: 25,
-    actions: &[
-        Action::Call,
-        Action::Call,
-        Action::Call,
-        Action::Call,
-        Action::CallMany,
-        Action::Unstorable,
-        Action::BadRow,
-        Action::Leftover,
-        Action::Passivate,
-        Action::Move,
-        Action::Delete,
-        Action::Check,
-        Action::Check,
-        Action::Convert,
-        Action::Deploy,
-        Action::Deploy,
-    ],
-};
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(2).operations(25);
 
 /// Keys that are prefixes of each other, and the last one in byte order.
 const KEYS: [&str; 4] = ["a", "a/b", "ab", "\u{10ffff}"];

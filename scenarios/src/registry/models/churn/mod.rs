@@ -75,19 +75,21 @@ actions! {
 const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 30,
-    actions: &[
-        Action::Meta,
-        Action::Meta,
-        Action::Cut,
-        Action::Cut,
-        Action::Membership,
-        Action::Membership,
-        Action::StoreFault,
-        Action::StoreFault,
-        Action::BreakWatches,
-        Action::StallWatches,
-        Action::Converge,
-    ],
+    actions: || {
+        vec![
+            Action::Meta,
+            Action::Meta,
+            Action::Cut,
+            Action::Cut,
+            Action::Membership,
+            Action::Membership,
+            Action::StoreFault,
+            Action::StoreFault,
+            Action::BreakWatches,
+            Action::StallWatches,
+            Action::Converge,
+        ]
+    },
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -113,7 +115,7 @@ fn plan(plan: &mut Plan) {
         Action::Drain,
     ];
     let mut faults = Vec::from_iter(drastic.into_iter().filter(|_| rng.chance(0.3)));
-    faults.extend(WORKLOAD.actions);
+    faults.extend((WORKLOAD.actions)());
     faults.extend(vec![Action::Switch; rng.one_of(&[0, 0, 1, 5])]);
     let calls = [Action::Calls, Action::Calls, Action::React];
     for actions in [&faults[..], &calls, &calls] {

@@ -18,7 +18,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use self::operation::{Action, ChildBehavior, Command, PeerCommand, Step};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Mutex, Rng, failure_note, fault_profiles, invariants, panics};
+use crate::common::{Mutex, PlanAction, Rng, failure_note, fault_profiles, invariants, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, form_bursts,
@@ -368,39 +368,11 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-const ACTIONS: [Action; 25] = [
-    Action::Link,
-    Action::Link,
-    Action::Link,
-    Action::Unlink,
-    Action::Monitor,
-    Action::Monitor,
-    Action::Monitor,
-    Action::Demonitor,
-    Action::SendExit,
-    Action::SendExit,
-    Action::Kill,
-    Action::TrapExit,
-    Action::Spawn,
-    Action::Spawn,
-    Action::SendMessages,
-    Action::SendMessages,
-    Action::SendMessages,
-    Action::SendMessages,
-    Action::DiscardMessages,
-    Action::DropLastAddress,
-    Action::Sleep,
-    Action::CloseMailbox,
-    Action::Return,
-    Action::Panic,
-    Action::Observe,
-];
-
 fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "processes");
     plan.topology.nodes = 1;
     let count = rng.between(30, 150);
-    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &ACTIONS, 1_000);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &Action::weighted(), 1_000);
     form_bursts(plan);
     plan.episodes = fault_profiles::clocks(plan);
 }

@@ -12,15 +12,15 @@ use crate::supervision::workload::SendMethod;
 actions! {
     /// An action on one actor.
     pub(super) enum Action {
-        Link = "link",
+        Link = "link" * 3,
         Unlink = "unlink",
-        Monitor = "monitor",
+        Monitor = "monitor" * 3,
         Demonitor = "demonitor",
-        SendExit = "exit",
+        SendExit = "exit" * 2,
         Kill = "kill",
         TrapExit = "trap",
-        Spawn = "spawn",
-        SendMessages = "write",
+        Spawn = "spawn" * 2,
+        SendMessages = "write" * 4,
         DiscardMessages = "read",
         DropLastAddress = "abandon",
         Sleep = "sleep",
