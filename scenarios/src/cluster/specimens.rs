@@ -12,7 +12,7 @@ use steadfast::registry::RegistryKey;
 use steadfast::runtime::{
     Identity as _, Inbox, Incarnation, Network as _, NodeId, Observer as _, Port, timeout,
 };
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use crate::Specimen;
@@ -148,12 +148,8 @@ fn plan(plan: &mut Plan, bug: Bug) {
         }
     };
     let at = Rng::new(plan.seed, "fault").time(TICK, TICK * 20);
-    plan.episodes.push(Episode {
-        fault,
-        target,
-        start: Start::At(at),
-        duration: Some(TICK * 10),
-    });
+    let time = at..at + TICK * 10;
+    plan.episodes.push(Episode::during(fault, target, time));
 }
 
 fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn Scenario> {

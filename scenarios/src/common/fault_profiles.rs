@@ -10,6 +10,7 @@ use steadfast_sim::fault::{
     Episode, ExtendedFault, Fault, FaultKind, Start, Swarm, Target, Trigger,
 };
 
+use super::on_event;
 use super::rng::Rng;
 use super::uniform::is_uniform;
 
@@ -211,15 +212,10 @@ fn add_leader_faults(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> V
     let faults = &faults[..if pauses { 3 } else { 2 }];
     episodes.extend((0..count).map(|_| {
         let (event, max) = WRITE_STEPS[rng.between(0, 3) as usize].clone();
-        Episode {
-            fault: rng.one_of(faults),
-            target: Target::Leader,
-            start: Start::On {
-                event,
-                count: rng.between(1, max) as u32,
-            },
-            duration: Some(Duration::from_millis(rng.between(50, 3_000))),
-        }
+        let fault = rng.one_of(faults);
+        let count = rng.between(1, max) as u32;
+        let duration = Duration::from_millis(rng.between(50, 3_000));
+        on_event(event, count, fault, Target::Leader, duration)
     }));
     add_slow_disks(episodes, plan)
 }
@@ -232,12 +228,9 @@ fn add_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
     if rng.chance(0.5) {
         let (event, max) = WRITE_STEPS[rng.between(0, 3) as usize].clone();
         let count = rng.between(1, max) as u32;
-        episodes.push(Episode {
-            fault: Fault::Hold,
-            target: Target::disk(Target::LEADER),
-            start: Start::On { event, count },
-            duration: Some(Duration::from_millis(rng.between(50, 4_000))),
-        });
+        let disk = Target::disk(Target::LEADER);
+        let duration = Duration::from_millis(rng.between(50, 4_000));
+        episodes.push(on_event(event, count, Fault::Hold, disk, duration));
     }
     episodes
 }

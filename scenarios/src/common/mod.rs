@@ -2,7 +2,7 @@
 //!
 //! - `action` maps typed actions to their names in plans.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
-//! - `cues` starts operations at protocol events.
+//! - `cues` starts operations at protocol events, and `episodes` starts faults there.
 //! - `results` and `delivery` have the rules for every call and every message.
 //! - `cancellation` drops a future after some polls.
 //! - `mutex` guards shared state.
@@ -14,6 +14,7 @@ mod action;
 mod cancellation;
 pub(crate) mod cues;
 mod delivery;
+mod episodes;
 pub(crate) mod fault_profiles;
 mod handles;
 pub(crate) mod model;
@@ -38,6 +39,7 @@ use crate::{CaughtBy, Specimen};
 pub(crate) use action::{PlanAction, actions};
 pub(crate) use cancellation::{Cancel, poll_at_most};
 pub(crate) use delivery::{Deliveries, Order};
+pub(crate) use episodes::{on_event, on_note};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
 pub(crate) use results::{Checks, Expected, Verdict, is_corruption, require};

@@ -48,6 +48,11 @@ impl Rng {
         Duration::from_millis(self.between(low.as_millis() as u64, high.as_millis() as u64))
     }
 
+    /// Returns one of the first `nodes` nodes.
+    pub(crate) fn node(&mut self, nodes: u32) -> NodeId {
+        NodeId(self.between(1, nodes.into()) as u32)
+    }
+
     /// Returns `true` with the given probability.
     pub(crate) fn chance(&mut self, probability: f64) -> bool {
         self.0.chance(probability)
@@ -56,6 +61,16 @@ impl Rng {
     /// Returns a random item.
     pub(crate) fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
         items[self.0.below(items.len() as u64) as usize]
+    }
+
+    /// Returns an operation with a random 32-bit value.
+    pub(crate) fn operation(&mut self, at: Duration, node: NodeId, action: &str) -> Operation {
+        Operation {
+            at,
+            node,
+            action: action.into(),
+            value: self.between(0, u32::MAX.into()),
+        }
     }
 
     /// Generates `count` operations at random times before `until`, sorted by time. Each
@@ -86,7 +101,7 @@ impl Rng {
         let mut operations: Vec<_> = (0..count)
             .map(|_| Operation {
                 at: self.time(Self::FIRST_OPERATION, until),
-                node: NodeId(self.between(1, u64::from(nodes)) as u32),
+                node: self.node(nodes),
                 action: self.one_of(&actions).into(),
                 value: self.between(0, values.saturating_sub(1)),
             })

@@ -15,7 +15,7 @@ use steadfast_sim::fault::{Episode, ExtendedFault, Start, Target, Trigger};
 
 use super::notes::{Note, Topic};
 use super::settings::{Deployment, Engine, Settings};
-use crate::common::{Rng, invariants};
+use crate::common::{Rng, invariants, on_note};
 
 invariants! {
     pub(super) LOSES_NOTHING = "a_planned_stop_loses_nothing": "a run without accidents loses no work";
@@ -85,15 +85,9 @@ pub(super) fn stops(plan: &Plan, rng: &mut Rng) -> Vec<Episode> {
     let stops = targets.into_iter().enumerate().map(|(step, target)| {
         let downtime = Duration::from_millis(rng.one_of(&[10, 300, 1_000, 15_000]));
         let longest = Duration::from_secs(if target == Target::All { 15 } else { 1 });
-        Episode {
-            fault: ExtendedFault::Stop.into(),
-            target,
-            start: Start::On {
-                event: Trigger::Note(format!("{STEP} {step}.").into()),
-                count: 1,
-            },
-            duration: Some(downtime.min(longest)),
-        }
+        let note = format!("{STEP} {step}.");
+        let stop = ExtendedFault::Stop.into();
+        on_note(&note, stop, target, downtime.min(longest))
     });
     stops.collect()
 }

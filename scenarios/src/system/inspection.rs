@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{Episode, ExtendedFault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, ExtendedFault, Target};
 use steadfast_sim::{Plan, World};
 
 use super::caller::{self, CALL_MAX, Call};
@@ -15,7 +15,7 @@ use super::notes::Note;
 use super::operations;
 use super::plan::STOP_MAX;
 use super::settle::{QUIET_MAX, await_calls};
-use crate::common::Mutex;
+use crate::common::{Mutex, on_note};
 
 /// The note at which all nodes stop.
 const LAST_STOP: &str = "the workload has ended";
@@ -25,15 +25,7 @@ pub(super) const LENGTH_MAX: Duration = STOP_MAX.saturating_add(QUIET_MAX).satur
 
 /// Returns the last stop. No node returns in time to help another.
 pub(super) fn last_stop() -> Episode {
-    Episode {
-        fault: ExtendedFault::Stop.into(),
-        target: Target::All,
-        start: Start::On {
-            event: Trigger::Note(LAST_STOP.into()),
-            count: 1,
-        },
-        duration: Some(STOP_MAX),
-    }
+    on_note(LAST_STOP, ExtendedFault::Stop.into(), Target::All, STOP_MAX)
 }
 
 /// Returns the index of that episode, unless the store cannot survive it or shrinking has removed it.

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
+use steadfast_sim::Plan;
 use steadfast_sim::fault::{
     Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target, Trigger,
 };
-use steadfast_sim::{Operation, Plan};
 
 use super::calm::{CALM_PHASE, Kind};
 use super::operations::{CALM, Needs};
 use super::settings::{Deployment, Engine, FAILOVER_TTL, Settings};
 use super::variations::Variation;
 use super::{calm, driver, inspection, node, operations};
-use crate::common::{Rng, cues, fault_profiles, generate_latency};
+use crate::common::{Rng, cues, fault_profiles, generate_latency, on_event, on_note};
 
 /// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
@@ -107,12 +107,9 @@ fn add_reminders_and_names(plan: &mut Plan) {
     let times = Vec::from_iter(plan.operations.iter().map(|it| it.at));
     for _ in 0..rng.one_of(&[0, 8]).min(times.len() / 4) {
         let at = rng.one_of(&times);
-        let operation = Operation {
-            at,
-            node: NodeId(rng.between(1, plan.topology.nodes.into()) as u32),
-            action: rng.one_of(&operations::ADDITIONS).into(),
-            value: rng.between(0, u32::MAX.into()),
-        };
+        let node = rng.node(plan.topology.nodes);
+        let action = rng.one_of(&operations::ADDITIONS);
+        let operation = rng.operation(at, node, action);
         let index = plan.operations.partition_point(|it| it.at < at);
         plan.operations.insert(index, operation);
     }
@@ -147,13 +144,8 @@ fn add_calm_phase(plan: &mut Plan, count: u64, rng: &mut Rng) {
         Kind::Calm | Kind::Hostile => (Duration::ZERO, count, BUSY_UNTIL),
     };
     let length = length.max(Duration::from_secs(3) * stops.len() as u32);
-    for mut operation in rng.operations(
-        count,
-        length,
-        plan.topology.nodes,
-        &actions,
-        u32::MAX.into(),
-    ) {
+    let nodes = plan.topology.nodes;
+    for mut operation in rng.operations(count, length, nodes, &actions, u32::MAX.into()) {
         operation.at += start;
         plan.operations.push(operation);
     }
@@ -172,7 +164,7 @@ fn add_one_accident(plan: &mut Plan, count: u64, rng: &mut Rng) {
         Fault::Cut { in_flight: true },
         ExtendedFault::StoreErrors.into(),
     ]);
-    let node = Target::Node(NodeId(rng.between(1, nodes.into()) as u32));
+    let node = Target::Node(rng.node(nodes));
     let at = rng.time(BUSY_UNTIL / 8, BUSY_UNTIL / 2);
     let until = rng.time(at, BUSY_UNTIL);
     plan.episodes = vec![Episode::during(fault, node, at..until)];
@@ -202,15 +194,10 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
     plan.operations
         .compact_sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
-        plan.episodes.push(Episode {
-            fault: Fault::Crash { wipe_disk: false },
-            target: Target::All,
-            start: Start::On {
-                event: Trigger::Note(driver::POWER_FAILS.into()),
-                count: 1,
-            },
-            duration: Some(Duration::from_millis(100)),
-        });
+        let crash = Fault::Crash { wipe_disk: false };
+        let duration = Duration::from_millis(100);
+        let outage = on_note(driver::POWER_FAILS, crash, Target::All, duration);
+        plan.episodes.push(outage);
     }
 }
 
@@ -246,7 +233,7 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
         add(stop, Target::All, rng.time(second, BUSY_UNTIL), rng);
     }
     if rng.chance(0.1) {
-        let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
+        let node = rng.node(plan.topology.nodes);
         let target = if rng.chance(0.3) {
             Target::All
         } else {
@@ -256,27 +243,19 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
         add(Fault::Crash { wipe_disk: false }, target, at, rng);
     }
     if rng.chance(0.3) {
-        episodes.push(Episode {
-            fault: rng.one_of(&[stop, stop, ExtendedFault::Kill.into()]),
-            target: Target::Node(rng.one_of(&[Target::EVENT_NODE, Target::EVENT_PEER])),
-            start: Start::On {
-                event: Trigger::event(rng.one_of(&EVENTS)),
-                count: 1 << rng.between(0, 7),
-            },
-            duration: Some(rng.time(second / 100, second)),
-        });
+        let fault = rng.one_of(&[stop, stop, ExtendedFault::Kill.into()]);
+        let target = Target::Node(rng.one_of(&[Target::EVENT_NODE, Target::EVENT_PEER]));
+        let event = Trigger::event(rng.one_of(&EVENTS));
+        let count = 1 << rng.between(0, 7);
+        let duration = rng.time(second / 100, second);
+        episodes.push(on_event(event, count, fault, target, duration));
     }
     plan.episodes.extend(episodes);
-    plan.episodes
-        .extend(settings.failing_start.map(|_| Episode {
-            fault: stop,
-            target: Target::Node(Target::EVENT_NODE),
-            start: Start::On {
-                event: Trigger::Note(node::START_FAILED.into()),
-                count: 1,
-            },
-            duration: Some(second / 2),
-        }));
+    if settings.failing_start.is_some() {
+        let target = Target::Node(Target::EVENT_NODE);
+        let restart = on_note(node::START_FAILED, stop, target, second / 2);
+        plan.episodes.push(restart);
+    }
 }
 
 /// Returns the time within which an actor starts and accepts a backlog.
@@ -301,12 +280,8 @@ fn add_backlogs(plan: &mut Plan) {
             continue;
         }
         for node in plan.topology.ids() {
-            plan.operations.push(Operation {
-                at: stop_at.saturating_sub(lead),
-                node,
-                action: operations::BACKLOG.into(),
-                value: rng.between(0, u32::MAX.into()),
-            });
+            let backlog = rng.operation(stop_at.saturating_sub(lead), node, operations::BACKLOG);
+            plan.operations.push(backlog);
         }
     }
 }
@@ -322,12 +297,10 @@ fn add_deletions(plan: &mut Plan) {
             continue;
         }
         for _ in 0..8 {
-            plan.operations.push(Operation {
-                at: rng.time(*at, *at + duration),
-                node: NodeId(rng.between(1, plan.topology.nodes.into()) as u32),
-                action: rng.one_of(&operations::DELETIONS).into(),
-                value: rng.between(0, u32::MAX.into()),
-            });
+            let at = rng.time(*at, *at + duration);
+            let node = rng.node(plan.topology.nodes);
+            let action = rng.one_of(&operations::DELETIONS);
+            plan.operations.push(rng.operation(at, node, action));
         }
     }
 }
@@ -352,12 +325,7 @@ fn add_revocation(plan: &mut Plan, rng: &mut Rng) {
         (at, lagging, "actor.call"),
         (at, operator, "actor.call"),
     ] {
-        plan.operations.push(Operation {
-            at,
-            node,
-            action: action.into(),
-            value: rng.between(0, u32::MAX.into()),
-        });
+        plan.operations.push(rng.operation(at, node, action));
     }
 }
 

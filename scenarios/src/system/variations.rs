@@ -79,12 +79,7 @@ impl Variation {
         let action = format!("{MARK}{name}");
         let mut rng = Rng::new(plan.seed, &action);
         if rng.chance(share) {
-            let operation = Operation {
-                at: Duration::ZERO,
-                node: NodeId(1),
-                action: action.into(),
-                value: rng.between(0, u32::MAX.into()),
-            };
+            let operation = rng.operation(Duration::ZERO, NodeId(1), &action);
             plan.operations.insert(0, operation);
         }
     }

@@ -32,8 +32,6 @@ pub(crate) const RACE: RegistryScenario = RegistryScenario {
 };
 
 fn plan_race(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "race");
-    let count = rng.between(10, 70);
     let actions = [
         Action::RegisterOnNode,
         Action::RegisterOnNode,
@@ -57,10 +55,7 @@ fn plan_race(plan: &mut Plan) {
         Action::FillSmallRegistry,
         Action::ClearScope,
     ];
-    let until = Duration::from_secs(9);
-    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
-    plan.episodes = fault_profiles::nodes(plan);
+    generate(plan, "race", (10, 70), &actions);
 }
 
 /// Processes join and leave registry groups.
@@ -75,8 +70,6 @@ pub(crate) const GROUPS: RegistryScenario = RegistryScenario {
 };
 
 fn plan_groups(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "groups");
-    let count = rng.between(10, 70);
     let actions = [
         Action::Join,
         Action::Join,
@@ -91,9 +84,7 @@ fn plan_groups(plan: &mut Plan) {
         Action::Exit,
         Action::KillClient,
     ];
-    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
-    plan.episodes = fault_profiles::nodes(plan);
+    generate(plan, "groups", (10, 70), &actions);
 }
 
 /// Names pass from a process to its restarted successor.
@@ -111,8 +102,6 @@ pub(crate) const HANDOVER: RegistryScenario = RegistryScenario {
 };
 
 fn plan_handover(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "handover");
-    let count = rng.between(8, 50);
     let actions = [
         Action::Panic,
         Action::Exit,
@@ -123,10 +112,7 @@ fn plan_handover(plan: &mut Plan) {
         Action::KillAllClients,
         Action::Query,
     ];
-    let until = Duration::from_secs(9);
-    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
-    plan.episodes = fault_profiles::nodes(plan);
+    generate(plan, "handover", (8, 50), &actions);
 }
 
 /// All clients of a node exit at once while they hold names.
@@ -179,8 +165,6 @@ pub(crate) const MIGRATION: RegistryScenario = RegistryScenario {
 };
 
 fn plan_migration(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "migration");
-    let count = rng.between(10, 60);
     let actions = [
         Action::SwitchBackend,
         Action::SwitchBackend,
@@ -200,10 +184,7 @@ fn plan_migration(plan: &mut Plan) {
         Action::AwaitName,
         Action::ClearScope,
     ];
-    let until = Duration::from_secs(9);
-    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
-    plan.episodes = fault_profiles::nodes(plan);
+    generate(plan, "migration", (10, 60), &actions);
 }
 
 /// Clients send messages by name, and the registry backend is replaced when it becomes
@@ -220,8 +201,6 @@ pub(crate) const SERVICES: RegistryScenario = RegistryScenario {
 };
 
 fn plan_services(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "services");
-    let count = rng.between(15, 90);
     let actions = [
         Action::Send,
         Action::Send,
@@ -244,7 +223,15 @@ fn plan_services(plan: &mut Plan) {
         Action::MarkHealthy,
         Action::SwitchBackend,
     ];
-    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
+    generate(plan, "services", (15, 90), &actions);
+}
+
+/// Generates node faults, and between `min` and `max` operations from the stream `label`.
+fn generate(plan: &mut Plan, label: &str, (min, max): (u64, u64), actions: &[Action]) {
+    let mut rng = Rng::new(plan.seed, label);
+    let count = rng.between(min, max);
+    let until = Duration::from_secs(9);
+    plan.operations = rng.operations(count, until, plan.topology.nodes, actions, VALUES);
     cues::add_cues(plan, cues::REGISTRY);
     plan.episodes = fault_profiles::nodes(plan);
 }

@@ -272,23 +272,20 @@ fn partition(plan: &Plan, rng: &mut Rng, at: Duration, length: Duration) -> Vec<
     }
     let one_way = rng.chance(0.25);
     let in_flight = rng.chance(0.5);
+    let cut = Fault::Cut { in_flight };
     let mut episodes = Vec::new();
     for (index, left) in groups.iter().enumerate() {
         for right in &groups[index + 1..] {
             let left = left.clone();
             let right = right.clone();
-            episodes.push(Episode {
-                fault: Fault::Cut { in_flight },
-                target: if one_way {
-                    let from = left;
-                    let to = right;
-                    Target::OneWay { from, to }
-                } else {
-                    Target::Between { left, right }
-                },
-                start: Start::At(at),
-                duration: Some(length),
-            });
+            let target = if one_way {
+                let from = left;
+                let to = right;
+                Target::OneWay { from, to }
+            } else {
+                Target::Between { left, right }
+            };
+            episodes.push(Episode::during(cut, target, at..at + length));
         }
     }
     episodes

@@ -9,7 +9,7 @@ use steadfast::runtime::contract::{Harness, NODES, cases};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Scenario, SimRuntime, World};
 
-use crate::common::panics;
+use crate::common::{on_event, panics};
 
 /// Maximum number of times that a case may crash one node.
 const CRASHES_MAX: u32 = 8;
@@ -28,14 +28,10 @@ fn crashes() -> impl Iterator<Item = Episode> {
     let every = NODES
         .into_iter()
         .flat_map(|node| (1..=CRASHES_MAX).map(move |count| (node, count)));
-    every.map(|(node, count)| Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(node),
-        start: Start::On {
-            event: Trigger::Note(note(node).into()),
-            count,
-        },
-        duration: Some(DOWN),
+    every.map(|(node, count)| {
+        let event = Trigger::Note(note(node).into());
+        let crash = Fault::Crash { wipe_disk: false };
+        on_event(event, count, crash, Target::Node(node), DOWN)
     })
 }
 

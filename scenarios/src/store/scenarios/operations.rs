@@ -8,12 +8,13 @@ use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, Fault, Target, Trigger};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{
-    Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, panics, retry_start,
+    Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, on_event, panics,
+    retry_start,
 };
 use crate::store::reference::{RESTARTS, StoreResponses};
 use crate::store::workload::{
@@ -164,15 +165,9 @@ fn event_triggered_faults(plan: &Plan) -> Vec<Episode> {
     let episodes = (0..count).map(|_| {
         let (event, max) = rng.one_of(&EVENTS);
         let (fault, target) = faults[rng.between(0, 3) as usize].clone();
-        Episode {
-            fault,
-            target,
-            start: Start::On {
-                event: Trigger::event(event),
-                count: rng.between(1, max) as u32,
-            },
-            duration: Some(Duration::from_millis(rng.between(20, 2_000))),
-        }
+        let count = rng.between(1, max) as u32;
+        let duration = Duration::from_millis(rng.between(20, 2_000));
+        on_event(Trigger::event(event), count, fault, target, duration)
     });
     episodes.collect()
 }

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast_sim::fault::{Delay, Episode, Fault, Start, Swarm, Target, Trigger};
+use steadfast_sim::fault::{Delay, Episode, Fault, Swarm, Target, Trigger};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Rng;
 use crate::common::fault_profiles::with_points;
+use crate::common::{Rng, on_event};
 use crate::store::workload::{
     CRASH, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted, shuffled_voters,
 };
@@ -79,12 +79,9 @@ fn plan(plan: &mut Plan) {
     for _ in 0..OUTAGES {
         count += rng.between(20, 50) as u32;
         let event = Trigger::event("disk.append store/");
-        plan.episodes.push(Episode {
-            fault: CRASH,
-            target: Target::All,
-            start: Start::On { event, count },
-            duration: Some(Duration::from_millis(rng.between(10, 100))),
-        });
+        let duration = Duration::from_millis(rng.between(10, 100));
+        let outage = on_event(event, count, CRASH, Target::All, duration);
+        plan.episodes.push(outage);
     }
 }
 

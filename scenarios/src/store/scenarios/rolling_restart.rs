@@ -19,8 +19,8 @@ use crate::coordination::workload::{
     ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
 };
 use crate::store::workload::{
-    Availability, CallTimeouts, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session,
-    register_client,
+    Availability, CRASH, CallTimeouts, ClientBehavior, HISTORY, LeaderCalls, Recoverable,
+    hold_session, register_client,
 };
 
 /// Maximum duration of the workload.
@@ -78,12 +78,9 @@ fn restarts(plan: &mut Plan, operator: Operator) {
                 value: 0,
             });
         }
-        plan.episodes.push(Episode {
-            fault: Fault::Crash { wipe_disk: false },
-            target: Target::Node(node),
-            start: Start::At(gone),
-            duration: Some(Duration::from_millis(downtime)),
-        });
+        let time = gone..gone + Duration::from_millis(downtime);
+        let crash = Episode::during(CRASH, Target::Node(node), time);
+        plan.episodes.push(crash);
         if number + 1 == SHORT_RESTARTS && fault_profiles::is_short(plan) {
             // A gap that begins with this crash must have time to exceed its limit.
             plan.limits.safety = next.max(gone + GAP_MAX * 4 / 3);

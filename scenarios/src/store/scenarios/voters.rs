@@ -147,7 +147,7 @@ fn plan(plan: &mut Plan) {
 /// Generates a fault. `crashes` is the share of crashes, and `outages` that of faults that outlast
 /// [`PROGRESS_MAX`].
 fn episode(plan: &Plan, rng: &mut Rng, start: Start, crashes: f64, outages: f64) -> Episode {
-    let any_node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
+    let any_node = rng.node(plan.topology.nodes);
     let left = select(plan, rng.between(1, 31));
     let right = all_nodes(plan).filter(|node| !left.contains(node));
     let right = Vec::from_iter(right);

@@ -15,7 +15,7 @@ use super::cluster_admin::ClusterAdmin;
 use super::recoverable::Recoverable;
 use super::writers::{Acknowledged, Load, PREFIX, audit_leases, renew_forever, write_forever};
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, Rng, panics, retry_start};
+use crate::common::{Handles, Rng, on_note, panics, retry_start};
 
 /// The voters.
 pub(crate) const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -273,12 +273,7 @@ impl Cue {
 
     /// Returns an episode that starts at this cue.
     pub(crate) fn starts_on(&self, fault: Fault, target: Target, duration: Duration) -> Episode {
-        Episode {
-            fault,
-            target,
-            start: self.start(),
-            duration: Some(duration),
-        }
+        on_note(&self.0, fault, target, duration)
     }
 
     pub(crate) fn start(&self) -> Start {

@@ -19,13 +19,13 @@ use steadfast::process::{Context, ProcessId};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
 use super::database::{Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
-use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, retry_start};
+use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start};
 
 actions! {
     enum Action {
@@ -88,15 +88,8 @@ fn generate(plan: &mut Plan) {
             Some(_) | None => continue,
         };
         for host in rng.one_of(&[&HOSTS[..1], &HOSTS[1..], &HOSTS]) {
-            plan.episodes.push(Episode {
-                fault,
-                target: Target::Node(*host),
-                start: Start::On {
-                    event: Trigger::Note(cue(operation).into()),
-                    count: 1,
-                },
-                duration: Some(OUTAGE),
-            });
+            let outage = on_note(&cue(operation), fault, Target::Node(*host), OUTAGE);
+            plan.episodes.push(outage);
         }
     }
     if rng.chance(0.3) {
