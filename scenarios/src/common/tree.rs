@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
-use steadfast::process::{Node, ProcessId};
+use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{
     ChildStatus, Restart, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
@@ -62,23 +62,19 @@ pub(crate) async fn group(
     top.child_supervisor(group).await.ok()
 }
 
-/// Returns the current process of a group's child.
-pub(crate) async fn child_process(
-    world: &World,
-    node: NodeId,
-    name: &str,
-    child: &str,
-) -> Option<ProcessId> {
-    let group = group(world, node, name).await?;
-    group.which_child(child).await.ok()?.process
-}
-
 /// Kills a group's child, if it is running.
 pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) {
-    if let (Some(process), Some(node)) = (
-        child_process(world, node, group, child).await,
-        world.node(node),
-    ) {
+    if let Some(group) = self::group(world, node, group).await {
+        kill_child(world, &group, child).await;
+    }
+}
+
+/// Kills a child of `supervisor`, if it is running.
+pub(crate) async fn kill_child(world: &World, supervisor: &SupervisorRef<SimRuntime>, child: &str) {
+    if let Ok(info) = supervisor.which_child(child).await
+        && let Some(process) = info.process
+        && let Some(node) = world.node(process.node)
+    {
         node.kill(process);
     }
 }

@@ -15,7 +15,7 @@ use steadfast_sim::check::builtin::Membership as MembershipChecker;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::one_for_one;
+use crate::common::tree::{kill_child, one_for_one};
 use crate::common::{
     Mutex, PlanAction, Rng, actions, cues, fault_profiles, generate_latency, panics,
 };
@@ -225,7 +225,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         match Action::from_name(&operation.action) {
             Some(Action::Leave) => leave(&world, &view).await?,
             Some(Action::Join) => view.membership.join(NodeId(1 + operation.value as u32))?,
-            Some(Action::CrashDriver) => crash_driver(&world, &view).await,
+            Some(Action::CrashDriver) => kill_child(&world, &view.supervisor, DRIVER).await,
             None => return Err(format!("unknown action {}", operation.action).into()),
         }
     }
@@ -301,15 +301,6 @@ fn has_steady_clocks(world: &World) -> bool {
             Fault::Slow { .. } | Fault::Pause | Fault::ClockDrift { .. }
         )
     })
-}
-
-async fn crash_driver(world: &World, view: &View) {
-    let child = view.supervisor.which_child(DRIVER).await;
-    if let Some(process) = child.ok().and_then(|child| child.process)
-        && let Some(node) = world.node(process.node)
-    {
-        node.kill(process);
-    }
 }
 
 /// Returns whether `observer` sees the latest incarnation of every node in `quorum` as alive.

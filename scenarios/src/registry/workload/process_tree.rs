@@ -202,13 +202,8 @@ async fn clear_scope(world: &World, node: NodeId) {
 
 /// Kills the clients' supervisor, which terminates all of them.
 async fn kill_clients(world: &World, node: NodeId) {
-    let Some(top) = top_supervisor(world, node) else {
-        return;
-    };
-    if let Ok(group) = top.which_child("players").await
-        && let (Some(process), Some(node)) = (group.process, world.node(node))
-    {
-        node.kill(process);
+    if let Some(top) = top_supervisor(world, node) {
+        tree::kill_child(world, &top, "players").await;
     }
 }
 

@@ -22,7 +22,9 @@ use crate::common::{
     Checks as _, Mutex, PlanAction, Rng, actions, cues, failure_note, fault_profiles, invariants,
     panics,
 };
-use crate::supervision::workload::{Command, StopBehavior, WorkerAction, Workers, run_worker};
+use crate::supervision::workload::{
+    Command, StopBehavior, WorkerAction, Workers, invalid_specs, run_worker,
+};
 
 invariants! {
     STATUS_HAS_CAUSE = "a status explains itself": "a service's status includes its cause";
@@ -301,15 +303,7 @@ async fn check_invalid_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
     ];
     for (spec, expected) in invalid {
         let started = Services::start(node, "wrong", spec).await;
-        let message = started.map_err(|error| ExitReason::error(&error).to_string());
-        if !message
-            .as_ref()
-            .is_err_and(|message| message.contains(expected))
-        {
-            return Err(
-                format!("expected a boot error containing `{expected}`, got {message:?}").into(),
-            );
-        }
+        invalid_specs::expect_error("boot", started, expected)?;
     }
     Ok(())
 }

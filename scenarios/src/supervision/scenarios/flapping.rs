@@ -15,7 +15,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Rng, fault_profiles, invariants, panics};
-use crate::supervision::workload::{StopBehavior, WorkerAction, run_worker, send_commands};
+use crate::supervision::workload::{StopBehavior, WorkerAction, send_commands, worker_spec};
 
 invariants! {
     KEEPS_RUNNING = "untouched": "a child that did not fail keeps running";
@@ -83,12 +83,7 @@ async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
         minute,
     );
     for index in 0..AGENTS {
-        let name = agent(index);
-        let child = ChildSpec::worker(name.clone(), move |context| {
-            run_worker(context, name.clone(), StopBehavior::IMMEDIATE)
-        })
-        .restart(Restart::Permanent)
-        .trap_exit(true);
+        let child = worker_spec(agent(index), StopBehavior::IMMEDIATE).restart(Restart::Permanent);
         agents = agents.child(match limits {
             Limits::Own => child.limit(RestartLimit {
                 intensity: 3,

@@ -12,7 +12,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
 use crate::common::{Mutex, Rng, fault_profiles, panics};
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker, worker_spec};
 
 /// The only action: the child panics, and the operation's value is the number of its following
 /// starts that fail.
@@ -107,10 +107,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             jitter: 0.2,
             reset_after: Duration::from_secs(5),
         });
-    let bystander = ChildSpec::worker("bystander", |context| {
-        run_worker(context, "bystander".into(), StopBehavior::IMMEDIATE)
-    })
-    .trap_exit(true);
+    let bystander = worker_spec("bystander".into(), StopBehavior::IMMEDIATE);
     let strategy = rng.one_of(&[
         Strategy::OneForOne,
         Strategy::OneForAll,

@@ -13,7 +13,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
 use crate::common::{Checks as _, PlanAction, Rng, actions, cues, fault_profiles, panics};
-use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
+use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, worker_spec};
 
 const GROUPS: [&str; 2] = ["front", "back"];
 const ACTORS: u64 = 4;
@@ -52,15 +52,7 @@ fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
             ShutdownPolicy::Timeout(Duration::from_millis(100)),
             ShutdownPolicy::Timeout(Duration::from_millis(500)),
         ]);
-        let id = actor(name, index);
-        let body_id = id.clone();
-        group = group.child(
-            ChildSpec::worker(id, move |context| {
-                run_worker(context, body_id.clone(), stop)
-            })
-            .shutdown(shutdown)
-            .trap_exit(true),
-        );
+        group = group.child(worker_spec(actor(name, index), stop).shutdown(shutdown));
     }
     group
 }

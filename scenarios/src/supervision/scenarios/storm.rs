@@ -11,7 +11,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
 use crate::common::{PlanAction, Rng, actions, cues, fault_profiles, panics};
-use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
+use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, worker_spec};
 
 actions! {
     /// An action on the child whose index is the operation's value.
@@ -61,12 +61,7 @@ fn child(seed: u64, index: u64) -> ChildSpec<SimRuntime> {
     // No child is temporary, because the settle phase waits for all children to run.
     let restart = rng.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient]);
     let acknowledged = rng.chance(0.5);
-    let spec = ChildSpec::worker(name.clone(), move |context| {
-        run_worker(context, name.clone(), stop)
-    })
-    .restart(restart)
-    .shutdown(shutdown)
-    .trap_exit(true);
+    let spec = worker_spec(name, stop).restart(restart).shutdown(shutdown);
     if acknowledged {
         spec.acknowledged(Duration::from_secs(5))
     } else {

@@ -17,7 +17,7 @@ use steadfast::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec
 use steadfast_sim::check::builtin::ChildFailures;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{start_top, top_supervisor};
+use crate::common::tree::{kill_child, start_top, top_supervisor};
 use crate::common::{Mutex, Rng, fail, fault_profiles, invariants, panics};
 
 invariants! {
@@ -540,14 +540,8 @@ async fn drive(world: World) -> Result<(), TestError> {
             .sleep(rng.time(Duration::from_millis(300), Duration::from_secs(3)))
             .await;
         for id in world.plan().topology.ids() {
-            let Some(top) = top_supervisor(&world, id) else {
-                continue;
-            };
-            let Ok(info) = top.which_child("tasks").await else {
-                continue;
-            };
-            if let (Some(node), Some(process)) = (world.node(id), info.process) {
-                node.kill(process);
+            if let Some(top) = top_supervisor(&world, id) {
+                kill_child(&world, &top, "tasks").await;
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Invalid supervisor specs, each with its expected error text.
 
+use std::error::Error;
+use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::process::{ExitReason, Node};
@@ -94,16 +96,7 @@ pub(crate) async fn check_rejected(node: &Node<SimRuntime>) -> Result<(), TestEr
             Supervisor::start_with(node, "wrong", || SupervisorInit::Run(later)).await,
         ];
         for result in results {
-            let message = result.map_err(|error| ExitReason::error(&error).to_string());
-            if !message
-                .as_ref()
-                .is_err_and(|message| message.contains(expected))
-            {
-                return Err(format!(
-                    "expected a start error containing `{expected}`, got {message:?}"
-                )
-                .into());
-            }
+            expect_error("start", result, expected)?;
         }
     }
     let pool = DynamicSupervisorSpec::new().intensity(1, Duration::ZERO);
@@ -135,4 +128,18 @@ pub(crate) async fn check_rejected(node: &Node<SimRuntime>) -> Result<(), TestEr
         .into());
     }
     Ok(())
+}
+
+/// Fails unless the result of `call` is an error whose chain of causes contains `expected`.
+pub(crate) fn expect_error(
+    call: &str,
+    result: Result<impl Debug, impl Error + 'static>,
+    expected: &str,
+) -> Result<(), TestError> {
+    match result.map_err(|error| ExitReason::error(&error).to_string()) {
+        Err(message) if message.contains(expected) => Ok(()),
+        other => {
+            Err(format!("expected a {call} error containing `{expected}`, got {other:?}").into())
+        }
+    }
 }

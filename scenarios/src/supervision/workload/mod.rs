@@ -23,7 +23,7 @@ pub(crate) use checked_mailbox::{
 pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
 pub(crate) use worker::{
     Command, StopBehavior, WorkerAction, Workers, call_own_supervisor, execute_commands,
-    run_worker, send_commands,
+    run_worker, send_commands, worker_spec,
 };
 
 /// Moves some operations of a plan to the instant of their predecessor, so that they race.

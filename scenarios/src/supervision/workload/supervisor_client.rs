@@ -20,6 +20,8 @@ invariants! {
     SAME_EXIT_REASON = "an end has one reason": "all observers see the same exit reason";
 }
 
+type Handle = SupervisorRef<SimRuntime>;
+
 /// The source of call IDs for a run.
 #[derive(Default)]
 struct Calls(AtomicU64);
@@ -78,22 +80,18 @@ impl<'a> SupervisorClient<'a> {
         response
     }
 
-    fn with_timeout(self, to: &SupervisorRef<SimRuntime>) -> SupervisorRef<SimRuntime> {
+    fn with_timeout(self, to: &Handle) -> Handle {
         to.clone().with_limit(self.limit)
     }
 
     /// Calls `start_child`. `is_invalid` is whether the spec is invalid.
     pub(crate) async fn start_child(
         self,
-        to: &SupervisorRef<SimRuntime>,
+        to: &Handle,
         spec: ChildSpec<SimRuntime>,
         is_invalid: bool,
     ) {
-        let request = Call::StartChild {
-            id: spec.id().clone(),
-            significant: spec.is_significant(),
-            wrong: is_invalid,
-        };
+        let request = start_child(&spec, is_invalid);
         let call = async {
             let started = self.with_timeout(to).start_child(spec).await;
             to_response(started, |started| Response::Started(started.process))
@@ -101,7 +99,7 @@ impl<'a> SupervisorClient<'a> {
         self.record(to.id(), request, call).await;
     }
 
-    pub(crate) async fn restart_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
+    pub(crate) async fn restart_child(self, to: &Handle, id: &str) {
         let call = async {
             let started = self.with_timeout(to).restart_child(id).await;
             to_response(started, |started| Response::Started(started.process))
@@ -110,25 +108,25 @@ impl<'a> SupervisorClient<'a> {
             .await;
     }
 
-    pub(crate) async fn restart_group(self, to: &SupervisorRef<SimRuntime>, id: &str) {
+    pub(crate) async fn restart_group(self, to: &Handle, id: &str) {
         let call = async { to_response(self.with_timeout(to).restart_group(id).await, done) };
         self.record(to.id(), Call::RestartGroup(id.into()), call)
             .await;
     }
 
-    pub(crate) async fn terminate_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
+    pub(crate) async fn terminate_child(self, to: &Handle, id: &str) {
         let call = async { to_response(self.with_timeout(to).terminate_child(id).await, done) };
         self.record(to.id(), Call::TerminateChild(id.into()), call)
             .await;
     }
 
-    pub(crate) async fn delete_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
+    pub(crate) async fn delete_child(self, to: &Handle, id: &str) {
         let call = async { to_response(self.with_timeout(to).delete_child(id).await, done) };
         self.record(to.id(), Call::DeleteChild(id.into()), call)
             .await;
     }
 
-    pub(crate) async fn which_children(self, to: &SupervisorRef<SimRuntime>) -> Response {
+    pub(crate) async fn which_children(self, to: &Handle) -> Response {
         let call = async {
             to_response(
                 self.with_timeout(to).which_children().await,
@@ -138,14 +136,14 @@ impl<'a> SupervisorClient<'a> {
         self.record(to.id(), Call::WhichChildren, call).await
     }
 
-    pub(crate) async fn which_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
+    pub(crate) async fn which_child(self, to: &Handle, id: &str) {
         let call =
             async { to_response(self.with_timeout(to).which_child(id).await, Response::Child) };
         self.record(to.id(), Call::WhichChild(id.into()), call)
             .await;
     }
 
-    pub(crate) async fn count_children(self, to: &SupervisorRef<SimRuntime>) {
+    pub(crate) async fn count_children(self, to: &Handle) {
         let call = async {
             to_response(
                 self.with_timeout(to).count_children().await,
@@ -155,11 +153,7 @@ impl<'a> SupervisorClient<'a> {
         self.record(to.id(), Call::CountChildren, call).await;
     }
 
-    pub(crate) async fn child_supervisor(
-        self,
-        to: &SupervisorRef<SimRuntime>,
-        id: &str,
-    ) -> Option<SupervisorRef<SimRuntime>> {
+    pub(crate) async fn child_supervisor(self, to: &Handle, id: &str) -> Option<Handle> {
         let mut found = None;
         let call = async {
             let handle = self.with_timeout(to).child_supervisor(id).await;
@@ -173,7 +167,7 @@ impl<'a> SupervisorClient<'a> {
 
     pub(crate) async fn child_dynamic_supervisor(
         self,
-        to: &SupervisorRef<SimRuntime>,
+        to: &Handle,
         id: &str,
     ) -> Option<DynamicSupervisorRef<SimRuntime>> {
         let mut found = None;
@@ -188,12 +182,7 @@ impl<'a> SupervisorClient<'a> {
     }
 
     /// Calls `reconfigure`. `is_invalid` is whether the flags are invalid.
-    pub(crate) async fn reconfigure(
-        self,
-        to: &SupervisorRef<SimRuntime>,
-        flags: SupervisorFlags,
-        is_invalid: bool,
-    ) {
+    pub(crate) async fn reconfigure(self, to: &Handle, flags: SupervisorFlags, is_invalid: bool) {
         let request = reconfigure(flags, Vec::new(), is_invalid);
         let call = async { to_response(self.with_timeout(to).reconfigure(flags).await, done) };
         self.record(to.id(), request, call).await;
@@ -202,7 +191,7 @@ impl<'a> SupervisorClient<'a> {
     /// Calls `upgrade` with specs for `children`. `is_invalid` is whether the spec is invalid.
     pub(crate) async fn upgrade(
         self,
-        to: &SupervisorRef<SimRuntime>,
+        to: &Handle,
         spec: SupervisorSpec<SimRuntime>,
         children: &[&str],
         is_invalid: bool,
@@ -213,7 +202,7 @@ impl<'a> SupervisorClient<'a> {
         self.record(to.id(), request, call).await;
     }
 
-    pub(crate) async fn stop(self, to: &SupervisorRef<SimRuntime>) {
+    pub(crate) async fn stop(self, to: &Handle) {
         let call = async { to_response(to.stop(self.limit).await, Response::Ended) };
         if let Response::Ended(reason) = self.record(to.id(), Call::Stop, call).await {
             let ended = to.ended().await;
@@ -242,6 +231,14 @@ impl<'a> SupervisorClient<'a> {
     }
 }
 
+fn start_child(spec: &ChildSpec<SimRuntime>, is_invalid: bool) -> Call {
+    Call::StartChild {
+        id: spec.id().clone(),
+        significant: spec.is_significant(),
+        wrong: is_invalid,
+    }
+}
+
 fn reconfigure(flags: SupervisorFlags, children: Vec<steadfast::Label>, is_invalid: bool) -> Call {
     Call::Reconfigure {
         strategy: flags.strategy,
@@ -260,38 +257,32 @@ pub(crate) struct DynamicSupervisorClient<'a> {
 }
 
 impl DynamicSupervisorClient<'_> {
+    async fn record(&self, request: Call, call: impl Future<Output = Response> + Send) -> Response {
+        self.client.record(self.to.id(), request, call).await
+    }
+
     pub(crate) async fn start_child(&self, spec: ChildSpec<SimRuntime>, is_invalid: bool) {
-        let request = Call::StartChild {
-            id: spec.id().clone(),
-            significant: spec.is_significant(),
-            wrong: is_invalid,
-        };
+        let request = start_child(&spec, is_invalid);
         let call = async {
             let started = self.to.start_child(spec).await;
             to_response(started, |started| Response::Started(started.process))
         };
-        self.client.record(self.to.id(), request, call).await;
+        self.record(request, call).await;
     }
 
     pub(crate) async fn terminate_child(&self, process: ProcessId) {
         let call = async { to_response(self.to.terminate_child(process).await, done) };
-        self.client
-            .record(self.to.id(), Call::TerminateProcess(process), call)
-            .await;
+        self.record(Call::TerminateProcess(process), call).await;
     }
 
     pub(crate) async fn which_children(&self) -> Response {
         let call = async { to_response(self.to.which_children().await, Response::Children) };
-        self.client
-            .record(self.to.id(), Call::WhichChildren, call)
-            .await
+        self.record(Call::WhichChildren, call).await
     }
 
     pub(crate) async fn count_children(&self) {
         let call = async { to_response(self.to.count_children().await, Response::Count) };
-        self.client
-            .record(self.to.id(), Call::CountChildren, call)
-            .await;
+        self.record(Call::CountChildren, call).await;
     }
 
     pub(crate) async fn reconfigure(&self, flags: DynamicSupervisorFlags, is_invalid: bool) {
@@ -304,11 +295,11 @@ impl DynamicSupervisorClient<'_> {
             wrong: is_invalid,
         };
         let call = async { to_response(self.to.reconfigure(flags).await, done) };
-        self.client.record(self.to.id(), request, call).await;
+        self.record(request, call).await;
     }
 
     pub(crate) async fn stop(&self) {
         let call = async { to_response(self.to.stop(self.client.limit).await, Response::Ended) };
-        self.client.record(self.to.id(), Call::Stop, call).await;
+        self.record(Call::Stop, call).await;
     }
 }

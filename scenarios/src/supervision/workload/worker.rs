@@ -7,7 +7,7 @@ use steadfast::Label;
 use steadfast::process::{Address, Context, ExitReason, FullPolicy, Next, Signal};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::supervision::{
-    DeleteChildError, SupervisorCallError, SupervisorRef, TerminateChildError,
+    ChildSpec, DeleteChildError, SupervisorCallError, SupervisorRef, TerminateChildError,
 };
 use steadfast_sim::{SimRuntime, TestError, World};
 
@@ -108,6 +108,12 @@ pub(crate) async fn run_worker(
     stop: StopBehavior,
 ) -> ExitReason {
     execute_commands(&context, worker, stop).await
+}
+
+/// Returns a child that traps exits and runs [`run_worker`].
+pub(crate) fn worker_spec(name: Label, stop: StopBehavior) -> ChildSpec<SimRuntime> {
+    let id = name.clone();
+    ChildSpec::worker(id, move |context| run_worker(context, name.clone(), stop)).trap_exit(true)
 }
 
 /// Executes commands until the process receives an exit request.

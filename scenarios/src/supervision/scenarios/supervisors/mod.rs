@@ -25,11 +25,11 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use self::operation::{
     Action, GroupAction, GroupCall, Job, JobOutcome, PoolAction, PoolCall, Step,
 };
-use crate::common::tree::{one_for_one, start_top, top_supervisor};
+use crate::common::tree::{kill_child, one_for_one, start_top, top_supervisor};
 use crate::common::{Rng, cues, fault_profiles, panics};
 use crate::supervision::workload::{
     StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
-    form_bursts, invalid_specs, limit_rules, run_worker,
+    form_bursts, invalid_specs, limit_rules, worker_spec,
 };
 
 const GROUP: &str = "group";
@@ -58,6 +58,14 @@ struct Child {
     backoff: Option<Backoff>,
     limit: Option<RestartLimit>,
     rules: ChildRules,
+}
+
+fn supervisor_rules(id: &str) -> (Label, ChildRules) {
+    let rules = ChildRules {
+        supervisor: true,
+        ..ChildRules::default()
+    };
+    (id.into(), rules)
 }
 
 fn backoff_rules(backoff: Backoff) -> BackoffRules {
@@ -119,17 +127,13 @@ impl Group {
 
     fn rules(&self) -> SupervisorRules {
         let children = self.children.iter();
-        let nest = ChildRules {
-            supervisor: true,
-            ..ChildRules::default()
-        };
         SupervisorRules {
             backoff: self.flags.backoff.map(backoff_rules),
             stops_when_all_ended: self.flags.stop_when_all_ended,
             max_children: None,
             children: children
                 .map(|child| (child.id.into(), child.rules.clone()))
-                .chain([(NEST.into(), nest)])
+                .chain([supervisor_rules(NEST)])
                 .collect(),
         }
     }
@@ -144,8 +148,8 @@ impl Group {
         }
         let nested = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(5, Duration::from_secs(1))
-            .child(worker("nested1"))
-            .child(worker("nested2"));
+            .child(worker_spec("nested1".into(), StopBehavior::IMMEDIATE))
+            .child(worker_spec("nested2".into(), StopBehavior::IMMEDIATE));
         spec.child(ChildSpec::supervisor(NEST, nested))
     }
 }
@@ -177,14 +181,6 @@ fn with_flags(flags: SupervisorFlags) -> SupervisorSpec<SimRuntime> {
         spec = spec.stop_when_all_ended();
     }
     spec
-}
-
-/// Returns a child that only executes the commands sent to it.
-fn worker(id: &'static str) -> ChildSpec<SimRuntime> {
-    ChildSpec::worker(id, move |context| {
-        run_worker(context, id.into(), StopBehavior::IMMEDIATE)
-    })
-    .trap_exit(true)
 }
 
 impl Child {
@@ -345,18 +341,11 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     }
     let group = Group::generate(plan.seed);
     let pool = pool_flags(plan.seed);
-    let supervisor = |id: &str| {
-        let rules = ChildRules {
-            supervisor: true,
-            ..ChildRules::default()
-        };
-        (Label::from(id), rules)
-    };
     let specs = [
         (
             "top",
             SupervisorRules {
-                children: vec![supervisor(GROUP), supervisor(POOL)],
+                children: vec![supervisor_rules(GROUP), supervisor_rules(POOL)],
                 ..SupervisorRules::default()
             },
         ),
@@ -456,14 +445,7 @@ async fn call_group(
     let reader = SupervisorClient::new(world, QUERY_TIMEOUT);
     let writer = SupervisorClient::new(world, timeout);
     match call {
-        GroupCall::KillChild => {
-            if let Ok(info) = group.which_child(child.id).await
-                && let Some(process) = info.process
-                && let Some(node) = world.node(process.node)
-            {
-                node.kill(process);
-            }
-        }
+        GroupCall::KillChild => kill_child(world, group, child.id).await,
         GroupCall::StartChild { is_invalid } => {
             let mut spec = child.spec();
             if is_invalid {
