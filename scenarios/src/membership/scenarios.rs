@@ -137,10 +137,8 @@ impl View {
 #[derive(Default)]
 struct Views(Mutex<SortedMap<NodeId, View>>);
 
-impl Views {
-    fn get(&self, node: NodeId) -> Option<View> {
-        self.0.lock().get(&node).cloned()
-    }
+fn view_of(world: &World, node: NodeId) -> Option<View> {
+    world.shared_state::<Views>().0.lock().get(&node).cloned()
 }
 
 /// Builds the scenario.
@@ -213,7 +211,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 async fn drive(world: World) -> Result<(), TestError> {
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
-        let Some(view) = world.shared_state::<Views>().get(operation.node) else {
+        let Some(view) = view_of(&world, operation.node) else {
             continue;
         };
         let here = operation.node;
@@ -235,15 +233,12 @@ async fn drive(world: World) -> Result<(), TestError> {
 async fn settle(world: World) -> Result<(), TestError> {
     let quorum = world.core();
     for node in &quorum {
-        while world.shared_state::<Views>().get(*node).is_none() {
+        while view_of(&world, *node).is_none() {
             world.sleep(POLL_INTERVAL).await;
         }
     }
     while !quorum.iter().all(|node| sees_all(&world, *node, &quorum)) {
-        for view in quorum
-            .iter()
-            .filter_map(|node| world.shared_state::<Views>().get(*node))
-        {
+        for view in quorum.iter().filter_map(|node| view_of(&world, *node)) {
             view.check()?;
             // Nodes that have left rejoin at the end.
             if view.membership.members().is_empty() {
@@ -252,9 +247,7 @@ async fn settle(world: World) -> Result<(), TestError> {
         }
         world.sleep(POLL_INTERVAL).await;
     }
-    let views = quorum
-        .iter()
-        .filter_map(|node| world.shared_state::<Views>().get(*node));
+    let views = quorum.iter().filter_map(|node| view_of(&world, *node));
     for foreign in views.filter_map(|view| view.foreign) {
         while quorum.len() > 1 && foreign.counts().foreign == 0 {
             world.sleep(POLL_INTERVAL).await;
@@ -305,7 +298,7 @@ fn has_steady_clocks(world: &World) -> bool {
 
 /// Returns whether `observer` sees the latest incarnation of every node in `quorum` as alive.
 fn sees_all(world: &World, observer: NodeId, quorum: &[NodeId]) -> bool {
-    let Some(view) = world.shared_state::<Views>().get(observer) else {
+    let Some(view) = view_of(world, observer) else {
         return false;
     };
     let members = view.membership.members();

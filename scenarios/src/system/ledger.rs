@@ -101,6 +101,11 @@ impl Ledger {
         self.ready.iter().any(|it| it.node == node)
     }
 
+    /// Returns the process of an account's latest instance.
+    pub(super) fn account_process(&self, name: &str) -> Option<ProcessId> {
+        self.accounts.get(name)?.process
+    }
+
     /// Returns whether any incarnation of a node has run the second release.
     pub(super) fn is_upgraded(&self, node: NodeId) -> bool {
         self.upgraded.iter().any(|it| it.node == node)

@@ -27,7 +27,7 @@ pub(crate) use harness::{
 };
 pub(crate) use host::{Host, NODES, Service, checkers_without_membership};
 pub(crate) use link::{Conditions, Link};
-pub(crate) use polled::Polled;
+pub(crate) use polled::{Polled, Woken};
 
 #[cfg(test)]
 use crate::manual::Names;

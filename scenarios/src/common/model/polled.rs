@@ -7,8 +7,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use steadfast::runtime::BoxFuture;
 use steadfast_sim::World;
 
+/// A waker that records whether it was woken.
 #[derive(Default)]
-struct Woken(AtomicBool);
+pub(crate) struct Woken(pub(crate) AtomicBool);
 
 impl Wake for Woken {
     fn wake(self: Arc<Self>) {

@@ -61,12 +61,12 @@ pub(crate) struct Participant<'a> {
     bug: ElectionBug,
 }
 
-fn emit(runtime: &SimRuntime, event: ElectionEvent) {
-    let event = Event::Coordination(CoordinationEvent::Election(event));
-    runtime.observe(&event);
-}
-
 impl Participant<'_> {
+    fn emit(&self, event: ElectionEvent) {
+        let event = Event::Coordination(CoordinationEvent::Election(event));
+        self.runtime.observe(&event);
+    }
+
     /// Observes the election for a while, using `observer` as the observer ID.
     async fn watch(&self, observer: u64, rng: &mut EntropyStream) {
         let mut first = None;
@@ -80,15 +80,12 @@ impl Participant<'_> {
                 && reported != Some(term)
             {
                 let election = Label::from(NAME);
-                emit(
-                    self.runtime,
-                    ElectionEvent::Observed {
-                        election,
-                        observer,
-                        term,
-                        revision,
-                    },
-                );
+                self.emit(ElectionEvent::Observed {
+                    election,
+                    observer,
+                    term,
+                    revision,
+                });
                 reported = Some(term);
             }
             self.runtime.sleep(millis(rng, 60)).await;
@@ -126,15 +123,12 @@ impl Participant<'_> {
         let waited = self.runtime.now().since(started_at);
         let election = Label::from(NAME);
         let session = self.session.id();
-        emit(
-            self.runtime,
-            ElectionEvent::Elected {
-                election,
-                session,
-                term,
-                waited,
-            },
-        );
+        self.emit(ElectionEvent::Elected {
+            election,
+            session,
+            term,
+            waited,
+        });
         let leadership = Term {
             election: self,
             term,
@@ -184,6 +178,6 @@ impl Drop for Term<'_> {
             term: self.term,
             led: runtime.now().since(self.since),
         };
-        emit(runtime, resigned);
+        self.election.emit(resigned);
     }
 }

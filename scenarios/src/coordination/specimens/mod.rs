@@ -60,21 +60,13 @@ fn lock_scenario(
         checks_tokens: false,
         ..LockClient::STRICT
     };
-    if *bug == LockBug::OutlivesItsSession {
+    let faults = if *bug == LockBug::OutlivesItsSession {
         (client.ttl, client.hold_max) = (SHORT, 1_500);
-        return with_locks(
-            name,
-            description,
-            fault_profiles::replicas_without_pauses,
-            client,
-        );
-    }
-    with_locks(
-        name,
-        description,
-        fault_profiles::replicas_without_expiry,
-        client,
-    )
+        fault_profiles::replicas_without_pauses
+    } else {
+        fault_profiles::replicas_without_expiry
+    };
+    with_locks(name, description, faults, client)
 }
 
 fn broken_locks() -> Vec<Specimen> {

@@ -177,19 +177,14 @@ impl LockImpl {
         request: LockRequest,
     ) -> Option<Held> {
         let semaphore = Semaphore::new(session, PERMITS_NAME, PERMITS);
+        let shared = || ReadWriteLock::new(session, READ_WRITE_LOCK);
         let held = match request {
             LockRequest::Mutex(name) => Mutex::new(session, name).try_lock().await,
             LockRequest::Both => MultiLock::new(session, LOCKS).try_lock().await,
-            LockRequest::Read => {
-                ReadWriteLock::new(session, READ_WRITE_LOCK)
-                    .try_read()
-                    .await
-            }
+            LockRequest::Read => shared().try_read().await,
             LockRequest::Permits(permits) => semaphore.try_acquire(permits).await,
             LockRequest::Write | LockRequest::WriteThenRead => {
-                let write = ReadWriteLock::new(session, READ_WRITE_LOCK)
-                    .try_write()
-                    .await;
+                let write = shared().try_write().await;
                 record_result(session, runtime, request, &write);
                 return write.ok().map(Held::Write);
             }
@@ -229,22 +224,17 @@ async fn wait(
     within: Duration,
 ) -> Option<Held> {
     let started_at = runtime.now();
+    let shared = || ReadWriteLock::new(session, READ_WRITE_LOCK);
     let guard = match request {
         LockRequest::Mutex(name) => Mutex::new(session, name).lock(within).await,
         LockRequest::Both => MultiLock::new(session, LOCKS).lock(within).await,
-        LockRequest::Read => {
-            ReadWriteLock::new(session, READ_WRITE_LOCK)
-                .read(within)
-                .await
-        }
+        LockRequest::Read => shared().read(within).await,
         LockRequest::Permits(permits) => {
             let semaphore = Semaphore::new(session, PERMITS_NAME, PERMITS);
             semaphore.acquire(permits, within).await
         }
         LockRequest::Write | LockRequest::WriteThenRead => {
-            let write = ReadWriteLock::new(session, READ_WRITE_LOCK)
-                .write(within)
-                .await;
+            let write = shared().write(within).await;
             record_result(session, runtime, request, &write);
             let write = write.ok()?;
             if request == LockRequest::Write {

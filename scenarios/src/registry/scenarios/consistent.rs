@@ -8,7 +8,7 @@ use steadfast::process::{Context, Node, ProcessId};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _, Incarnation, NodeId};
-use steadfast::store::{Limits, RaftOptions, RaftStore};
+use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
@@ -16,6 +16,7 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, await_safety_end, fault_profiles, panics};
+use crate::store::workload::with_short_history;
 
 /// Number of voters.
 const NODES: u32 = 3;
@@ -162,9 +163,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let options = RaftOptions::new((1..=NODES).map(NodeId))
-        .limits(Limits::default().history_len_max(150))
-        .snapshot_after(60, 20);
+    let options = with_short_history(RaftOptions::new((1..=NODES).map(NodeId)));
     let (child, raft) = RaftStore::child_spec(runtime, "store", options);
     let store = raft.store().within(TIMEOUT / 2);
     let mut backend = None;

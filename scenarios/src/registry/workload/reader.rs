@@ -32,7 +32,7 @@ pub(crate) fn row(entry: &RegistryEntry) -> Row {
     }
 }
 
-fn named(name: &str) -> Asked {
+pub(super) fn named(name: &str) -> Asked {
     Asked {
         name: Some(name.into()),
         ..Asked::default()

@@ -42,15 +42,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let fixture = Fixture::new(node, plan);
     let locks = fixture.coordinator.clone();
+    let store = fixture.coordinator.store();
     let clients = vec![
         ChildSpec::worker("player", move |context| {
             LockClient::FENCED.run(context, "player", locks.clone())
         }),
-        register_client(
-            "client",
-            fixture.coordinator.store(),
-            ClientBehavior::Correct,
-        ),
+        register_client("client", store, ClientBehavior::Correct),
     ];
     fixture.run(clients).await
 }

@@ -179,6 +179,7 @@ pub(crate) fn build(
 async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let fixture = Fixture::new(node, plan);
     let [keeper, locks, elections] = [(); 3].map(|()| fixture.coordinator.clone());
+    let store = fixture.coordinator.store();
     let clients = vec![
         ChildSpec::worker("keeper", move |context| {
             hold_session(context, keeper.clone())
@@ -194,11 +195,7 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
                 ElectionImpl::Library,
             )
         }),
-        register_client(
-            "client",
-            fixture.coordinator.store(),
-            ClientBehavior::Correct,
-        ),
+        register_client("client", store, ClientBehavior::Correct),
     ];
     fixture.run(clients).await
 }

@@ -31,17 +31,14 @@ impl StartFailures {
 
 /// Runs a worker whose start fails the configured number of times, in varying ways.
 async fn failing_worker(context: Context<SimRuntime>) -> ExitReason {
-    let left = context
-        .runtime()
+    let runtime = context.runtime();
+    let left = runtime
         .shared_state::<StartFailures>()
         .on_node(context.id().node);
     let failures = left.load(Ordering::Relaxed);
     if failures > 0 {
         left.store(failures - 1, Ordering::Relaxed);
-        context
-            .runtime()
-            .sleep(Duration::from_millis(failures % 7))
-            .await;
+        runtime.sleep(Duration::from_millis(failures % 7)).await;
         match failures % 4 {
             0 => panic!("injected panic during startup"),
             1 => return ExitReason::failed("injected start failure"),

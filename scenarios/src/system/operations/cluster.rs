@@ -191,12 +191,7 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
 /// Monitors the latest instance of an account for a while. The standard checkers verify an exit.
 pub(super) async fn monitor(caller: &mut Caller) -> Outcome {
     let name = caller.rng.between(0, KEPT - 1).to_string();
-    let account = caller
-        .ledger
-        .lock()
-        .accounts
-        .get(&name)
-        .and_then(|account| account.process);
+    let account = caller.ledger.lock().account_process(&name);
     let process = account.unwrap_or_else(|| caller.context.id());
     if caller.nodes.contains(&process.node)
         && let Ok(Down::Unreachable) = caller
@@ -314,12 +309,7 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
         let detail = format!("it has stopped {child:?}");
         caller.complain(Scope::NoAccident, CHANGE_IN_EFFECT, detail);
     }
-    let last = caller
-        .ledger
-        .lock()
-        .accounts
-        .get(&name)
-        .and_then(|it| it.process);
+    let last = caller.ledger.lock().account_process(&name);
     caller.note(Note::Deleted(last.unwrap_or(process)));
     let down = caller.within(monitor).await?;
     if !matches!(down, Down::Exited(_)) {
@@ -336,13 +326,8 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     let cluster = caller.system.cluster()?;
     let limit = caller.limit;
     let found = Cluster::find_child(cluster, child_type, &*name, limit).await?;
-    let account = caller
-        .ledger
-        .lock()
-        .accounts
-        .get(&name)
-        .map(|account| account.process);
-    let earlier = account.flatten().filter(|_| child_type == ACCOUNTS);
+    let account = caller.ledger.lock().account_process(&name);
+    let earlier = account.filter(|_| child_type == ACCOUNTS);
     let restarted = match node {
         Some(node) => Cluster::move_child(cluster, child_type, &*name, node, limit).await,
         None => Cluster::restart_child(cluster, child_type, &*name, limit).await,

@@ -16,6 +16,11 @@ fn state(saved: u64, total: u64, padding: &str) -> State {
     }
 }
 
+/// Returns the violation of an instance that starts from a checkpoint with these balances.
+fn load(history: &History, saved: u64, total: u64) -> Option<&'static str> {
+    history.violation(&state(saved, total, ""), Checkpoint)
+}
+
 /// Returns the history of an instance whose handlers have ended with totals of 2, 4 and 5.
 fn history() -> History {
     let mut history = History::default().resume(state(1, 1, ""));
@@ -49,25 +54,16 @@ fn state_after_a_crash_is_one_that_a_handler_has_left() {
 fn checkpoint_or_start_rules_out_all_earlier_states() {
     let mut confirmed = history();
     confirmed.store(state(1, 2, "").balances);
-    assert_eq!(
-        confirmed.violation(&state(1, 1, ""), Checkpoint),
-        Some(LOST)
-    );
-    assert_eq!(confirmed.violation(&state(1, 2, ""), Checkpoint), None);
+    assert_eq!(load(&confirmed, 1, 1), Some(LOST));
+    assert_eq!(load(&confirmed, 1, 2), None);
     confirmed.store_last();
-    assert_eq!(
-        confirmed.violation(&state(2, 4, ""), Checkpoint),
-        Some(LOST)
-    );
+    assert_eq!(load(&confirmed, 2, 4), Some(LOST));
     // Neither a late write nor a late reply of the earlier instance changes that.
     let mut next = history().resume(state(2, 4, ""));
     next.reach(state(3, 5, ""));
     next.store(state(1, 2, "").balances);
-    assert_eq!(next.violation(&state(2, 4, ""), Checkpoint), None);
-    assert_eq!(
-        next.violation(&state(2, 5, ""), Checkpoint),
-        Some(IMPOSSIBLE)
-    );
+    assert_eq!(load(&next, 2, 4), None);
+    assert_eq!(load(&next, 2, 5), Some(IMPOSSIBLE));
 }
 
 #[test]
@@ -93,17 +89,11 @@ fn repair_permits_the_default_state_once() {
     let mut history = history();
     history.repair = Repair::Pending;
     assert_eq!(history.violation(&State::default(), New), None);
-    assert_eq!(
-        history.violation(&state(1, 3, ""), Checkpoint),
-        Some(IMPOSSIBLE)
-    );
+    assert_eq!(load(&history, 1, 3), Some(IMPOSSIBLE));
     let kept = history.resume(state(2, 5, ""));
     assert_eq!(kept.violation(&State::default(), New), None);
     let mut deleted = history.resume(State::default());
-    assert_eq!(
-        deleted.violation(&state(2, 5, ""), Checkpoint),
-        Some(IMPOSSIBLE)
-    );
+    assert_eq!(load(&deleted, 2, 5), Some(IMPOSSIBLE));
     deleted.reach(state(1, 1, ""));
     deleted.store_last();
     assert_eq!(deleted.violation(&State::default(), New), Some(LOST));

@@ -116,42 +116,35 @@ pub(super) type Response = Result<Option<Sample>, RemoteError>;
 impl Request {
     pub(super) fn send<'a>(&self, cluster: &'a Cluster) -> BoxFuture<'a, Response> {
         let (sample, reaction) = (self.sample.clone(), self.reaction);
-        match (self.release, self.is_named) {
-            (Release::Same, false) => {
-                self.send_as::<_, false, 1>(cluster, Current { sample, reaction })
-            }
-            (Release::Same, true) => {
-                self.send_as::<_, true, 1>(cluster, Current { sample, reaction })
-            }
-            (Release::Reordered, _) => {
+        match self.release {
+            Release::Same => self.send_body(cluster, Current { sample, reaction }),
+            Release::Reordered => {
                 self.send_as::<_, true, 1>(cluster, Reordered { reaction, sample })
             }
-            (Release::AddsField, false) => self.send_as::<_, false, 1>(
-                cluster,
-                Extended {
+            Release::AddsField => {
+                let body = Extended {
                     sample,
                     reaction,
                     note: 0,
-                },
-            ),
-            (Release::AddsField, true) => self.send_as::<_, true, 1>(
-                cluster,
-                Extended {
-                    sample,
-                    reaction,
-                    note: 0,
-                },
-            ),
-            (Release::LacksField, false) => {
-                self.send_as::<_, false, 1>(cluster, Lacking { sample })
+                };
+                self.send_body(cluster, body)
             }
-            (Release::LacksField, true) => self.send_as::<_, true, 1>(cluster, Lacking { sample }),
-            (Release::OtherVersion, _) => {
+            Release::LacksField => self.send_body(cluster, Lacking { sample }),
+            Release::OtherVersion => {
                 self.send_as::<_, false, 2>(cluster, Current { sample, reaction })
             }
-            (Release::OtherName, _) => {
+            Release::OtherName => {
                 self.send_as::<_, false, 0>(cluster, Current { sample, reaction })
             }
+        }
+    }
+
+    /// Sends the current version, in the encoding of the request.
+    fn send_body<'a>(&self, cluster: &'a Cluster, body: impl Body) -> BoxFuture<'a, Response> {
+        if self.is_named {
+            self.send_as::<_, true, 1>(cluster, body)
+        } else {
+            self.send_as::<_, false, 1>(cluster, body)
         }
     }
 

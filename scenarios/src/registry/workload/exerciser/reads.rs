@@ -11,7 +11,7 @@ use crate::common::Rng;
 use crate::common::model::{LONG, Polled};
 use crate::registry::workload::actions::{DISPATCH_ONCE, REACHES_HOLDER};
 use crate::registry::workload::query::query;
-use crate::registry::workload::reader::{MEMBERS_AGREE, TABLES_CONSISTENT, row};
+use crate::registry::workload::reader::{MEMBERS_AGREE, TABLES_CONSISTENT, named, row};
 
 /// Returns the registrations of `owner`'s node that `observer` lacks, with a positive count, or has
 /// in excess. Ignores the scopes that `observer` has closed.
@@ -111,14 +111,7 @@ impl Exerciser {
                 keys: registry.held_by(process),
             });
         }
-        let name = Some(key.name.clone());
-        let members = self.select(
-            &key.scope,
-            Asked {
-                name,
-                ..Asked::default()
-            },
-        );
+        let members = self.select(&key.scope, named(&key.name));
         let found = registry.members(&key.scope, &key.name).unwrap_or_default();
         self.ensure(found == members, MEMBERS_AGREE, (found, &members));
         if let Ok(entry) = registry.lookup(&key.scope, &key.name) {

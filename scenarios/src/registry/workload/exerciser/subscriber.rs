@@ -3,8 +3,8 @@
 use std::cmp::Ordering::{Equal, Greater};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker};
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
 
 use steadfast::__private::collections::CompactSort as _;
 use steadfast::Label;
@@ -18,20 +18,11 @@ use steadfast_sim::__private::notes::{Asked, Heard, Reading, Row};
 use super::options::rank;
 use super::{CONFLICT_RULES, Exerciser, NOTICES_MATCH, SUBSCRIBER_WOKEN, any_slot};
 use crate::common::Rng;
-use crate::common::model::Checked;
+use crate::common::model::{Checked, Woken};
 use crate::registry::workload::fixture::Fixture;
 use crate::registry::workload::query::query;
 use crate::registry::workload::reader::row;
 use crate::registry::workload::watcher::{FILTER_REMOVED_ONCE, heard};
-
-#[derive(Default)]
-struct Woken(AtomicBool);
-
-impl Wake for Woken {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
 
 pub(super) struct Subscriber {
     subscription: RegistrySubscription,
