@@ -31,7 +31,7 @@ impl Run {
     fn kill(self) -> Self {
         self.misbehave("wallets/a")
             .exit(A, ExitReason::Killed)
-            .report(HOST, "wallets/a", 1, 0)
+            .report_state()
     }
 }
 
@@ -53,14 +53,10 @@ fn successful_drain_drops_no_message_from_a_mailbox() {
     let drops = |subject, spare: &[u32]| {
         let run = Run::start().misbehave("wallets/a").drain(1);
         let run = run.accept(1, "wallets/a", Route::FromChild);
-        let lost = ExtendedEvidence::Lost {
-            by: HOST,
-            subject,
-            states: 0,
-            messages: 1,
-        };
         let exited = run.exit(A, ExitReason::Normal);
-        exited.extended(&lost).returns(Drained, spare)
+        exited
+            .report_on(HOST, subject, 0, 1)
+            .returns(Drained, spare)
     };
     drops(Concern::Process(A), &[2]).ends(HIDDEN);
     drops(Concern::Process(A), &[]).ends(OK);
@@ -127,7 +123,7 @@ fn failed_handover_needs_a_loss_of_that_child_during_the_drains_of_that_node() {
 fn failed_handover_needs_a_failed_arrival_for_a_loss_on_another_node() {
     let fails = |run: Run| run.returns(HandoverFailed("wallets/a".into()), &[2]);
     let drops = |run: Run| {
-        let killed = run.accept(1, "wallets/a", Route::Send).kill();
+        let killed = run.send(1).kill();
         killed.report(HOST, "wallets/a", 0, 1)
     };
     fails(drops(Run::start().drain(3))).ends(OK);

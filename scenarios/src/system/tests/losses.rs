@@ -5,6 +5,7 @@ use crate::system::calm::{LOSES_NOTHING, NO_ERROR};
 use crate::system::history::LOSS_NEEDS_FAULT;
 use crate::system::losses::REPORT_IS_TRUE as FALSE_REPORT;
 use crate::system::notes::{MessageId, Route};
+use crate::system::stops::StopResult::{Clean, Unclean};
 use crate::system::stops::{CLEAN_STOP_LOSSLESS as HIDDEN, StopResult};
 
 const UNREPORTED: &str = "every_loss_is_reported";
@@ -29,31 +30,26 @@ impl Run {
         self.note(sends).note(Note::Accepted(id))
     }
 
+    /// Accepts a message that is sent to `A`.
+    pub(super) fn send(self, id: u64) -> Self {
+        self.accept(id, "wallets/a", Route::Send)
+    }
+
     pub(super) fn report(self, by: Member, subject: &str, states: usize, messages: usize) -> Self {
-        self.extended(&ExtendedEvidence::Lost {
-            by,
-            subject: Concern::Child(key(subject)),
-            states,
-            messages,
-        })
+        self.report_on(by, Concern::Child(key(subject)), states, messages)
     }
 
     pub(super) fn report_cast(self, by: Member, receiver: &str) -> Self {
-        self.extended(&ExtendedEvidence::Lost {
-            by,
-            subject: Concern::Outbox(key(receiver)),
-            states: 0,
-            messages: 1,
-        })
+        self.report_on(by, Concern::Outbox(key(receiver)), 0, 1)
+    }
+
+    /// Reports the loss of the state of `A`.
+    pub(super) fn report_state(self) -> Self {
+        self.report(HOST, "wallets/a", 1, 0)
     }
 
     fn report_exit(self) -> Self {
-        self.extended(&ExtendedEvidence::Lost {
-            by: HOST,
-            subject: Concern::Process(A),
-            states: 0,
-            messages: 0,
-        })
+        self.report_on(HOST, Concern::Process(A), 0, 0)
     }
 
     fn lose(self, is_last_change: bool) -> Self {
@@ -87,17 +83,13 @@ impl Run {
 
 #[test]
 fn message_is_handled_or_reported_for_its_receiver() {
-    let two = || {
-        Run::hostile()
-            .accept(1, "wallets/a", Route::Send)
-            .accept(2, "wallets/a", Route::Send)
-    };
+    let two = || Run::hostile().send(1).send(2);
     let handle = |run: Run, id| run.note(Note::Handles(MessageId(id)));
     handle(handle(two(), 1), 2).ends(OK);
     handle(handle(two(), 1), 3).ends(UNREPORTED);
     two().report(HOST, "wallets/a", 0, 2).ends(OK);
     two().report(HOST, "wallets/a", 0, 1).ends(UNREPORTED);
-    two().report(HOST, "wallets/a", 1, 0).ends(UNREPORTED);
+    two().report_state().ends(UNREPORTED);
     two().report(HOST, "wallets/a", 0, 3).ends(FALSE_REPORT);
     two().report(HOST, "wallets/b", 0, 2).ends(FALSE_REPORT);
     handle(two().report(HOST, "wallets/a", 0, 2), 1).ends(FALSE_REPORT);
@@ -111,10 +103,7 @@ fn crash_accounts_only_for_the_work_that_its_incarnation_holds() {
         (member(1, 2), UNREPORTED, UNREPORTED, UNREPORTED),
         (member(3, 1), UNREPORTED, UNREPORTED, UNREPORTED),
     ] {
-        Run::start()
-            .accept(1, "wallets/a", Route::Send)
-            .crash(of)
-            .ends(send);
+        Run::start().send(1).crash(of).ends(send);
         for route in [Route::Cast, Route::FromChild] {
             Run::start()
                 .accept(1, "wallets/a", route)
@@ -124,11 +113,9 @@ fn crash_accounts_only_for_the_work_that_its_incarnation_holds() {
         Run::start().crash(of).lose(false).ends(state);
     }
     let too_early = Run::start().crash(HOST);
-    too_early
-        .accept(1, "wallets/a", Route::Send)
-        .ends(UNREPORTED);
+    too_early.send(1).ends(UNREPORTED);
     let too_late = |run: Run| run.exit(A, ExitReason::Normal).crash(HOST);
-    too_late(Run::start().accept(1, "wallets/a", Route::Send)).ends(UNREPORTED);
+    too_late(Run::start().send(1)).ends(UNREPORTED);
     too_late(Run::start()).lose(false).ends(UNREPORTED);
 }
 
@@ -155,16 +142,13 @@ fn lost_state_needs_a_report_of_its_own_instance() {
     killed().ends(UNREPORTED);
     killed().report_exit().ends(OK);
     killed().report_exit().lose(true).ends(UNREPORTED);
-    killed()
-        .report(HOST, "wallets/a", 1, 0)
-        .lose(false)
-        .ends(OK);
+    killed().report_state().lose(false).ends(OK);
     killed().report(HOST, "wallets/b", 1, 0).ends(UNREPORTED);
     killed()
         .report(member(1, 2), "wallets/a", 1, 0)
         .ends(FALSE_REPORT);
     let restarted = killed().spawn(process(1, 3), "wallets/a");
-    restarted.report(HOST, "wallets/a", 1, 0).ends(UNREPORTED);
+    restarted.report_state().ends(UNREPORTED);
 }
 
 #[test]
@@ -191,16 +175,13 @@ fn report_needs_a_loss_or_a_write_in_doubt() {
         .report(HOST, "accounts/a", 1, 0)
         .ends(FALSE_REPORT);
     returned(Run::start().pause(2))
-        .report(HOST, "wallets/a", 1, 0)
+        .report_state()
         .ends(FALSE_REPORT);
 }
 
 #[test]
 fn loss_needs_a_cause_that_affects_its_instance() {
-    let lose = |run: Run| {
-        run.exit(A, ExitReason::Killed)
-            .report(HOST, "wallets/a", 1, 0)
-    };
+    let lose = |run: Run| run.exit(A, ExitReason::Killed).report_state();
     lose(Run::start().misbehave("wallets/a")).ends(OK);
     lose(Run::start().misbehave("wallets/b")).ends(LOSES_NOTHING);
     lose(Run::start().pause(1)).ends(OK);
@@ -222,21 +203,14 @@ fn loss_needs_a_cause_that_affects_its_instance() {
 #[test]
 fn result_of_a_stop_equals_the_reports_since_its_signal() {
     let lost = |children, messages| StopResult::Lost { children, messages };
-    let lose = |run: Run| run.report(HOST, "wallets/a", 1, 0);
+    let lose = |run: Run| run.report_state();
     lose(Run::hostile().signal()).stopped(lost(1, 0)).ends(OK);
     lose(Run::hostile().signal())
         .stopped(lost(2, 0))
         .ends(UNCLEAN);
-    lose(Run::hostile().signal())
-        .stopped(StopResult::Unclean)
-        .ends(UNCLEAN);
-    lose(Run::hostile().signal())
-        .stopped(StopResult::Clean)
-        .ends(HIDDEN);
-    lose(Run::hostile())
-        .signal()
-        .stopped(StopResult::Clean)
-        .ends(OK);
+    lose(Run::hostile().signal()).stopped(Unclean).ends(UNCLEAN);
+    lose(Run::hostile().signal()).stopped(Clean).ends(HIDDEN);
+    lose(Run::hostile()).signal().stopped(Clean).ends(OK);
     lose(Run::hostile())
         .signal()
         .stopped(lost(1, 0))
@@ -244,7 +218,7 @@ fn result_of_a_stop_equals_the_reports_since_its_signal() {
     Run::hostile()
         .pause(1)
         .signal()
-        .stopped(StopResult::Unclean)
+        .stopped(Unclean)
         .ends(UNCLEAN);
 }
 
@@ -252,20 +226,14 @@ fn result_of_a_stop_equals_the_reports_since_its_signal() {
 fn kill_fails_a_stop_unless_a_pause_has_delayed_the_signal_past_it() {
     let stopping = || Run::hostile().note(Note::Works(A)).note(Note::Stops(HOST));
     let resume = |run: Run| run.event(1, TraceEvent::Node(NodeEvent::Resumed));
-    let kill = |run: Run| {
-        run.exit(A, ExitReason::Killed)
-            .report(HOST, "wallets/a", 1, 0)
-    };
-    let clean = |run: Run| {
-        run.note(Note::CountsLosses(HOST))
-            .stopped(StopResult::Clean)
-    };
+    let kill = |run: Run| run.exit(A, ExitReason::Killed).report_state();
+    let clean = |run: Run| run.note(Note::CountsLosses(HOST)).stopped(Clean);
     clean(kill(resume(stopping()))).ends(OK);
     clean(kill(stopping())).ends(HIDDEN);
     let silent = resume(stopping())
         .note(Note::CountsLosses(HOST))
         .exit(A, ExitReason::Killed);
-    silent.stopped(StopResult::Clean).ends(HIDDEN);
+    silent.stopped(Clean).ends(HIDDEN);
 }
 
 #[test]
@@ -274,14 +242,10 @@ fn failed_handler_fails_a_stop_once_the_signal_has_arrived() {
     let fail = |run: Run| run.exit(A, "injected".into());
     let arrive = |run: Run| run.note(Note::CountsLosses(HOST));
     arrive(fail(stopping()).report_exit())
-        .stopped(StopResult::Clean)
+        .stopped(Clean)
         .ends(OK);
-    arrive(fail(stopping()))
-        .stopped(StopResult::Clean)
-        .ends(UNREPORTED);
-    fail(arrive(stopping()))
-        .stopped(StopResult::Clean)
-        .ends(HIDDEN);
+    arrive(fail(stopping())).stopped(Clean).ends(UNREPORTED);
+    fail(arrive(stopping())).stopped(Clean).ends(HIDDEN);
 }
 
 #[test]
@@ -292,14 +256,9 @@ fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
         (Concern::Node(NodeId(2)), UNREPORTED),
     ] {
         let lost = Run::start().pause(1).report_cast(HOST, "accounts/a");
-        let stopped = Note::Stopped {
-            member: HOST,
-            result: StopResult::Clean,
-            is_in_time: true,
-        };
         lost.about(concern)
             .incident(Severity::Warning, "lost")
-            .note(stopped)
+            .stopped(Clean)
             .ends(expected);
     }
 }

@@ -158,6 +158,16 @@ impl Run {
         self.core(1, Event::Failure(incident))
     }
 
+    /// Records a report of the losses of `subject`.
+    fn report_on(self, by: Member, subject: Concern, states: usize, messages: usize) -> Self {
+        self.extended(&ExtendedEvidence::Lost {
+            by,
+            subject,
+            states,
+            messages,
+        })
+    }
+
     /// Returns the number of cases of a rule that could have failed, and of all its cases.
     fn share(mut self, rule: &'static str) -> (u64, u64) {
         self.0.finish(&mut self.1);
