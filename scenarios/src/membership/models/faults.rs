@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use steadfast::membership::{LeaveError, MemberChange, MembershipConfig, MembershipError};
+use steadfast::process::Context;
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
@@ -33,17 +34,12 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(2);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members are suspected, declared down and rediscovered on time; duplicate \
         node IDs are reported";
-    builder(
-        "membership_fault_model",
-        description,
-        WORKLOAD,
-        |world, _| run(world),
-    )
-    .checkers(checkers)
-    .build()
+    builder("membership_fault_model", description, WORKLOAD, run)
+        .checkers(checkers)
+        .build()
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use steadfast::membership::{
     JoinError, LeaveError, MemberChange, Membership, MembershipConfig, MembershipError, PeerState,
 };
+use steadfast::process::Context;
 use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::check::Checker;
 use steadfast_sim::check::builtin::Membership as MembershipChecker;
@@ -42,11 +43,9 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(3);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members leave, stop and rejoin promptly; foreign clusters and exceeded \
         limits are reported once";
-    builder("membership_model", description, WORKLOAD, |world, _| {
-        run(world)
-    })
-    .checkers(checkers)
-    .build()
+    builder("membership_model", description, WORKLOAD, run)
+        .checkers(checkers)
+        .build()
 }
 
 /// Omits the membership checker, which assumes one cluster per node; here each operation
@@ -377,7 +376,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {

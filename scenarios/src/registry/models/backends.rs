@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use steadfast::__private::collections::SortedMap;
+use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::{ManualFeed, MemberUpdate, Replicated, ReplicatedConfig};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, Condition, Keys, Metadata, Query, Registration, Registry,
-    RegistryConfig, RegistryEntry, RegistryError, RegistryKey, Removal, SwitchOptions, Update,
+    BackendConfig, BackendSpec, Condition, Keys, Metadata, Query, Registered, Registration,
+    Registry, RegistryConfig, RegistryEntry, RegistryError, RegistryKey, Removal, SwitchOptions,
+    Update,
 };
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};
@@ -95,6 +97,16 @@ pub(super) fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
         )
     };
     entries.iter().map(row).collect()
+}
+
+pub(super) async fn register(
+    registry: &Registry,
+    scope: &str,
+    name: impl Into<Label>,
+    holder: ProcessId,
+) -> Result<Registered, RegistryError> {
+    let registration = Registration::new(scope, name, holder);
+    registry.register(registration).await
 }
 
 fn holder(context: &Context) -> Checked<ProcessId> {
@@ -253,10 +265,7 @@ impl Model {
         RegistryKey::new(NAMES, &long[1..]).check()?;
         for (scope, name) in [("", "a"), (NAMES, ""), (NAMES, "a/"), (NAMES, &long)] {
             for error in [
-                registry
-                    .register(Registration::new(scope, name, holder))
-                    .await
-                    .err(),
+                register(registry, scope, name, holder).await.err(),
                 registry.unregister(Removal::new(scope, name)).await.err(),
                 registry
                     .update(Update::replace(scope, name, metadata(0)))
@@ -325,14 +334,11 @@ impl Model {
     async fn switch_backend(&self, rng: &mut Rng) -> Checked {
         let starts = Arc::default();
         let kind = rng.between(0, 4);
+        let spec = |backend| config().backend(backend).backend_spec();
         let backend = match kind {
-            0 => config().backend(BackendConfig::memory()).backend_spec()?,
-            1 => config()
-                .backend(BackendConfig::partitioned(3))
-                .backend_spec()?,
-            2 => config()
-                .backend(BackendConfig::consistent(ConsistentConfig::default()))
-                .backend_spec()?,
+            0 => spec(BackendConfig::memory())?,
+            1 => spec(BackendConfig::partitioned(3))?,
+            2 => spec(BackendConfig::consistent(ConsistentConfig::default()))?,
             _ => replicated(&self.feeds[0], &starts)?,
         };
         let switched = self
@@ -392,10 +398,7 @@ impl Model {
                 expect_eq!("the signal of an exit", is_exit, true)?;
                 self.tiers.retain(|key, _| key.2 != process);
                 self.holders[index] = holder(&self.context)?;
-                let late = self
-                    .registry
-                    .register(Registration::new(scope, "a", process))
-                    .await;
+                let late = register(&self.registry, scope, "a", process).await;
                 expect_eq!(
                     "an ended holder",
                     late.err(),

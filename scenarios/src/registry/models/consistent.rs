@@ -15,6 +15,7 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};
 use steadfast_sim::{Scenario, World};
 
+use super::backends::register;
 use crate::common::model::{
     Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_counts,
     expect_emitted, expect_eq, expect_matches, ms, node, supervise,
@@ -80,8 +81,7 @@ impl Replica {
     }
 
     async fn register(&self, name: &str) -> Result<(), RegistryError> {
-        self.registry
-            .register(Registration::new(NAMES, name, self.holder))
+        register(&self.registry, NAMES, name, self.holder)
             .await
             .map(drop)
     }
@@ -132,6 +132,11 @@ struct Model<'a> {
 }
 
 impl Model<'_> {
+    #[track_caller]
+    fn expect_health(&self, expected: HealthStatus) -> Checked {
+        expect_eq!("health", self.replica.registry.health().status, expected)
+    }
+
     /// Takes the store down and waits until the registry's watch detects the outage.
     async fn take_down(&self) -> Checked {
         self.store.fail_always(Fault::Outage);
@@ -142,21 +147,13 @@ impl Model<'_> {
             1,
             "reported the store of registry registry is unavailable",
         );
-        expect_eq!(
-            "health",
-            self.replica.registry.health().status,
-            HealthStatus::Unhealthy,
-        )
+        self.expect_health(HealthStatus::Unhealthy)
     }
 
     async fn heal(&self) -> Checked {
         self.store.heal()?;
         self.world.sleep(SETTLED).await;
-        expect_eq!(
-            "health",
-            self.replica.registry.health().status,
-            HealthStatus::Healthy,
-        )
+        self.expect_health(HealthStatus::Healthy)
     }
 
     /// Checks that each outage is reported once, and that a rejected registration drops the

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::event::HealthStatus;
-use steadfast::process::{ProcessId, ProcessSpec};
+use steadfast::process::{Context, ProcessId, ProcessSpec};
 use steadfast::registry::replicated::{
     ManualFeed, MemberUpdate, Replicated, ReplicatedConfig, ReplicationError,
 };
@@ -15,7 +15,7 @@ use steadfast::registry::{
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
-use super::backends::{member, rows};
+use super::backends::{member, register, rows};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, ms,
@@ -50,10 +50,7 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "registry replicas recover missed changes, directly or through peers, and \
         report when they lag";
-    builder("replication_model", description, WORKLOAD, |world, _| {
-        run(world)
-    })
-    .build()
+    builder("replication_model", description, WORKLOAD, run).build()
 }
 
 struct Model<'a> {
@@ -95,11 +92,7 @@ impl Model<'_> {
             let name = rng.between(0, 40).to_string();
             let metadata = Metadata::new().with("n", rng.between(0, 1 << 40) as i64);
             match registry.whereis(NAMES, &name)? {
-                None => drop(
-                    registry
-                        .register(Registration::new(NAMES, name, self.holder))
-                        .await?,
-                ),
+                None => drop(register(registry, NAMES, name, self.holder).await?),
                 Some(_) if rng.chance(0.5) => {
                     drop(registry.unregister(Removal::new(NAMES, name)).await?);
                 }
@@ -293,10 +286,7 @@ impl Model<'_> {
         let [first, _, last] = &self.replicas;
         let rival = holder(last)?;
         let priority = rng.one_of(&[-1, 1]);
-        first
-            .handle
-            .register(Registration::new(NAMES, "a", self.holder))
-            .await?;
+        register(&first.handle, NAMES, "a", self.holder).await?;
         last.handle
             .register(Registration::new(NAMES, "a", rival).priority(priority))
             .await?;
@@ -317,14 +307,13 @@ impl Model<'_> {
         self.expect_agreement(PUSHED).await?;
         expect_emitted(self.world, 3, "reported scope \"new\" has");
         for replica in [first, second, last] {
-            replica
-                .handle
-                .register(Registration::new(
-                    "new",
-                    replica.id.to_string(),
-                    holder(replica)?,
-                ))
-                .await?;
+            register(
+                &replica.handle,
+                "new",
+                replica.id.to_string(),
+                holder(replica)?,
+            )
+            .await?;
         }
         self.expect_agreement(PUSHED).await?;
         self.replicas
@@ -338,10 +327,7 @@ impl Model<'_> {
         self.change(1, rng).await?;
         expect_eq!("drained names", registry.drain().await?, 1)?;
         for error in [
-            registry
-                .register(Registration::new(NAMES, "a", self.holder))
-                .await
-                .err(),
+            register(registry, NAMES, "a", self.holder).await.err(),
             registry.unregister(Removal::new(NAMES, "a")).await.err(),
             registry
                 .unregister_matching(NAMES, &Query::all(), self.holder)
@@ -400,7 +386,7 @@ impl Model<'_> {
     }
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     let feeds: [ManualFeed; 3] = Default::default();
     let replica = async |index: usize| {
         let host = Host::new(&world, NODES[index])?;

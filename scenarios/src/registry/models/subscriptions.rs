@@ -12,6 +12,7 @@ use steadfast::registry::{
 };
 use steadfast_sim::{Scenario, World};
 
+use super::backends::register;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
     supervise,
@@ -71,9 +72,7 @@ impl Model<'_> {
     /// Registers each letter as a name.
     async fn register(&self, names: &str) -> Result<(), RegistryError> {
         for name in names.chars() {
-            self.registry
-                .register(Registration::new(NAMES, name.to_string(), self.holder))
-                .await?;
+            register(self.registry, NAMES, name.to_string(), self.holder).await?;
         }
         Ok(())
     }
@@ -262,9 +261,7 @@ impl Model<'_> {
             .context
             .node()
             .start(ProcessSpec::new("willing"), |_| pending::<()>())?;
-        self.registry
-            .register(Registration::new(NAMES, "c", cooperative))
-            .await?;
+        register(self.registry, NAMES, "c", cooperative).await?;
         self.register("ab").await?;
         let cleared = self.registry.clear_scope(NAMES, ms(50)).await?;
         expect_eq!(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use steadfast::process::Context;
 use steadfast::runtime::{
     AnyRuntime, Inbox, Network as _, NodeId, Port, Request, RequestCounts, RequestError,
     RequestLimits, Requester, Responder, SendError,
@@ -42,10 +43,7 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(12);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a request returns the first response from its target; late and invalid \
         messages are counted";
-    builder("request_model", description, WORKLOAD, |world, _| {
-        run(world)
-    })
-    .build()
+    builder("request_model", description, WORKLOAD, run).build()
 }
 
 type Response = Result<Vec<u8>, RequestError>;
@@ -197,7 +195,7 @@ async fn lose_network(world: &World, closes: bool) -> Checked {
     expect_eq!("the next request", request().output(), Some(Err(error)))
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     let runtime = |id| node(&world, id).map(|node| node.runtime().clone());
     let responder = |id| -> Checked<_> { Ok(Responder::open(&runtime(id)?, REQUESTS, 64)?) };
     let limits = RequestLimits::default()

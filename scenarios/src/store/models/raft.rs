@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::__private::collections::CompactSort;
+use steadfast::process::Context;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
     Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
@@ -46,7 +47,7 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(4);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =
         "an operator transfers leadership, replaces nodes and restores backups; each step succeeds";
-    builder("raft_model", description, WORKLOAD, |world, _| run(world))
+    builder("raft_model", description, WORKLOAD, run)
         .checkers(checkers)
         .build()
 }
@@ -365,7 +366,7 @@ impl<'a> Model<'a> {
     }
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
     let mut model = Model::start(&world, options()).await?;
     for (action, mut rng) in WORKLOAD.steps(&world)? {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
+use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, NodeId, SendError};
 use steadfast::store::{
     ChangeMembersError, Consistency, KeyRange, LeaseError, Operation, RaftOptions, RaftStore, Read,
@@ -47,14 +48,12 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(4).operations(1);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a Raft store with a partition or stalled disk responds promptly or returns \
         the exact error";
-    builder("raft_fault_model", description, WORKLOAD, |world, _| {
-        run(world)
-    })
-    .checkers(checkers)
-    .build()
+    builder("raft_fault_model", description, WORKLOAD, run)
+        .checkers(checkers)
+        .build()
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     let model =
         &mut Model::start(&world, RaftOptions::new(NODES).in_flight_max(IN_FLIGHT_MAX)).await?;
     for member in model.members.clone() {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::SpawnError;
+use steadfast::process::{Context, SpawnError};
 use steadfast::runtime::{NodeId, Port};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::{Scenario, World};
@@ -34,10 +34,7 @@ const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =
         "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
-    builder("raft_start_model", description, WORKLOAD, |world, _| {
-        run(world)
-    })
-    .build()
+    builder("raft_start_model", description, WORKLOAD, run).build()
 }
 
 fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
@@ -83,7 +80,7 @@ async fn options(world: &World) -> Checked {
         .map(drop)?)
 }
 
-async fn run(world: World) -> Checked {
+async fn run(world: World, _: Context) -> Checked {
     let Some((action, _)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
