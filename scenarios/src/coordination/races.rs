@@ -131,11 +131,8 @@ impl Round {
                 .cut
                 .is_some_and(|it| it == site.link.index || call == Call::DoubleBarrier);
             if !(is_cut || client.limit < AMPLE || self.has_faults && is_store_error(&*error)) {
-                fail(
-                    runtime,
-                    EXPECTED_ERRORS,
-                    format!("{call:?} of {}: {error}", client.name),
-                );
+                let detail = format!("{call:?} of {}: {error}", client.name);
+                fail(runtime, EXPECTED_ERRORS, detail);
             }
         }
     }

@@ -282,21 +282,12 @@ impl Client {
         // While its mailbox is open, an actor has not begun to hand over its state.
         let is_closed = case.duration() > OPEN;
         let is_abandoned = is_closed && case.loses_state();
-        expect_emitted(
-            &self.world,
-            is_abandoned.into(),
-            &format!("{child} did not hand over"),
-        );
-        expect_emitted(
-            &self.world,
-            (has_failed && !is_abandoned).into(),
-            &format!("{child} failed"),
-        );
-        expect_emitted(
-            &self.world,
-            case.drops_backlog().into(),
-            "reported the actor ",
-        );
+        let event = format!("{child} did not hand over");
+        expect_emitted(&self.world, is_abandoned.into(), &event);
+        let event = format!("{child} failed");
+        expect_emitted(&self.world, (has_failed && !is_abandoned).into(), &event);
+        let report = "reported the actor ";
+        expect_emitted(&self.world, case.drops_backlog().into(), report);
         match case.request {
             Request::StopNode => self.start_node(source).await,
             Request::Drain => Ok(self.cluster(other)?.undrain(source, TIMEOUT).await?),

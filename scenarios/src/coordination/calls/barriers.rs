@@ -154,11 +154,8 @@ impl Client {
             .into_iter()
             .chain(ended)
         {
-            self.ensure(
-                record(&after, generation).is_none(),
-                CONFIRMED_HOLDS,
-                (generation, &after),
-            );
+            let is_valid = record(&after, generation).is_none();
+            self.ensure(is_valid, CONFIRMED_HOLDS, (generation, &after));
         }
         Ok(())
     }

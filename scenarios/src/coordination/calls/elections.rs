@@ -51,11 +51,8 @@ impl Client {
             if let Some(former) = former.take() {
                 let result = former.proclaim("late").await;
                 let has_ended = matches!(result, Err(ElectionError::NotLeader { .. }));
-                self.ensure(
-                    has_ended && former.term() < leadership.term(),
-                    ENDED_IS_FINAL,
-                    result,
-                );
+                let is_valid = has_ended && former.term() < leadership.term();
+                self.ensure(is_valid, ENDED_IS_FINAL, result);
             }
             Box::pin(self.lead(&election, &leadership, value)).await?;
             if self.rng.chance(0.3) {
@@ -112,11 +109,8 @@ impl Client {
             expect(lost.is_err(), "a leader stays elected", lost)?;
         }
         let leader = Election::leader(election).await?;
-        self.ensure(
-            leader.term >= leadership.term(),
-            LEADER_IS_STORED,
-            (&leader, leadership),
-        );
+        let is_valid = leader.term >= leadership.term();
+        self.ensure(is_valid, LEADER_IS_STORED, (&leader, leadership));
         let own = election
             .leadership()
             .map(|it| (it.term(), Some(it.session().id())));
@@ -180,11 +174,8 @@ impl Client {
             }
         };
         drop(former);
-        self.ensure(
-            resumed.term() == record.term(),
-            CONFIRMED_HOLDS,
-            (&resumed, record),
-        );
+        let is_valid = resumed.term() == record.term();
+        self.ensure(is_valid, CONFIRMED_HOLDS, (&resumed, record));
         Box::pin(self.lead(&election, &resumed, value)).await?;
         self.resign(&resumed).await
     }
@@ -223,11 +214,8 @@ impl Client {
 
     async fn check_change(&self, last: Option<&LeaderChange>, change: &LeaderChange) -> Checked {
         if let Some(queue) = self.entries_at(RECIPE, change.revision).await? {
-            self.ensure(
-                leader_of(&queue) == change.leader,
-                LEADER_IS_STORED,
-                (change, queue),
-            );
+            let is_valid = leader_of(&queue) == change.leader;
+            self.ensure(is_valid, LEADER_IS_STORED, (change, queue));
         }
         let Some(last) = last else { return Ok(()) };
         let is_new = change.revision > last.revision && change.leader != last.leader;

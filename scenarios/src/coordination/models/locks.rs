@@ -266,13 +266,8 @@ impl Model {
         }
         let (guard, request) = entry.map(|entry| (entry.guard, entry.request)).unzip();
         let request = if let Some(Some(guard)) = &guard {
-            promptly(
-                &self.world,
-                "the detection of a loss",
-                SETTLED,
-                guard.lost(),
-            )
-            .await?;
+            let loss = guard.lost();
+            promptly(&self.world, "the detection of a loss", SETTLED, loss).await?;
             guard.expect_ended().await?;
             None
         } else {
@@ -302,13 +297,8 @@ impl Model {
         self.store.inner.delete(KeyRange::key(key)).await?;
         let is_detected = rng.chance(0.3);
         if is_detected {
-            let cause = promptly(
-                &self.world,
-                "the detection of a loss",
-                SETTLED,
-                guard.lost(),
-            )
-            .await?;
+            let loss = guard.lost();
+            let cause = promptly(&self.world, "the detection of a loss", SETTLED, loss).await?;
             expect_eq!("the cause of a loss", cause, LossCause::Removed)?;
         }
         self.store.arm_random_fault(rng);
@@ -376,13 +366,8 @@ impl Model {
         }
         let resumed = election.resume(&record, first.value.clone()).await?;
         expect_eq!("the resumed term", resumed.term(), leadership.term())?;
-        promptly(
-            &self.world,
-            "the detection of a takeover",
-            SETTLED,
-            former.lost(),
-        )
-        .await?;
+        let loss = former.lost();
+        promptly(&self.world, "the detection of a takeover", SETTLED, loss).await?;
         former.expect_ended().await?;
         (first.client, first.guard) = (client, Some(Guard::Leader(resumed)));
         Ok(())

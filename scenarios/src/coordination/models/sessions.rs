@@ -421,13 +421,8 @@ impl Model<'_> {
         )?;
         self.store.break_watches();
         leadership.proclaim("news").await?;
-        promptly(
-            self.world,
-            "an observer whose watch broke",
-            SETTLED,
-            observer.next(),
-        )
-        .await??;
+        let next = observer.next();
+        promptly(self.world, "an observer whose watch broke", SETTLED, next).await??;
         let record = leadership.record().ok_or("a leader has no record")?;
         expect_matches!(
             "a record of another election",

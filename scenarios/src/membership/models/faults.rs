@@ -259,13 +259,11 @@ async fn lower_incarnation(cluster: &mut Cluster<'_>) -> Checked {
         .handle
         .own();
     cluster.expect_members(2, SETTLED).await?;
-    cluster.expect_reported(
-        2,
-        &MembershipError::SteppedBack {
-            member,
-            before: last.handle.own(),
-        },
-    );
+    let error = MembershipError::SteppedBack {
+        member,
+        before: last.handle.own(),
+    };
+    cluster.expect_reported(2, &error);
     expect_eq!(
         "the incarnation",
         first.handle.incarnation_of(last.id),

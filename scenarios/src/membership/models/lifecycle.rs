@@ -147,13 +147,8 @@ impl<'a> Cluster<'a> {
                     kill(&last.node, &last.top, DRIVER).await?;
                 }
             } else {
-                promptly(
-                    self.world,
-                    "stopping",
-                    ms(100),
-                    last.top.terminate_child(DRIVER),
-                )
-                .await??;
+                let stopping = last.top.terminate_child(DRIVER);
+                promptly(self.world, "stopping", ms(100), stopping).await??;
                 let left = promptly(self.world, "leaving", ms(5), last.handle.leave(LONG)).await?;
                 expect_eq!(
                     "leaving without a driver",
@@ -219,10 +214,8 @@ impl<'a> Cluster<'a> {
             let other = self.start(NODES[1], config).await?;
             self.expect_members(if is_foreign { 1 } else { 2 }, SETTLED)
                 .await?;
-            self.expect_reported(
-                is_foreign.into(),
-                &MembershipError::ForeignCluster { peer: NODES[1] },
-            );
+            let error = MembershipError::ForeignCluster { peer: NODES[1] };
+            self.expect_reported(is_foreign.into(), &error);
             expect_emitted(self.world, is_foreign.into(), "membership.foreign_cluster");
             drop(other.top.stop(LONG).await?);
             self.members.pop();
@@ -252,13 +245,11 @@ impl<'a> Cluster<'a> {
                 found,
                 [2 * round, round, 0, 0],
             )?;
-            self.expect_reported(
-                1,
-                &MembershipError::OtherVersion {
-                    peer: NODES[1],
-                    version: 9,
-                },
-            );
+            let error = MembershipError::OtherVersion {
+                peer: NODES[1],
+                version: 9,
+            };
+            self.expect_reported(1, &error);
         }
         Ok(())
     }
@@ -268,13 +259,11 @@ impl<'a> Cluster<'a> {
         let (first, _) = self.form(2).await?;
         self.start(NODES[2], self.config.clone()).await?;
         self.expect_members(2, ms(500)).await?;
-        self.expect_reported(
-            1,
-            &MembershipError::TooManyMembers {
-                peer: NODES[2],
-                members_max: 1,
-            },
-        );
+        let error = MembershipError::TooManyMembers {
+            peer: NODES[2],
+            members_max: 1,
+        };
+        self.expect_reported(1, &error);
         expect_matches!(
             "messages that were not admitted",
             first.handle.counts().unadmitted,
@@ -295,13 +284,11 @@ impl<'a> Cluster<'a> {
             .await?;
         last.cut(&first);
         self.world.sleep(ms(500)).await;
-        self.expect_reported(
-            1,
-            &MembershipError::TooManyMembers {
-                peer: last.id,
-                members_max: 1,
-            },
-        );
+        let error = MembershipError::TooManyMembers {
+            peer: last.id,
+            members_max: 1,
+        };
+        self.expect_reported(1, &error);
         expect_eq!("peers", first.handle.peers().len(), 1)
     }
 

@@ -492,13 +492,8 @@ async fn run(world: World, context: Context) -> Checked {
         }
     }
     for (action, mut rng) in WORKLOAD.steps(&world)? {
-        promptly(
-            &world,
-            action.name(),
-            ms(1_000),
-            model.perform(action, &mut rng),
-        )
-        .await??;
+        let step = model.perform(action, &mut rng);
+        promptly(&world, action.name(), ms(1_000), step).await??;
         model.compare(&model.registry, &mut rng)?;
         // A snapshot may be slightly stale; the periodic repair delivers the rest.
         let needs_repair = matches!(action, Action::Connect | Action::SwitchBackend);

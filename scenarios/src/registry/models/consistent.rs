@@ -142,11 +142,8 @@ impl Model<'_> {
         self.store.fail_always(Fault::Outage);
         self.store.break_watches();
         self.world.sleep(SETTLED).await;
-        expect_emitted(
-            self.world,
-            1,
-            "reported the store of registry registry is unavailable",
-        );
+        let report = "reported the store of registry registry is unavailable";
+        expect_emitted(self.world, 1, report);
         self.expect_health(HealthStatus::Unhealthy)
     }
 
@@ -182,11 +179,8 @@ impl Model<'_> {
         } = &self.replica;
         self.take_down().await?;
         self.world.sleep(TTL).await;
-        expect_emitted(
-            self.world,
-            1,
-            "reported the session of registry has ended (Lapsed); 1 names",
-        );
+        let report = "reported the session of registry has ended (Lapsed); 1 names";
+        expect_emitted(self.world, 1, report);
         self.replica.expect_names("")?;
         self.heal().await?;
         expect_eq!(

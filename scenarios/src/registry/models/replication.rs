@@ -177,11 +177,8 @@ impl Model<'_> {
             last.heal();
         }
         self.expect_agreement(REPAIRED).await?;
-        expect_emitted(
-            self.world,
-            (is_relayed || count > 16).into(),
-            "registry.peer_synced",
-        );
+        let event = "registry.peer_synced";
+        expect_emitted(self.world, (is_relayed || count > 16).into(), event);
         self.expect_quiet().await
     }
 
@@ -377,11 +374,8 @@ impl Model<'_> {
         drop(self.replicas[2].top.stop(LONG).await?);
         start(Host::new(self.world, peer)?, "other", self.feeds[2].clone()).await?;
         self.world.sleep(REPAIRED).await;
-        expect_emitted(
-            self.world,
-            2,
-            &format!("reported {}", ReplicationError::OtherRegistry { peer }),
-        );
+        let report = format!("reported {}", ReplicationError::OtherRegistry { peer });
+        expect_emitted(self.world, 2, &report);
         Ok(())
     }
 }

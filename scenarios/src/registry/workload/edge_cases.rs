@@ -101,11 +101,8 @@ impl EdgeCases<'_> {
         self.ensure(is_valid, KEY_MODE_FIXED, result);
 
         let again = registry.open_scope(SERVICES, Keys::Unique).await;
-        self.ensure(
-            again.is_ok() || !self.client.is_synchronous,
-            OPEN_IS_IDEMPOTENT,
-            again,
-        );
+        let is_valid = again.is_ok() || !self.client.is_synchronous;
+        self.ensure(is_valid, OPEN_IS_IDEMPOTENT, again);
         let after = registry.held_by(me);
         // Other clients may remove names while a call is waiting.
         let same = after == before || !self.client.is_synchronous;
@@ -178,10 +175,8 @@ impl EdgeCases<'_> {
         let after = registry.meta(&field);
         let expected = (Ok(before), value.map(Into::into));
         if (&result, &after) != (&expected.0, &expected.1) {
-            self.client.fail_if_synchronous(
-                READS_LAST_VALUE,
-                format!("{field}: {result:?}, {after:?}, not {expected:?}"),
-            );
+            let detail = format!("{field}: {result:?}, {after:?}, not {expected:?}");
+            self.client.fail_if_synchronous(READS_LAST_VALUE, detail);
         }
     }
 
@@ -258,10 +253,7 @@ impl EdgeCases<'_> {
             .unregister(Removal::new("rooms", name(0)).of(me))
             .await;
         let result = register(CAPACITY).await;
-        self.ensure(
-            gone.is_ok() && result.is_ok(),
-            REMOVAL_FREES_CAPACITY,
-            result,
-        );
+        let is_valid = gone.is_ok() && result.is_ok();
+        self.ensure(is_valid, REMOVAL_FREES_CAPACITY, result);
     }
 }

@@ -70,13 +70,8 @@ impl Model<'_> {
     async fn fail_over(&self, rng: &mut Rng) -> Checked {
         self.client.faults().cut.insert(NODES[1]);
         if rng.chance(0.5) {
-            promptly(
-                self.world,
-                "a read",
-                ATTEMPT + PAUSE + ms(50),
-                self.store.get(KEY),
-            )
-            .await??;
+            let reading = self.store.get(KEY);
+            promptly(self.world, "a read", ATTEMPT + PAUSE + ms(50), reading).await??;
         } else {
             let limit = ATTEMPT * 3;
             expect_eq!(

@@ -213,13 +213,8 @@ impl<'a> Model<'a> {
             Err(TransferError::NoVoter { node }),
         )?;
         for voters in [vec![], vec![node]] {
-            let changed = promptly(
-                self.world,
-                "a refusal",
-                ms(1_000),
-                leader.handle.change_voters(voters, TIMEOUT),
-            )
-            .await?;
+            let change = leader.handle.change_voters(voters, TIMEOUT);
+            let changed = promptly(self.world, "a refusal", ms(1_000), change).await?;
             expect_matches!(
                 "impossible voters",
                 changed,
@@ -270,13 +265,8 @@ impl<'a> Model<'a> {
     async fn change_voters(&self, leader: &Member) -> Checked {
         let pair = BTreeSet::from([leader.id, self.members[1].id]);
         let third = self.members[2].id;
-        promptly(
-            self.world,
-            "a change of voters",
-            SOON * 2,
-            leader.handle.change_voters(pair.clone(), TIMEOUT),
-        )
-        .await??;
+        let change = leader.handle.change_voters(pair.clone(), TIMEOUT);
+        promptly(self.world, "a change of voters", SOON * 2, change).await??;
         expect_eq!("voters", leader.status()?.voters, pair)?;
         leader.handle.add_learner(third, TIMEOUT).await?;
         Ok(leader.handle.change_voters(NODES, TIMEOUT).await?)
@@ -318,13 +308,8 @@ impl<'a> Model<'a> {
         match action {
             Action::Write => self.write_many(&member).await,
             Action::TransferLeadership => {
-                promptly(
-                    self.world,
-                    "a transfer",
-                    SOON,
-                    leader.handle.transfer_lead(member.id, TIMEOUT),
-                )
-                .await??;
+                let transfer = leader.handle.transfer_lead(member.id, TIMEOUT);
+                promptly(self.world, "a transfer", SOON, transfer).await??;
                 expect_eq!("the leader", member.status()?.leader, Some(member.id))?;
                 self.write(&other, 1, SOON).await
             }

@@ -198,13 +198,8 @@ async fn stall(model: &mut Model<'_>, [leader, second, _]: &[Member; 3], rng: &m
     let (stall, limit) = rng.one_of(&[(60, 150), (1_000, 300)]);
     second.faults().disk_stalled_until = second.node.runtime().now() + ms(stall);
     model.write(leader, 1, SOON).await?;
-    let read = promptly(
-        model.world,
-        "a read on a stalled disk",
-        ms(limit),
-        second.read(),
-    )
-    .await??;
+    let reading = second.read();
+    let read = promptly(model.world, "a read on a stalled disk", ms(limit), reading).await??;
     expect_eq!("a read on a stalled disk", read, Some(model.revision))
 }
 

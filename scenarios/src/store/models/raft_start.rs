@@ -118,11 +118,8 @@ async fn run(world: World, _: Context) -> Checked {
             }
             world.sleep(WAITED).await;
             expect_not_bootstrapped(&first)?;
-            expect_emitted(
-                &world,
-                differs.into(),
-                "reported n1 was started with the voters",
-            );
+            let report = "reported n1 was started with the voters";
+            expect_emitted(&world, differs.into(), report);
         }
         Action::NoCluster => {
             let joining = start(&world, 1, RaftOptions::join(NODES))?;

@@ -419,10 +419,8 @@ impl StoreResponses {
             .map_or(usize::MAX, |bounds| bounds.bytes);
         let puts = bytes_with_puts(rows, steps);
         if let Some(puts) = puts.filter(|puts| *puts > max && *puts > bytes(rows)) {
-            findings.violated(
-                LIMITS_ENFORCED,
-                format!("{call} grew the store to {puts} bytes, limit is {max}"),
-            );
+            let detail = format!("{call} grew the store to {puts} bytes, limit is {max}");
+            findings.violated(LIMITS_ENFORCED, detail);
         }
         for step in steps {
             if let Step::Put {

@@ -339,11 +339,8 @@ pub(super) async fn local(caller: &mut Caller) -> Outcome {
     let call = |order| Wallet::call(&caller.context, &address, (&key, Route::Local), order);
     let mut results = join_all(orders.map(call)).await;
     let last = results.pop().transpose()?;
-    caller.ensure(
-        last.is_some_and(|state| state.total == 2),
-        MAILBOX_SURVIVES,
-        last,
-    );
+    let is_valid = last.is_some_and(|state| state.total == 2);
+    caller.ensure(is_valid, MAILBOX_SURVIVES, last);
     caller.ensure(results[1].is_err(), FAILED_CALL_IS_ERROR, &results[1]);
     address.stop().await?;
     caller.linger().await;

@@ -293,11 +293,8 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let process = ClusterAddress::process(&address, limit).await?;
     let runtime = simulator(&caller.context);
     if caller.settings.placement.is_some() && !was_selected(runtime, &name, process.node) {
-        caller.complain(
-            Scope::Calm,
-            PLACEMENT_APPLIES,
-            format!("it runs as {process}"),
-        );
+        let detail = format!("it runs as {process}");
+        caller.complain(Scope::Calm, PLACEMENT_APPLIES, detail);
     }
     let cluster = caller.system.cluster()?;
     let monitor = cluster.monitor(process);

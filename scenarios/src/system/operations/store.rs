@@ -265,11 +265,8 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     let differing = pairs.find(|(stored, seen)| stored != seen);
     let is_complete = stored.more || seen.more || stored.entries.len() == seen.entries.len();
     let counts = (stored.entries.len(), seen.entries.len());
-    caller.ensure(
-        differing.is_none() && is_complete,
-        PREFIX_ISOLATES,
-        (counts, differing),
-    );
+    let is_valid = differing.is_none() && is_complete;
+    caller.ensure(is_valid, PREFIX_ISOLATES, (counts, differing));
     Ok(())
 }
 

@@ -75,13 +75,8 @@ impl Client {
             expect_matches!("the rate of rebalancing", waited, (time, range) if range.contains(time))?;
         }
         for name in names {
-            promptly(
-                &world,
-                "a stop",
-                ms(100),
-                cluster.stop_child(HERD, *name, LIMIT),
-            )
-            .await??;
+            let stopping = cluster.stop_child(HERD, *name, LIMIT);
+            promptly(&world, "a stop", ms(100), stopping).await??;
         }
         expect_emitted(&world, 0, "reported the cluster child herd");
         Ok(())

@@ -143,12 +143,8 @@ impl Client {
         };
         let has_task_failed =
             matches!(expected, Err(RemoteError::Failed(ReceiverError::Exited(_))));
-        let found = promptly(
-            &self.world,
-            "a request",
-            PROMPT,
-            request.send(&self.cluster),
-        );
+        let sending = request.send(&self.cluster);
+        let found = promptly(&self.world, "a request", PROMPT, sending);
         expect_eq!(
             "the response to a request",
             without_text(found.await?),
@@ -157,11 +153,8 @@ impl Client {
         self.world.sleep(PROMPT).await;
         let is_first =
             is_undecodable && !std::mem::replace(&mut self.has_reported_undecodable, true);
-        expect_emitted(
-            &self.world,
-            is_first.into(),
-            "reported messaging with n1 fails",
-        );
+        let report = "reported messaging with n1 fails";
+        expect_emitted(&self.world, is_first.into(), report);
         expect_emitted(&self.world, has_task_failed.into(), "reported the task ");
         Ok(())
     }
@@ -196,11 +189,8 @@ impl Client {
         request.is_named |= request.release == Reordered;
         self.exchange(&request).await?;
         let is_lost = request.mode == Mode::Cast && rejection(&request).is_some();
-        expect_emitted(
-            &self.world,
-            is_lost.into(),
-            "reported 1 cast messages to n2 failed",
-        );
+        let report = "reported 1 cast messages to n2 failed";
+        expect_emitted(&self.world, is_lost.into(), report);
         if is_lost {
             self.world.sleep(CAST_REPORTS).await;
         }
@@ -287,12 +277,8 @@ impl Client {
         )?;
         if rng.chance(0.5) {
             let timed_out = RemoteError::Unknown(Interruption::TimedOut(request.limit));
-            let response = promptly(
-                &self.world,
-                "a timeout",
-                PROMPT + ms(5),
-                pending.wait(&self.world),
-            );
+            let waiting = pending.wait(&self.world);
+            let response = promptly(&self.world, "a timeout", PROMPT + ms(5), waiting);
             expect_eq!("a request that times out", response.await?, Err(timed_out))?;
         }
         drop(pending);
@@ -326,12 +312,8 @@ impl Client {
             Err(RemoteError::Failed(ReceiverError::NoReply))
         )?;
         expect_eq!("a monitor", down, Down::Exited(ExitReason::Killed))?;
-        let late = promptly(
-            &self.world,
-            "a monitor",
-            PROMPT,
-            self.cluster.monitor(process),
-        );
+        let monitor = self.cluster.monitor(process);
+        let late = promptly(&self.world, "a monitor", PROMPT, monitor);
         expect_eq!(
             "a late monitor",
             late.await?,

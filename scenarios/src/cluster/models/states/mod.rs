@@ -278,11 +278,8 @@ impl Client {
                     self.call(key, Command::Checkpoint(Sample::text(len)), rng)
                         .await?;
                     let is_first = len == STATE_LEN_MAX * 81 / 100;
-                    expect_emitted(
-                        &self.world,
-                        is_first.into(),
-                        "reported the state of the actor",
-                    );
+                    let report = "reported the state of the actor";
+                    expect_emitted(&self.world, is_first.into(), report);
                 }
                 return self.call(key, Command::Checkpoint(Sample::Unit), rng).await;
             }
@@ -324,12 +321,8 @@ impl Client {
         let command = Command::Checkpoint(Sample::Unit);
         let bad = release.call(&system, key, SAVE_LIMIT + ms(500), command.clone());
         let others = keys[1..].iter().map(|key| (key.clone(), command.clone()));
-        let others = promptly(
-            &world,
-            "another row",
-            ms(100),
-            self.call_all(others.collect(), rng),
-        );
+        let calls = self.call_all(others.collect(), rng);
+        let others = promptly(&world, "another row", ms(100), calls);
         let began_at = world.time();
         let (bad, others) = join(bad, others).await;
         others??;
@@ -375,11 +368,8 @@ impl Client {
         }
         self.call(key, Command::Read, rng).await?;
         let superseded = (left[0] != MOVING).then_some(left);
-        expect_emitted(
-            &self.world,
-            superseded.is_some().into(),
-            "reported an actor has a state both",
-        );
+        let report = "reported an actor has a state both";
+        expect_emitted(&self.world, superseded.is_some().into(), report);
         let copy = format!("steadfast-superseded/{NAME}/{key}");
         expect_eq!(
             "a superseded state is kept",

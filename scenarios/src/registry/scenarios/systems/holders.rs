@@ -71,10 +71,8 @@ impl Holders {
                 let runs =
                     |it: &&ProcessId| self.paused.get(&it.node).is_none_or(|until| *until < time);
                 if is_exclusive && let Some(other) = held.keys().find(runs) {
-                    findings.violated(
-                        ONE_HOLDER,
-                        format!("{key} is held by both {process} and {other}"),
-                    );
+                    let detail = format!("{key} is held by both {process} and {other}");
+                    findings.violated(ONE_HOLDER, detail);
                 }
                 held.insert(*process, time);
             }

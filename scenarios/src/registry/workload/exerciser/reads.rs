@@ -177,11 +177,8 @@ impl Exerciser {
             .dispatch_with(&key.scope, &key.name, Clone::clone)
             .unwrap_or_default();
         let local = members.iter().filter(|it| self.is_local(it.process));
-        self.ensure(
-            called.iter().flat_map(|it| &it.done).eq(local),
-            DISPATCH_ONCE,
-            &called,
-        );
+        let is_valid = called.iter().flat_map(|it| &it.done).eq(local);
+        self.ensure(is_valid, DISPATCH_ONCE, &called);
     }
 
     /// Requests, cancels and releases two locks in a random order, without waiting.
@@ -205,11 +202,8 @@ impl Exerciser {
             for (key, call, guard) in &mut claims {
                 *guard = guard.take().or(call.output());
                 let expected = (!earlier.contains(key)).then_some(true);
-                self.ensure(
-                    guard.as_ref().map(Result::is_ok) == expected,
-                    LOCKS_IN_ORDER,
-                    (&key, guard),
-                );
+                let is_valid = guard.as_ref().map(Result::is_ok) == expected;
+                self.ensure(is_valid, LOCKS_IN_ORDER, (&key, guard));
                 earlier.push(*key);
             }
         }

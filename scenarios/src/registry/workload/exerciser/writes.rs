@@ -175,11 +175,8 @@ impl Exerciser {
                 self.end();
                 // The node may have lost entries with its session, but it has no new one.
                 let is_unchanged = self.own_entries().iter().all(|it| before.contains(it));
-                self.ensure(
-                    !is_exact || is_unchanged,
-                    WRITE_AS_SPECIFIED,
-                    (&request, error),
-                );
+                let is_valid = !is_exact || is_unchanged;
+                self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, error));
                 return Err(error.clone().into());
             }
             Some(_) | None => self.end(),
@@ -257,11 +254,8 @@ impl Exerciser {
             let result = if rng.chance(0.7) {
                 held.clear();
                 let result = registry.close_scope(scope).await.map(drop);
-                self.ensure(
-                    result.is_err() || registry.list(scope).is_err(),
-                    CONFIRMED_HOLDS,
-                    ("close", scope),
-                );
+                let is_valid = result.is_err() || registry.list(scope).is_err();
+                self.ensure(is_valid, CONFIRMED_HOLDS, ("close", scope));
                 result
             } else {
                 let grace = SHUTDOWN * rng.one_of(&[0, 1, 10]);
@@ -283,11 +277,8 @@ impl Exerciser {
                     Err(RegistryError::ScopeExists { .. }) if may_differ => {}
                     result => result?,
                 }
-                self.ensure(
-                    registry.list(scope).is_ok(),
-                    CONFIRMED_HOLDS,
-                    ("open", scope),
-                );
+                let is_valid = registry.list(scope).is_ok();
+                self.ensure(is_valid, CONFIRMED_HOLDS, ("open", scope));
             }
         }
         self.end();
