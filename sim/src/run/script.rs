@@ -1,15 +1,18 @@
 //! Scenarios for tests of the simulator itself.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
 use super::driver::run_plan_reseeded;
 use super::runtime::{Reseed, SimRuntime};
-use super::scenario::ScenarioBuilder;
+use super::scenario::{ScenarioBuilder, TestError};
+use super::world::World;
 use crate::plan::{Plan, SimulationModel};
 use crate::record::{Outcome, Run};
+use crate::sync::Mutex;
 use crate::trace::{Capture, Record};
 
 /// Returns a scenario builder with no checkers.
@@ -61,6 +64,26 @@ impl ScenarioBuilder {
             thread.join().expect("a run does not panic")
         })
     }
+}
+
+/// Runs `workload` beside idle nodes and returns its result. It must finish, and the run must pass.
+#[track_caller]
+pub(crate) fn run_workload<T: Send + 'static, F>(
+    plan: &Plan,
+    workload: impl Fn(World) -> F + Send + Sync + 'static,
+) -> (Run, T)
+where
+    F: Future<Output = Result<T, TestError>> + Send + 'static,
+{
+    let result = Arc::new(Mutex::new(None));
+    let slot = result.clone();
+    let script = script().drive(move |world| {
+        let (running, slot) = (workload(world), slot.clone());
+        async move { running.await.map(|value| *slot.lock() = Some(value)) }
+    });
+    let run = script.run_passing(plan);
+    let result = result.lock().take();
+    (run, result.expect("the workload finishes"))
 }
 
 /// Returns the records of one node, or of the world if `node` is 0.

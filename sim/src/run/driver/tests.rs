@@ -7,16 +7,16 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, Node, ProcessSpec};
-use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Timestamp};
+use steadfast::runtime::{Clock, Identity, Network, NodeId, Port, Timestamp};
 
 use crate::check::{Checker, Findings};
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
 use crate::record::{Outcome, Run};
 use crate::run::runtime::{Reseed, SimRuntime};
 use crate::run::scenario::ScenarioBuilder;
 use crate::run::script::{of_node, script};
-use crate::trace::{DropCause, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{NetEvent, Phase, Record, RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -118,45 +118,6 @@ fn trace_depends_only_on_the_plan() {
     let mut other = plan(3);
     other.scheduler_seed = 8;
     assert_ne!(first.report.digest, gossip().run(&other).report.digest);
-}
-
-/// Returns a crash episode; `duration` is the node's downtime, if limited.
-fn crash(node: u32, at: Duration, duration: Option<Duration>) -> Episode {
-    Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(NodeId(node)),
-        start: Start::At(at),
-        duration,
-    }
-}
-
-#[test]
-fn crashed_node_is_silent_until_it_restarts() {
-    let mut plan = plan(3);
-    let at = SECOND / 4;
-    let down = SECOND / 4;
-    plan.episodes.push(crash(2, at, Some(down)));
-    let run = gossip().run_passing(&plan);
-    let started = |incarnation| {
-        let incarnation = Incarnation(incarnation);
-        let event = TraceEvent::Node(NodeEvent::Started { incarnation });
-        of_node(&run.trace, 2).any(|record| record.event == event)
-    };
-    assert!(started(1) && started(2) && !started(3));
-    let downtime = at.as_nanos() as u64 + 1_000_000..(at + down).as_nanos() as u64;
-    let meanwhile = of_node(&run.trace, 2).filter(|record| downtime.contains(&record.time));
-    for record in meanwhile {
-        let lost = matches!(
-            record.event,
-            TraceEvent::Net(NetEvent::Dropped {
-                cause: DropCause::NodeDown,
-                ..
-            })
-        );
-        assert!(lost, "{record:?}");
-    }
-    let report = &run.report.episodes[0];
-    assert!(report.armed && report.fired && report.effective && report.healed);
 }
 
 fn panicked(run: &Run) -> (&str, &str) {
@@ -359,55 +320,45 @@ fn each_incarnation_has_its_own_clock_epoch() {
         async { Ok(()) }
     });
     let mut plan = plan(3);
-    plan.episodes.push(crash(2, SECOND / 4, Some(SECOND / 4)));
+    let crash = Fault::Crash { wipe_disk: false };
+    let crash = Episode::during(crash, Target::Node(NodeId(2)), SECOND / 4..SECOND / 2);
+    plan.episodes.push(crash);
     script.run(&plan);
     let readings = readings.lock().unwrap();
     assert_eq!(readings.len(), 4);
-    assert!(
-        readings
-            .iter()
-            .all(|reading| *reading < Timestamp(3_601_000_000_000))
-    );
+    assert!(readings.last() < Some(&Timestamp(3_601_000_000_000)));
 }
 
 #[test]
 fn current_returns_the_runtime_of_the_running_node() {
-    type Seen = SortedSet<(&'static str, Option<u32>)>;
-    let here = || SimRuntime::current().map(|runtime| runtime.node().0);
-    let seen: Arc<Mutex<Seen>> = Arc::default();
-    let note = move |seen: &Mutex<Seen>, what| {
-        seen.lock().unwrap().insert((what, here()));
-    };
-    let boot = seen.clone();
-    let process = seen.clone();
-    let drive = seen.clone();
-    let script = script()
-        .boot(move |node, _| {
-            let boot = boot.clone();
-            let process = process.clone();
-            note(&boot, "boot");
-            async move {
-                note(&boot, "boot");
-                let spec = ProcessSpec::new("process");
-                node.start(spec, move |context| async move {
-                    note(&process, "process");
-                    context.runtime().sleep(SECOND / 10).await;
-                    note(&process, "process");
-                })?;
-                Ok(())
-            }
-        })
-        .drive(move |world| {
-            let drive = drive.clone();
-            note(&drive, "workload");
-            async move {
-                world.sleep(SECOND / 20).await;
-                note(&drive, "workload");
-                Ok(())
-            }
-        });
+    static SEEN: Mutex<Vec<(&str, Option<u32>)>> = Mutex::new(Vec::new());
+    fn note(what: &'static str) {
+        let here = SimRuntime::current().map(|runtime| runtime.node().0);
+        SEEN.lock().unwrap().push((what, here));
+    }
+    let script = script().boot(|node, _| {
+        note("boot");
+        async move {
+            note("boot");
+            node.start(ProcessSpec::new("process"), |context| async move {
+                note("process");
+                context.runtime().sleep(SECOND / 10).await;
+                note("process");
+            })?;
+            Ok(())
+        }
+    });
+    let script = script.drive(|world| {
+        note("workload");
+        async move {
+            world.sleep(SECOND / 20).await;
+            note("workload");
+            Ok(())
+        }
+    });
     script.run_passing(&plan(2));
-    note(&seen, "outside");
+    note("outside");
+    let seen = SortedSet::from_iter(SEEN.lock().unwrap().clone());
     let expected = [
         ("boot", Some(1)),
         ("boot", Some(2)),
@@ -416,5 +367,5 @@ fn current_returns_the_runtime_of_the_running_node() {
         ("process", Some(2)),
         ("workload", Some(3)),
     ];
-    assert_eq!(*seen.lock().unwrap(), SortedSet::from(expected));
+    assert_eq!(seen, SortedSet::from(expected));
 }

@@ -25,6 +25,14 @@ fn draw(swarm: &Swarm, seed: u64) -> Vec<Episode> {
     swarm.draw(seed, &Topology::new(5))
 }
 
+/// Like `draw`, and asserts that a plan accepts the episodes.
+fn draw_valid(swarm: &Swarm, seed: u64) -> Vec<Episode> {
+    let mut plan = Plan::new("swarm", seed, 5);
+    plan.episodes = draw(swarm, seed);
+    assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+    plan.episodes
+}
+
 fn words(episodes: &[Episode]) -> SortedSet<&'static str> {
     episodes
         .iter()
@@ -126,12 +134,9 @@ fn correlated_unhealed_and_calm_probabilities_apply() {
         let of_nodes = |episode: &&Episode| !episode.fault.is_on_links();
         let pairs: Vec<_> = episodes.iter().filter(of_nodes).collect();
         if pairs.len() == episodes.len() {
-            assert!(pairs.windows(2).all(|pair| pair[0].start == pair[1].start));
-            assert!(
-                pairs
-                    .windows(2)
-                    .all(|pair| pair[0].target == pair[1].target)
-            );
+            for [one, next] in pairs.array_windows() {
+                assert_eq!((&one.start, &one.target), (&next.start, &next.target));
+            }
         }
     }
     assert!((0..SEEDS).any(|seed| draw(&everything(), seed).is_empty()));
@@ -161,11 +166,8 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
     let mut faults = SortedSet::new();
     let mut crashes = 0;
     for seed in 0..SEEDS {
-        let mut plan = Plan::new("swarm", seed, 5);
-        plan.episodes = draw(&extended, seed);
-        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
         let mut usual = draw(&swarm, seed).into_iter().peekable();
-        let mut added = plan.episodes;
+        let mut added = draw_valid(&extended, seed);
         added.retain(|episode| usual.next_if_eq(episode).is_none());
         assert_eq!(usual.next(), None, "seed {seed}");
         for (index, episode) in added.iter().enumerate() {
@@ -192,12 +194,9 @@ fn slow_disks_leave_the_other_episodes_unchanged() {
     let is_of_disk = |episode: &Episode| episode.target.is_disk();
     let mut faults = SortedSet::new();
     for seed in 0..SEEDS {
-        let mut episodes = draw(&everything().slow_disks(2.0), seed);
+        let mut episodes = draw_valid(&everything().slow_disks(2.0), seed);
         let disks = episodes.iter().filter(|episode| is_of_disk(episode));
         faults.extend(disks.map(|episode| episode.fault.word_on(&episode.target)));
-        let mut plan = Plan::new("swarm", seed, 5);
-        plan.episodes.clone_from(&episodes);
-        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
         episodes.retain(|episode| !is_of_disk(episode));
         assert_eq!(episodes, draw(&everything(), seed), "seed {seed}");
     }
@@ -223,10 +222,7 @@ fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
     let mut at_events = 0;
     let mut total = 0;
     for seed in 0..SEEDS {
-        let episodes = draw(&more, seed);
-        let mut plan = Plan::new("swarm", seed, 5);
-        plan.episodes.clone_from(&episodes);
-        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        let episodes = draw_valid(&more, seed);
         let before = draw(&everything(), seed);
         assert!(
             before.iter().all(|episode| episodes.contains(episode)),
@@ -305,12 +301,10 @@ fn each_episode_of_a_chain_waits_for_the_events_of_the_previous_one() {
     let swarm = swarm.on_events(0.0, ["store.led", "disk.sync"]);
     let mut lens = SortedSet::new();
     for seed in 0..SEEDS {
-        let mut plan = Plan::new("swarm", seed, 5);
-        plan.episodes = draw(&swarm, seed);
-        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
-        lens.insert(plan.episodes.len());
+        let episodes = draw_valid(&swarm, seed);
+        lens.insert(episodes.len());
         let mut before = Vec::new();
-        for episode in &plan.episodes {
+        for episode in &episodes {
             let Start::On { event, .. } = &episode.start else {
                 panic!("{episode:?}");
             };

@@ -222,29 +222,20 @@ fn commits_and_writeback_come_exactly_at_their_intervals() {
 #[test]
 fn posix_disk_reports_whether_ext4_allows_a_loss() {
     use OnExt4::{Impossible, Partly, Possible};
-    use Remainder::{Earlier, Missing};
+    use Remainder::{Earlier, Empty, Missing};
 
     let new: &[Op] = &[Create('g'), Append('g', 'a', 2)];
+    let replace: &[Op] = &[Create('g'), Append('g', 'a', 2), Rename('g', 'f')];
     let append: &[Op] = &[Append('f', 'a', 2)];
     let cases: &[(&[Op], &[Op], OnExt4, Remainder)] = &[
         (new, &[], Possible, Missing),
         (new, &[Sync('g')], Impossible, Missing),
         (new, &[Wait(5)], Partly, Missing),
-        (new, &[Rename('g', 'f')], Possible, Earlier),
-        (new, &[Rename('g', 'f'), Wait(5)], Impossible, Earlier),
-        (
-            new,
-            &[Rename('g', 'f'), Sync('/')],
-            Possible,
-            Remainder::Empty,
-        ),
-        (
-            new,
-            &[Rename('g', 'f'), Sync('/'), Wait(6)],
-            Impossible,
-            Remainder::Empty,
-        ),
-        (new, &[Sync('/')], Possible, Remainder::Empty),
+        (replace, &[], Possible, Earlier),
+        (replace, &[Wait(5)], Impossible, Earlier),
+        (replace, &[Sync('/')], Possible, Empty),
+        (replace, &[Sync('/'), Wait(6)], Impossible, Empty),
+        (new, &[Sync('/')], Possible, Empty),
         (append, &[Wait(39)], Possible, Earlier),
         (append, &[Wait(40)], Impossible, Earlier),
         (append, &[Wait(40), Append('f', 'b', 1)], Partly, Earlier),

@@ -2,6 +2,7 @@
 
 mod ext4;
 
+use nix::errno::Errno::{EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::FileName;
 
@@ -236,13 +237,10 @@ fn renamed_directory_keeps_its_contents() {
     write(&mut tree, "/a/b/file", b"x");
     tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
     assert_eq!(read(&tree, "/c/b/file").as_deref(), Some("x"));
-    assert!(matches!(tree.find(Path::new("/a/b")), Err(Errno::ENOENT)));
+    assert!(matches!(tree.find(Path::new("/a/b")), Err(ENOENT)));
     let names = tree.list(Path::new("/c")).unwrap();
     assert_eq!(names.len(), 1);
-    assert_eq!(
-        tree.remove_folder(Path::new("/c"), false),
-        Err(Errno::ENOTEMPTY)
-    );
+    assert_eq!(tree.remove_folder(Path::new("/c"), false), Err(ENOTEMPTY));
     tree.remove_folder(Path::new("/c"), true).unwrap();
     assert!(tree.list(Path::new("/")).unwrap().is_empty());
 }
@@ -258,24 +256,15 @@ fn errors_match_linux() {
     write(&mut tree, "/file", b"x");
     tree.create_folder(path("/folder")).unwrap();
     let open = |tree: &mut FileTree, at, flags| tree.open(path(at), flags).err();
-    assert_eq!(open(&mut tree, "/none", read_only), Some(Errno::ENOENT));
-    assert_eq!(open(&mut tree, "/none/x", WRITE), Some(Errno::ENOENT));
-    assert_eq!(open(&mut tree, "/file/x", WRITE), Some(Errno::ENOTDIR));
-    assert_eq!(open(&mut tree, "/folder", WRITE), Some(Errno::EISDIR));
-    assert_eq!(
-        open(&mut tree, "/file", OpenFlags::default()),
-        Some(Errno::EINVAL)
-    );
-    assert_eq!(tree.create_folder(path("/file")), Err(Errno::EEXIST));
-    assert_eq!(tree.remove_file(path("/folder")), Err(Errno::EISDIR));
-    assert_eq!(
-        tree.rename(path("/file"), path("/folder")),
-        Err(Errno::EISDIR)
-    );
-    assert_eq!(
-        tree.rename(path("/folder"), path("/folder/x")),
-        Err(Errno::EINVAL)
-    );
+    assert_eq!(open(&mut tree, "/none", read_only), Some(ENOENT));
+    assert_eq!(open(&mut tree, "/none/x", WRITE), Some(ENOENT));
+    assert_eq!(open(&mut tree, "/file/x", WRITE), Some(ENOTDIR));
+    assert_eq!(open(&mut tree, "/folder", WRITE), Some(EISDIR));
+    assert_eq!(open(&mut tree, "/file", OpenFlags::default()), Some(EINVAL));
+    assert_eq!(tree.create_folder(path("/file")), Err(EEXIST));
+    assert_eq!(tree.remove_file(path("/folder")), Err(EISDIR));
+    assert_eq!(tree.rename(path("/file"), path("/folder")), Err(EISDIR));
+    assert_eq!(tree.rename(path("/folder"), path("/folder/x")), Err(EINVAL));
 }
 
 #[test]

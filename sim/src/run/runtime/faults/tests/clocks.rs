@@ -1,15 +1,12 @@
 //! Faults on clocks.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use steadfast::runtime::{Clock, Identity, NodeId, Timestamp};
 
-use super::{episode, ms, node, plan};
-use crate::fault::{Episode, Fault};
-use crate::record::Run;
-use crate::run::script::{events, script};
-use crate::run::world::World;
+use super::{episode, ms, node, plan, runtime};
+use crate::fault::Fault;
+use crate::run::script::{events, run_workload, script};
 use crate::trace::RunEvent;
 
 /// The start of the clock fault in the tests that sample clocks, in milliseconds.
@@ -24,7 +21,6 @@ const DRIFT_TOLERANCE: Duration = Duration::from_micros(20);
 /// One sample of a node's clocks.
 #[derive(Clone, Copy)]
 struct Reading {
-    node: NodeId,
     /// The true time of the sample.
     simulated: Duration,
     monotonic: Timestamp,
@@ -37,50 +33,32 @@ const fn sample_time_ms(step: u64) -> u64 {
     100 * step + 50
 }
 
-/// Runs the episodes and samples the clocks of both nodes ten times.
-fn sample_clocks(episodes: impl IntoIterator<Item = Episode>) -> (Run, Vec<Reading>) {
-    let readings = Arc::new(Mutex::new(Vec::new()));
-    let recorded = readings.clone();
-    let script = script().drive(move |world: World| {
-        let recorded = recorded.clone();
-        async move {
-            for step in 0..10 {
-                world.sleep_until(ms(sample_time_ms(step))).await;
-                for id in [NodeId(1), NodeId(2)] {
-                    let node = world.node(id).expect("every node is up");
-                    let reading = Reading {
-                        node: id,
-                        monotonic: node.runtime().now(),
-                        wall: node.runtime().unix_time(),
-                        simulated: world.time(),
-                    };
-                    assert_eq!(node.runtime().node(), id);
-                    recorded.lock().unwrap().push(reading);
-                }
+/// Injects a fault into n2, and returns ten samples of the clocks of n1 and of n2.
+fn sample_clocks(fault: Fault) -> [Vec<Reading>; 2] {
+    let plan = plan([episode(fault, node(2), FAULT_START_MS, FAULT_END_MS)]);
+    let (run, readings) = run_workload(&plan, |world| async move {
+        let mut readings = [Vec::new(), Vec::new()];
+        for step in 0..10 {
+            world.sleep_until(ms(sample_time_ms(step))).await;
+            for (id, readings) in (1..).zip(&mut readings) {
+                let runtime = runtime(&world, id);
+                assert_eq!(runtime.node(), NodeId(id));
+                readings.push(Reading {
+                    monotonic: runtime.now(),
+                    wall: runtime.unix_time(),
+                    simulated: world.time(),
+                });
             }
-            Ok(())
         }
+        Ok(readings)
     });
-    let run = script.run(&plan(episodes));
-    let readings = readings.lock().unwrap().clone();
-    (run, readings)
-}
-
-fn readings_of(readings: &[Reading], node: NodeId) -> Vec<Reading> {
+    assert!(run.report.episodes[0].effective);
     readings
-        .iter()
-        .filter(|reading| reading.node == node)
-        .copied()
-        .collect()
 }
 
 #[test]
 fn active_offset_moves_only_the_wall_clock_of_its_node() {
-    let offset = Fault::ClockOffset { offset_ms: -5_000 };
-    let (run, readings) = sample_clocks([episode(offset, node(2), FAULT_START_MS, FAULT_END_MS)]);
-    assert!(run.report.episodes[0].effective);
-    let healthy = readings_of(&readings, NodeId(1));
-    let skewed = readings_of(&readings, NodeId(2));
+    let [healthy, skewed] = sample_clocks(Fault::ClockOffset { offset_ms: -5_000 });
     let healthy_start = healthy[0].simulated;
     let skewed_start = skewed[0].monotonic;
     for (step, (healthy, skewed)) in (0..).zip(healthy.iter().zip(&skewed)) {
@@ -100,11 +78,7 @@ fn active_offset_moves_only_the_wall_clock_of_its_node() {
 
 #[test]
 fn active_drift_changes_the_clock_rate_of_its_node() {
-    let drift = Fault::ClockDrift { rate_ppm: 100_000 };
-    let (run, readings) = sample_clocks([episode(drift, node(2), FAULT_START_MS, FAULT_END_MS)]);
-    assert!(run.report.episodes[0].effective);
-    let healthy = readings_of(&readings, NodeId(1));
-    let fast = readings_of(&readings, NodeId(2));
+    let [healthy, fast] = sample_clocks(Fault::ClockDrift { rate_ppm: 100_000 });
     for (step, [before, after]) in fast.array_windows().enumerate() {
         let simulated = after.simulated - before.simulated;
         let measured = after.monotonic.since(before.monotonic);
@@ -141,20 +115,17 @@ fn timer_on_a_fast_clock_fires_early_only_in_simulated_time() {
             context.node().runtime().clone().sleep(ms(600_000)).await;
         })
         .drive(|world| async move {
-            let node = world.node(NodeId(1)).expect("n1 is up");
-            let runtime = node.runtime().clone();
-            runtime.sleep(ms(900)).await;
+            runtime(&world, 1).sleep(ms(900)).await;
             world.note("fired");
             Ok(())
         });
     let drift = Fault::ClockDrift { rate_ppm: 500_000 };
-    let run = script.run(&plan([episode(drift, node(1), 300, 1_000)]));
+    let run = script.run_passing(&plan([episode(drift, node(1), 300, 1_000)]));
     let mut notes = events!(run.trace.iter(), Run);
     let fired =
         notes.find_map(|(time, event)| matches!(event, RunEvent::Note { .. }).then_some(time));
     // 300 ms pass at the healthy rate, and the other 600 ms in two thirds of the time.
     assert_eq!(fired.expect("it fired") / 1_000_000, 700);
-    assert_eq!(run.report.outcome, crate::record::Outcome::Passed);
 }
 
 #[test]

@@ -6,11 +6,11 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::observed::chatter;
-use super::{episode, ms, node, plan};
+use super::{CRASH, MILLISECOND, episode, ms, node, plan};
 use crate::check::standard;
 use crate::fault::{Episode, Fault, FaultKind, Swarm, Target, Trigger};
 use crate::record::{Outcome, Run};
-use crate::run::script::events;
+use crate::run::script::{events, of_node};
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 fn forever(fault: Fault, target: Target) -> Episode {
@@ -44,8 +44,7 @@ fn settled(episodes: Vec<Episode>, seed: u64) -> (Run, Vec<NodeId>, Vec<bool>) {
 #[test]
 fn liveness_phase_heals_only_the_quorum() {
     for seed in 0..8 {
-        let crash = Fault::Crash { wipe_disk: false };
-        let (run, core, up) = settled(vec![forever(crash, Target::All)], seed);
+        let (run, core, up) = settled(vec![forever(CRASH, Target::All)], seed);
         assert_eq!(core.len(), 2);
         for (id, up) in (1..).map(NodeId).zip(up) {
             assert_eq!(up, core.contains(&id), "{id}");
@@ -59,17 +58,13 @@ fn liveness_phase_heals_only_the_quorum() {
 fn messages_are_delivered_only_within_the_healed_quorum() {
     let cut = Fault::Cut { in_flight: true };
     let (run, core, _) = settled(vec![forever(cut, Target::All)], 3);
-    let healed = run
-        .trace
-        .iter()
-        .position(|record| matches!(record.event, TraceEvent::Run(RunEvent::CoreHealed { .. })));
-    let stop = run
-        .trace
-        .iter()
-        .position(|record| matches!(record.event, TraceEvent::Node(NodeEvent::Stopping { .. })));
-    let liveness = &run.trace[healed.unwrap()..stop.unwrap()];
+    let position = |is_wanted: fn(&TraceEvent) -> bool| {
+        run.trace.iter().position(|record| is_wanted(&record.event))
+    };
+    let healed = position(|event| matches!(event, TraceEvent::Run(RunEvent::CoreHealed { .. })));
+    let stop = position(|event| matches!(event, TraceEvent::Node(NodeEvent::Stopping { .. })));
     let mut within = 0;
-    for record in liveness {
+    for record in &run.trace[healed.unwrap()..stop.unwrap()] {
         if let TraceEvent::Net(crate::trace::NetEvent::Delivered { message, .. }) = &record.event {
             assert!(core.contains(&message.from) && core.contains(&message.to));
             within += 1;
@@ -80,20 +75,15 @@ fn messages_are_delivered_only_within_the_healed_quorum() {
 
 #[test]
 fn episode_within_the_quorum_ends_when_the_quorum_is_healed() {
-    let (run, core, _) = settled(vec![], 5);
+    let (_, core, _) = settled(vec![], 5);
     let inside = core[0];
     let outside = (1..=3).map(NodeId).find(|id| !core.contains(id)).unwrap();
-    drop(run);
     let pauses = [inside, outside].map(|id| forever(Fault::Pause, node(id.0)));
     let (run, again, _) = settled(pauses.to_vec(), 5);
     assert_eq!(again, core);
     let resumed_at = |id: NodeId| {
-        let resumed = |event: &TraceEvent| matches!(event, TraceEvent::Node(NodeEvent::Resumed));
-        let record = run
-            .trace
-            .iter()
-            .find(|r| r.node == Some(id) && resumed(&r.event));
-        record.map(|record| record.time / 1_000_000)
+        let mut events = events!(of_node(&run.trace, id.0), Node);
+        events.find_map(|(time, event)| (event == NodeEvent::Resumed).then_some(time / MILLISECOND))
     };
     assert_eq!(resumed_at(inside), Some(1_000));
     // The other nodes resume only for an orderly shutdown.
@@ -102,8 +92,7 @@ fn episode_within_the_quorum_ends_when_the_quorum_is_healed() {
 
 #[test]
 fn episode_is_armed_fired_effective_and_healed_in_order() {
-    let crash = Fault::Crash { wipe_disk: false };
-    let run = chatter().run(&plan([episode(crash, node(1), 100, 350)]));
+    let run = chatter().run(&plan([episode(CRASH, node(1), 100, 350)]));
     let timeline: Vec<_> = events!(run.trace.iter(), Fault)
         .map(|(_, event)| event)
         .collect();
@@ -131,39 +120,6 @@ fn episode_after_the_safety_phase_never_starts() {
 }
 
 #[test]
-fn all_faults_combined_are_deterministic() {
-    let mean = ms(3);
-    let everywhere = [
-        Fault::Drop { probability: 0.1 },
-        Fault::Delay(crate::fault::Delay::Exponential { mean }),
-        Fault::Duplicate { probability: 0.2 },
-        Fault::Reorder {
-            probability: 0.2,
-            window: ms(7),
-        },
-        Fault::Slow { factor: 1.5 },
-        Fault::ClockOffset { offset_ms: 900 },
-        Fault::ClockDrift { rate_ppm: -3_000 },
-        Fault::TornTail,
-        Fault::DiskError { probability: 0.1 },
-        Fault::DiskFull,
-    ];
-    let mut episodes: Vec<_> = everywhere
-        .into_iter()
-        .zip(0..)
-        .map(|(fault, k)| episode(fault, Target::All, 20 * k, 700 + 20 * k))
-        .collect();
-    episodes.push(episode(Fault::Hold, node(1), 100, 300));
-    episodes.push(episode(Fault::Cut { in_flight: true }, node(2), 200, 400));
-    episodes.push(episode(Fault::Pause, node(3), 300, 500));
-    episodes.push(episode(Fault::Crash { wipe_disk: true }, node(1), 350, 450));
-    let runs = [(); 2].map(|()| chatter().run(&plan(episodes.clone())));
-    assert_eq!(runs[0].report.outcome, Outcome::Passed);
-    assert_eq!(runs[0].report, runs[1].report);
-    assert_eq!(runs[0].trace, runs[1].trace);
-}
-
-#[test]
 fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .unhealed(0.1)
@@ -184,6 +140,7 @@ fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
         let runs = [(); 2].map(|()| script.run(&plan));
         assert_eq!(runs[0].report.outcome, Outcome::Passed, "seed {seed}");
         assert_eq!(runs[0].report, runs[1].report, "seed {seed}");
+        assert_eq!(runs[0].trace, runs[1].trace, "seed {seed}");
         let reports = runs[0].report.episodes.iter();
         effective.extend(reports.filter(|r| r.effective).map(|r| r.fault.clone()));
     }

@@ -1,16 +1,15 @@
 //! Corruption of synced data, through both interfaces to a disk.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
 
 use steadfast::__private::collections::SortedSet;
-use steadfast::runtime::{FileName, NodeId, Storage};
+use steadfast::runtime::{FileName, Storage};
 
-use super::{episode, ms, node, plan};
-use crate::fault::{Corruption, Episode, ExtendedFault, Fault};
+use super::{CRASH, episode, ms, node, plan, runtime};
+use crate::fault::{Corruption, Episode, ExtendedFault};
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
-use crate::run::script::script;
+use crate::run::script::{run_workload, script};
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The size of each synced append. It is not a multiple of the page size.
@@ -44,11 +43,8 @@ impl Interface {
         file.write_at(0, &data).await?;
         file.sync().await?;
         for directory in ["data", "/"] {
-            files
-                .open(Path::new(directory), reading())
-                .await?
-                .sync()
-                .await?;
+            let directory = files.open(Path::new(directory), reading()).await?;
+            directory.sync().await?;
         }
         Ok(())
     }
@@ -82,38 +78,25 @@ fn corrupt(how: Corruption) -> Episode {
 /// its contents.
 fn damage(interface: Interface, how: Corruption, seed: u64) -> (bool, Option<Vec<u8>>) {
     const NAMES: [&str; 2] = ["data/older", "data/newer"];
-    let found = Arc::new(Mutex::new(Vec::new()));
-    let reads = found.clone();
-    let script = script().drive(move |world| {
-        let reads = reads.clone();
-        async move {
-            let runtime = |id| world.node(NodeId(id)).unwrap().runtime().clone();
-            let files = || {
-                [1, 2]
-                    .into_iter()
-                    .flat_map(|id| NAMES.map(|name| (id, name)))
-            };
-            for (id, name) in files().collect::<Vec<_>>() {
-                for _ in 0..LEN / APPEND {
-                    interface.append_synced(&runtime(id), name).await?;
-                }
-            }
-            for time in [300, 700] {
-                world.sleep_until(ms(time)).await;
-                for (id, name) in files().collect::<Vec<_>>() {
-                    let content = interface.read(&runtime(id), name).await;
-                    reads.lock().unwrap().push(content);
-                }
-            }
-            Ok(())
-        }
-    });
-    let crash = episode(Fault::Crash { wipe_disk: false }, node(1), 500, 600);
-    let mut plan = plan([corrupt(how), crash]);
+    let mut plan = plan([corrupt(how), episode(CRASH, node(1), 500, 600)]);
     plan.seed = seed;
-    let run = script.run_passing(&plan);
+    let (run, found) = run_workload(&plan, move |world| async move {
+        let files = [1, 2].map(|id| NAMES.map(|name| (id, name))).concat();
+        for &(id, name) in &files {
+            for _ in 0..LEN / APPEND {
+                interface.append_synced(&runtime(&world, id), name).await?;
+            }
+        }
+        let mut found = Vec::new();
+        for time in [300, 700] {
+            world.sleep_until(ms(time)).await;
+            for &(id, name) in &files {
+                found.push(interface.read(&runtime(&world, id), name).await);
+            }
+        }
+        Ok(found)
+    });
     assert!(run.report.episodes[0].effective);
-    let found = found.lock().unwrap();
     let (before_crash, after_crash) = found.split_at(4);
     assert_eq!(before_crash, after_crash);
     let is_damaged = |index: &usize| after_crash[*index] != Some(vec![0xff; LEN]);
@@ -196,7 +179,7 @@ fn removal_deletes_one_file() {
 #[test]
 fn corruption_without_synced_data_has_no_effect() {
     let script = script().drive(|world| async move {
-        let runtime = world.node(NodeId(1)).unwrap().runtime().clone();
+        let runtime = runtime(&world, 1);
         let file = FileName::new("log")?;
         runtime.append(&file, b"not synced").await?;
         world.sleep_until(ms(300)).await;
@@ -204,10 +187,7 @@ fn corruption_without_synced_data_has_no_effect() {
         Ok(())
     });
     let run = script.run_passing(&plan(Corruption::ALL.iter().copied().map(corrupt)));
-    assert!(
-        run.report
-            .episodes
-            .iter()
-            .all(|episode| episode.fired && !episode.effective)
-    );
+    for report in &run.report.episodes {
+        assert!(report.fired && !report.effective, "{report:?}");
+    }
 }

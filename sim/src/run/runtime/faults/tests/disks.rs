@@ -1,44 +1,20 @@
 //! Faults on disks.
 
-use std::sync::{Arc, Mutex};
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
-use super::{MILLISECOND, episode, ms, node, plan};
+use super::{MILLISECOND, episode, ms, node, plan, runtime};
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::record::{Outcome, Run};
 use crate::report::describe_episode;
-use crate::run::runtime::SimRuntime;
-use crate::run::script::script;
+use crate::run::script::{events, of_node, run_workload, script};
 use crate::run::world::World;
 use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 
 fn file(name: &str) -> FileName {
     FileName::new(name).unwrap()
-}
-
-fn disk(world: &World, id: u32) -> SimRuntime {
-    let node = world.node(NodeId(id)).expect("the node is up");
-    node.runtime().clone()
-}
-
-/// Runs a test of disks, as the workload.
-fn run<F>(
-    episodes: impl IntoIterator<Item = Episode>,
-    workload: impl Fn(World) -> F + Send + Sync + 'static,
-) -> Run
-where
-    F: Future<Output = Result<(), StorageError>> + Send + 'static,
-{
-    let workload = Arc::new(workload);
-    let script = script().drive(move |world| {
-        let workload = workload.clone();
-        async move { Ok(workload(world).await?) }
-    });
-    script.run_passing(&plan(episodes))
 }
 
 fn crash(wipe_disk: bool) -> Episode {
@@ -48,32 +24,24 @@ fn crash(wipe_disk: bool) -> Episode {
 /// Writes a synced and an unsynced part before the crash, and returns the file's contents
 /// after it.
 fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
-    let left = Arc::new(Mutex::new(None));
-    let found = left.clone();
-    let script = script().drive(move |world| {
-        let found = found.clone();
-        async move {
-            let workload = async {
-                let log = file("log");
-                disk(&world, 1).append(&log, b"synced ").await?;
-                disk(&world, 1).sync(&log).await?;
-                disk(&world, 1).append(&log, b"not synced").await?;
-                world.sleep_until(ms(700)).await;
-                match disk(&world, 1).read(&log).await {
-                    Ok(content) => *found.lock().unwrap() = String::from_utf8(content).ok(),
-                    Err(StorageError::NotFound { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-                Ok::<(), StorageError>(())
-            };
-            Ok(workload.await?)
-        }
-    });
     let mut plan = plan(episodes);
     plan.seed = seed;
-    let run = script.run_passing(&plan);
-    let left = left.lock().unwrap().clone();
-    (run, left)
+    run_workload(&plan, |world| async move {
+        let log = file("log");
+        runtime(&world, 1).append(&log, b"synced ").await?;
+        runtime(&world, 1).sync(&log).await?;
+        runtime(&world, 1).append(&log, b"not synced").await?;
+        world.sleep_until(ms(700)).await;
+        Ok(content(&world, &log).await)
+    })
+}
+
+/// Returns the text of a file of n1, if the file exists.
+async fn content(world: &World, name: &FileName) -> Option<String> {
+    match runtime(world, 1).read(name).await {
+        Err(StorageError::NotFound { .. }) => None,
+        read => Some(String::from_utf8(read.unwrap()).unwrap()),
+    }
 }
 
 fn losses(run: &Run) -> Vec<(u64, bool)> {
@@ -134,24 +102,25 @@ fn disk_without_a_crash_has_no_torn_tail() {
 #[test]
 fn disk_errors_fail_operations_of_their_node_at_the_given_rate() {
     let errors = Fault::DiskError { probability: 0.5 };
-    let run = run([episode(errors, node(1), 200, 800)], |world| async move {
+    let plan = plan([episode(errors, node(1), 200, 800)]);
+    let (run, ()) = run_workload(&plan, |world| async move {
         let mut failed = 0;
         for round in 0..10 {
             world.sleep_until(ms(20 * round)).await;
-            disk(&world, 1).replace(&file("a"), b"1").await?;
+            runtime(&world, 1).replace(&file("a"), b"1").await?;
         }
         world.sleep_until(ms(201)).await;
         for _ in 0..100 {
-            match disk(&world, 1).replace(&file("a"), b"2").await {
+            match runtime(&world, 1).replace(&file("a"), b"2").await {
                 Ok(()) => {}
                 Err(StorageError::Io { .. }) => failed += 1,
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
-            disk(&world, 2).replace(&file("a"), b"2").await?;
+            runtime(&world, 2).replace(&file("a"), b"2").await?;
         }
         assert!((30..70).contains(&failed), "{failed}");
         world.sleep_until(ms(801)).await;
-        disk(&world, 1).replace(&file("a"), b"3").await
+        Ok(runtime(&world, 1).replace(&file("a"), b"3").await?)
     });
     assert!(run.report.episodes[0].effective);
 }
@@ -159,70 +128,57 @@ fn disk_errors_fail_operations_of_their_node_at_the_given_rate() {
 #[test]
 fn failed_replace_leaves_the_old_content() {
     let errors = Fault::DiskError { probability: 1.0 };
-    run([episode(errors, node(1), 200, 400)], |world| async move {
-        disk(&world, 1).replace(&file("a"), b"old").await?;
+    let plan = plan([episode(errors, node(1), 200, 400)]);
+    run_workload(&plan, |world| async move {
+        runtime(&world, 1).replace(&file("a"), b"old").await?;
         world.sleep_until(ms(201)).await;
-        let failed = disk(&world, 1).replace(&file("a"), b"new").await;
+        let failed = runtime(&world, 1).replace(&file("a"), b"new").await;
         assert!(matches!(failed, Err(StorageError::Io { .. })));
-        assert!(disk(&world, 1).list("").await.is_err());
+        assert!(runtime(&world, 1).list("").await.is_err());
         world.sleep_until(ms(401)).await;
-        assert_eq!(disk(&world, 1).read(&file("a")).await?, b"old");
+        assert_eq!(runtime(&world, 1).read(&file("a")).await?, b"old");
         Ok(())
     });
 }
 
 #[test]
 fn full_disk_rejects_writes_but_allows_reads() {
-    let run = run(
-        [episode(Fault::DiskFull, node(1), 200, 400)],
-        |world| async move {
-            disk(&world, 1).append(&file("a"), b"old").await?;
-            world.sleep_until(ms(201)).await;
-            let full = |error| matches!(error, Err(StorageError::Full { .. }));
-            assert!(full(disk(&world, 1).replace(&file("a"), b"new").await));
-            assert!(full(disk(&world, 1).append(&file("b"), b"new").await));
-            assert_eq!(disk(&world, 1).read(&file("a")).await?, b"old");
-            disk(&world, 1).sync(&file("a")).await?;
-            disk(&world, 2).append(&file("a"), b"new").await?;
-            disk(&world, 1).remove(&file("a")).await?;
-            world.sleep_until(ms(401)).await;
-            disk(&world, 1).append(&file("a"), b"new").await
-        },
-    );
+    let plan = plan([episode(Fault::DiskFull, node(1), 200, 400)]);
+    let (run, ()) = run_workload(&plan, |world| async move {
+        runtime(&world, 1).append(&file("a"), b"old").await?;
+        world.sleep_until(ms(201)).await;
+        let full = |error| matches!(error, Err(StorageError::Full { .. }));
+        assert!(full(runtime(&world, 1).replace(&file("a"), b"new").await));
+        assert!(full(runtime(&world, 1).append(&file("b"), b"new").await));
+        assert_eq!(runtime(&world, 1).read(&file("a")).await?, b"old");
+        runtime(&world, 1).sync(&file("a")).await?;
+        runtime(&world, 2).append(&file("a"), b"new").await?;
+        runtime(&world, 1).remove(&file("a")).await?;
+        world.sleep_until(ms(401)).await;
+        Ok(runtime(&world, 1).append(&file("a"), b"new").await?)
+    });
     assert!(run.report.episodes[0].effective);
 }
 
 #[test]
 fn sync_interrupted_by_a_crash_makes_nothing_durable() {
-    run([crash(false)], |world| async move {
-        let before = disk(&world, 1);
+    let plan = plan([crash(false)]);
+    run_workload(&plan, |world| async move {
+        let before = runtime(&world, 1);
         before.append(&file("a"), b"x").await?;
         // A sync takes half a millisecond; the crash comes in the middle of it.
         let begin = ms(500) - Duration::from_micros(250);
         world.sleep_until(begin).await;
-        let file_a = file("a");
-        let interrupted = world.sleep(ms(200));
-        let mut sync = std::pin::pin!(before.sync(&file_a));
-        let mut interrupted = std::pin::pin!(interrupted);
-        let synced = std::future::poll_fn(|context| {
-            if sync.as_mut().poll(context).is_ready() {
-                return Poll::Ready(true);
-            }
-            interrupted.as_mut().poll(context).map(|()| false)
-        });
-        assert!(!synced.await, "the sync ended although its node was dead");
-        let left = disk(&world, 1).read(&file("a")).await;
-        assert!(
-            matches!(left, Err(StorageError::NotFound { .. })),
-            "{left:?}"
-        );
+        let synced = world.within(ms(200), before.sync(&file("a"))).await;
+        assert!(synced.is_none(), "the sync ended on a dead node");
+        assert_eq!(content(&world, &file("a")).await, None);
         Ok(())
     });
 }
 
 /// Runs one operation of each kind on an existing file and returns their durations.
 async fn one_of_each(world: &World, id: u32) -> Result<[Duration; 6], StorageError> {
-    let disk = disk(world, id);
+    let disk = runtime(world, id);
     let name = file("a");
     let mut times = [Duration::ZERO; 6];
     for (operation, time) in times.iter_mut().enumerate() {
@@ -246,7 +202,8 @@ fn stall(node: u32, from: u64, to: u64) -> Episode {
 
 #[test]
 fn stalled_disk_completes_nothing_until_the_episode_ends() {
-    let run = run([stall(1, 200, 500)], |world| async move {
+    let plan = plan([stall(1, 200, 500)]);
+    let (run, ()) = run_workload(&plan, |world| async move {
         let healthy = one_of_each(&world, 1).await?;
         assert!(healthy.iter().all(|time| *time < ms(1)), "{healthy:?}");
         world.sleep_until(ms(199)).await;
@@ -254,7 +211,7 @@ fn stalled_disk_completes_nothing_until_the_episode_ends() {
         world.sleep_until(ms(300)).await;
         assert_eq!(one_of_each(&world, 2).await?, elsewhere);
         // The node itself keeps running.
-        disk(&world, 1).sleep(ms(50)).await;
+        runtime(&world, 1).sleep(ms(50)).await;
         assert!(world.time() < ms(351));
         let [first, rest @ ..] = one_of_each(&world, 1).await?;
         assert!((ms(149)..ms(151)).contains(&first), "{first:?}");
@@ -267,24 +224,16 @@ fn stalled_disk_completes_nothing_until_the_episode_ends() {
 
 #[test]
 fn sync_on_a_stalled_disk_makes_nothing_durable() {
-    run([stall(1, 200, 900), crash(false)], |world| async move {
-        disk(&world, 1).append(&file("a"), b"x").await?;
+    let plan = plan([stall(1, 200, 900), crash(false)]);
+    run_workload(&plan, |world| async move {
+        runtime(&world, 1).append(&file("a"), b"x").await?;
         world.sleep_until(ms(201)).await;
-        let before = disk(&world, 1);
+        let before = runtime(&world, 1);
         let name = file("a");
         let mut sync = std::pin::pin!(before.sync(&name));
-        let mut crashed = std::pin::pin!(world.sleep_until(ms(700)));
-        std::future::poll_fn(|context| {
-            assert!(sync.as_mut().poll(context).is_pending());
-            crashed.as_mut().poll(context)
-        })
-        .await;
+        assert!(world.within(ms(499), &mut sync).await.is_none());
         world.sleep_until(ms(901)).await;
-        let left = disk(&world, 1).read(&name).await;
-        assert!(
-            matches!(left, Err(StorageError::NotFound { .. })),
-            "{left:?}"
-        );
+        assert_eq!(content(&world, &name).await, None);
         Ok(())
     });
 }
@@ -298,24 +247,19 @@ fn slow_disk_adds_a_seeded_delay_to_each_operation() {
         episode(delay, Target::disk(NodeId(1)), 200, 800)
     };
     let times = |episodes: Vec<Episode>| {
-        let seen = Arc::new(Mutex::new(Vec::new()));
-        let found = seen.clone();
-        let run = run(episodes, move |world| {
-            let found = found.clone();
-            async move {
-                let healthy = one_of_each(&world, 1).await?;
-                world.sleep_until(ms(300)).await;
-                let late = one_of_each(&world, 1).await?;
-                let more = late.iter().zip(healthy).map(|(late, usual)| *late - usual);
-                *found.lock().unwrap() = more.collect();
-                let elsewhere = one_of_each(&world, 2).await?;
-                assert!(elsewhere.iter().all(|time| *time < ms(1)));
-                Ok(())
-            }
+        let (run, delays) = run_workload(&plan(episodes), |world| async move {
+            let healthy = one_of_each(&world, 1).await?;
+            world.sleep_until(ms(300)).await;
+            let late = one_of_each(&world, 1).await?;
+            let more = late.iter().zip(healthy).map(|(late, usual)| *late - usual);
+            let delays = Vec::from_iter(more);
+            let elsewhere = one_of_each(&world, 2).await?;
+            assert!(elsewhere.iter().all(|time| *time < ms(1)));
+            Ok(delays)
         });
         assert_eq!(run.report.episodes.last().unwrap().fault, "disk_delay");
         assert!(run.report.episodes.last().unwrap().effective);
-        seen.lock().unwrap().clone()
+        delays
     };
     let alone: Vec<Duration> = times(vec![slow()]);
     // Timers fire at whole ticks.
@@ -388,11 +332,9 @@ fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
 fn boot_that_times_out_on_a_stalled_disk_is_retried_after_the_stall() {
     let run = boot_on_stalled_disk(500, false);
     assert_eq!(run.report.outcome, Outcome::Passed);
-    let starts = run.trace.iter().filter(|record| {
-        let starts = matches!(record.event, TraceEvent::Node(NodeEvent::Started { .. }));
-        starts && record.node == Some(NodeId(1))
-    });
-    let times: Vec<_> = starts.map(|record| record.time / MILLISECOND).collect();
+    let events = events!(of_node(&run.trace, 1), Node);
+    let starts = events.filter(|(_, event)| matches!(event, NodeEvent::Started { .. }));
+    let times: Vec<_> = starts.map(|(time, _)| time / MILLISECOND).collect();
     assert_eq!(times, [0, 500]);
 }
 

@@ -4,21 +4,14 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::observed::chatter;
-use super::{ms, plan};
+use super::{CRASH, link, ms, node, on, plan};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::PlanError;
 use crate::record::{Outcome, Run};
 use crate::run::script::script;
 use crate::trace::{EventKind, FaultEvent, TraceEvent};
 
-fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
-    Episode {
-        fault,
-        target,
-        start: Start::On { event, count },
-        duration: Some(ms(100)),
-    }
-}
+const EVENT_NODE: Target = Target::Node(Target::EVENT_NODE);
 
 /// Returns an episode's target and its start and end times in milliseconds.
 fn timeline(run: &Run) -> (Option<Target>, Vec<u64>) {
@@ -55,30 +48,20 @@ fn writes(episode: Episode) -> Run {
 
 #[test]
 fn trigger_can_crash_a_node_between_write_and_sync() {
-    let crash = Fault::Crash { wipe_disk: false };
     let event = Trigger::event("disk.replace copy/");
-    let run = writes(on(event, 2, crash, Target::Node(Target::EVENT_NODE)));
-    assert_eq!(
-        timeline(&run),
-        (Some(Target::Node(NodeId(2))), vec![300, 400])
-    );
+    let run = writes(on(event, 2, CRASH, EVENT_NODE));
+    assert_eq!(timeline(&run), (Some(node(2)), vec![300, 400]));
     let kinds = run.trace.iter().map(|record| EventKind::of(&record.event));
     let count = |name| kinds.clone().filter(|kind| kind.name() == name).count();
-    assert_eq!(
-        (
-            count("disk.replace"),
-            count("disk.sync"),
-            count("disk.lost")
-        ),
-        (3, 2, 1)
-    );
+    let counts = ["disk.replace", "disk.sync", "disk.lost"].map(count);
+    assert_eq!(counts, [3, 2, 1]);
 }
 
 #[test]
 fn domain_trigger_matches_all_its_events() {
     // A replace and a sync for each file.
     let event = Trigger::event("disk.");
-    let run = writes(on(event, 5, Fault::Pause, Target::Node(Target::EVENT_NODE)));
+    let run = writes(on(event, 5, Fault::Pause, EVENT_NODE));
     let (_, times) = timeline(&run);
     assert_eq!(times, [300, 400]);
 }
@@ -86,7 +69,7 @@ fn domain_trigger_matches_all_its_events() {
 #[test]
 fn episode_does_not_start_before_its_trigger_count() {
     let event = Trigger::event("disk.replace copy/");
-    let run = writes(on(event, 3, Fault::Pause, Target::Node(Target::EVENT_NODE)));
+    let run = writes(on(event, 3, Fault::Pause, EVENT_NODE));
     assert_eq!(timeline(&run), (None, vec![]));
     assert_eq!(run.report.outcome, Outcome::Passed);
 }
@@ -94,19 +77,12 @@ fn episode_does_not_start_before_its_trigger_count() {
 #[test]
 fn end_event_ends_the_episode() {
     let event = Trigger::between("disk.replace log", "disk.sync copy/1");
-    let hold = on(event, 1, Fault::Pause, Target::Node(NodeId(3)));
-    let (_, times) = timeline(&writes(Episode {
-        duration: None,
-        ..hold.clone()
-    }));
-    assert_eq!(times, [100, 200]);
+    let mut hold = on(event, 1, Fault::Pause, node(3));
     // The episode's duration also applies.
-    let short = Some(ms(30));
-    let (_, times) = timeline(&writes(Episode {
-        duration: short,
-        ..hold
-    }));
-    assert_eq!(times, [100, 130]);
+    for (duration, end) in [(None, 200), (Some(ms(30)), 130)] {
+        hold.duration = duration;
+        assert_eq!(timeline(&writes(hold.clone())).1, [100, end]);
+    }
 }
 
 #[test]
@@ -123,7 +99,7 @@ fn sequence_counts_its_first_event_and_waits_for_the_others() {
 
 #[test]
 fn event_peer_is_the_named_node_or_a_random_other() {
-    let link = Target::Link {
+    let to_peer = Target::Link {
         from: Target::EVENT_NODE,
         to: Target::EVENT_PEER,
     };
@@ -132,15 +108,11 @@ fn event_peer_is_the_named_node_or_a_random_other() {
         from: NodeId(3),
         to: NodeId(1),
     };
-    let run = chatter().run(&plan([on(event, 4, cut, link.clone())]));
-    let expected = Target::Link {
-        from: NodeId(3),
-        to: NodeId(1),
-    };
-    assert_eq!(timeline(&run).0, Some(expected));
+    let run = chatter().run(&plan([on(event, 4, cut, to_peer.clone())]));
+    assert_eq!(timeline(&run).0, Some(link(3, 1)));
     let mut peers = SortedSet::new();
     for seed in 0..20 {
-        let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, link.clone())]);
+        let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, to_peer.clone())]);
         plan.seed = seed;
         let Some(Target::Link { from, to }) = timeline(&chatter().run(&plan)).0 else {
             panic!("no link was cut");
@@ -171,12 +143,7 @@ fn unknown_trigger_event_is_rejected() {
     }
     let error = refused(Episode {
         start: Start::At(ms(5)),
-        ..on(
-            Trigger::Led,
-            1,
-            Fault::Pause,
-            Target::Node(Target::EVENT_NODE),
-        )
+        ..on(Trigger::Led, 1, Fault::Pause, EVENT_NODE)
     });
     assert!(matches!(error, PlanError::OutOfRange { .. }), "{error:?}");
 }

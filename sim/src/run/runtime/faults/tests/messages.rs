@@ -1,17 +1,18 @@
 //! Faults on messages.
 
-use std::time::Duration;
+use std::ops::{Range, RangeInclusive};
 
 use steadfast::runtime::{Network, NodeId, Port, SendError};
 
+use super::observed::Effect::{Delivered, Dropped, Refused};
 use super::observed::{Effect, Observed, chatter};
-use super::{MILLISECOND, episode, link, ms, node, plan};
+use super::{MILLISECOND, episode, link, ms, node, plan, runtime};
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::record::Run;
 use crate::run::script::script;
 use crate::trace::DropCause;
 
-const HEALTHY: std::ops::RangeInclusive<u64> = 500_000..=2_000_000;
+const HEALTHY: RangeInclusive<u64> = 500_000..=2_000_000;
 
 const LINKS: [(u32, u32); 6] = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
 
@@ -24,20 +25,23 @@ fn run(episodes: impl IntoIterator<Item = Episode>) -> (Run, Observed) {
 /// All messages of a link arrived once, after a healthy delay.
 fn assert_healthy(observed: &Observed, from: u32, to: u32) {
     for (_, effects) in observed.link(from, to) {
-        let [Effect::Delivered { copy: 0, after }] = effects else {
+        let [Delivered(0, after)] = effects else {
             panic!("n{from}->n{to}: {effects:?}");
         };
         assert!(HEALTHY.contains(after), "{after}");
     }
 }
 
-/// All links but one are healthy.
-fn assert_others_healthy(observed: &Observed, from: u32, to: u32) {
-    for (other_from, other_to) in LINKS {
-        if (other_from, other_to) != (from, to) {
-            assert_healthy(observed, other_from, other_to);
-        }
+/// Runs episodes of which the last must be effective, and which must affect only one link.
+fn run_on_link(from: u32, to: u32, faults: &[(Fault, Range<u64>)]) -> Observed {
+    let on_link =
+        |(fault, time): &(Fault, Range<u64>)| episode(*fault, link(from, to), time.start, time.end);
+    let (run, observed) = run(faults.iter().map(on_link));
+    assert!(is_effective(&run, faults.len() - 1));
+    for other in LINKS.into_iter().filter(|other| *other != (from, to)) {
+        assert_healthy(&observed, other.0, other.1);
     }
+    observed
 }
 
 fn is_effective(run: &Run, episode: usize) -> bool {
@@ -60,31 +64,25 @@ fn without_faults_every_message_arrives_once_after_a_healthy_delay() {
 #[test]
 fn drop_loses_messages_of_its_link_at_the_given_rate() {
     let drop = Fault::Drop { probability: 0.5 };
-    let (run, observed) = run([episode(drop, link(1, 2), 200, 800)]);
+    let observed = run_on_link(1, 2, &[(drop, 200..800)]);
     let mut lost = 0;
     for (at, effects) in observed.link(1, 2) {
         match effects {
-            [Effect::Dropped(DropCause::Lost, 0)] => {
+            [Dropped(DropCause::Lost, 0)] => {
                 assert!((200..800).contains(&(at / MILLISECOND)));
                 lost += 1;
             }
-            [Effect::Delivered { copy: 0, after }] => assert!(HEALTHY.contains(after)),
+            [Delivered(0, after)] => assert!(HEALTHY.contains(after)),
             other => panic!("{other:?}"),
         }
     }
     assert!((20..40).contains(&lost), "{lost} of 60");
-    assert_others_healthy(&observed, 1, 2);
-    assert!(is_effective(&run, 0));
 }
 
 #[test]
 fn fault_that_affects_no_message_is_not_effective() {
     let never = Fault::Drop { probability: 0.0 };
-    let own = Target::Link {
-        from: NodeId(1),
-        to: NodeId(1),
-    };
-    let silent = episode(Fault::Cut { in_flight: true }, own, 200, 800);
+    let silent = episode(Fault::Cut { in_flight: true }, link(1, 1), 200, 800);
     let (run, observed) = run([episode(never, link(1, 2), 200, 800), silent]);
     for (from, to) in LINKS {
         assert_healthy(&observed, from, to);
@@ -96,9 +94,7 @@ fn fault_that_affects_no_message_is_not_effective() {
 
 /// Returns the message latencies in excess of the healthy bounds under a delay fault.
 fn under_delay(delay: Delay) -> Vec<u64> {
-    let (run, observed) = run([episode(Fault::Delay(delay), link(2, 3), 200, 800)]);
-    assert!(is_effective(&run, 0));
-    assert_others_healthy(&observed, 2, 3);
+    let observed = run_on_link(2, 3, &[(Fault::Delay(delay), 200..800)]);
     for after in observed.delays(2, 3, 0..200) {
         assert!(HEALTHY.contains(&after));
     }
@@ -144,18 +140,12 @@ fn bimodal_delay_is_mostly_fast_and_sometimes_slow() {
 #[test]
 fn duplicate_arrives_after_its_original() {
     let duplicate = Fault::Duplicate { probability: 0.5 };
-    let (run, observed) = run([episode(duplicate, link(3, 1), 200, 800)]);
+    let observed = run_on_link(3, 1, &[(duplicate, 200..800)]);
     let mut doubled = 0;
     for (_, effects) in observed.link(3, 1) {
         match effects {
-            [Effect::Delivered { copy: 0, .. }] => {}
-            [
-                Effect::Delivered { copy: 0, after },
-                Effect::Delivered {
-                    copy: 1,
-                    after: later,
-                },
-            ] => {
+            [Delivered(0, _)] => {}
+            [Delivered(0, after), Delivered(1, later)] => {
                 assert!(HEALTHY.contains(after) && later > after);
                 doubled += 1;
             }
@@ -163,8 +153,6 @@ fn duplicate_arrives_after_its_original() {
         }
     }
     assert!((20..40).contains(&doubled), "{doubled} of 60");
-    assert_others_healthy(&observed, 3, 1);
-    assert!(is_effective(&run, 0));
 }
 
 #[test]
@@ -173,7 +161,7 @@ fn reordered_message_falls_behind_later_ones_within_the_window() {
         probability: 0.3,
         window: ms(50),
     };
-    let (run, observed) = run([episode(reorder, link(1, 2), 200, 800)]);
+    let observed = run_on_link(1, 2, &[(reorder, 200..800)]);
     let on_link = observed
         .arrivals
         .iter()
@@ -184,13 +172,11 @@ fn reordered_message_falls_behind_later_ones_within_the_window() {
     for after in observed.delays(1, 2, 0..1_000) {
         assert!(after <= 52 * MILLISECOND, "{after}");
     }
-    assert_others_healthy(&observed, 1, 2);
-    assert!(is_effective(&run, 0));
 }
 
 #[test]
 fn held_messages_are_released_in_order() {
-    let (run, observed) = run([episode(Fault::Hold, link(1, 2), 200, 500)]);
+    let observed = run_on_link(1, 2, &[(Fault::Hold, 200..500)]);
     let held: Vec<_> = observed
         .sent
         .iter()
@@ -200,22 +186,14 @@ fn held_messages_are_released_in_order() {
         .collect();
     assert_eq!(held.len(), 30);
     for (id, at) in &held {
-        let [Effect::Delivered { copy: 0, after }] = observed.effects[id][..] else {
+        let [Delivered(0, after)] = observed.effects[id][..] else {
             panic!("{:?}", observed.effects[id]);
         };
         assert_eq!((*at + after) / MILLISECOND, 500);
     }
-    let first = observed
-        .arrivals
-        .iter()
-        .position(|id| id == held[0].0)
-        .unwrap();
-    let released = observed.arrivals[first..]
-        .iter()
-        .filter(|id| held.iter().any(|(h, _)| h == id));
+    let is_held = |id: &&_| held.iter().any(|(other, _)| other == id);
+    let released = observed.arrivals.iter().filter(is_held);
     assert!(released.eq(held.iter().map(|(id, _)| *id)));
-    assert_others_healthy(&observed, 1, 2);
-    assert!(is_effective(&run, 0));
 }
 
 #[test]
@@ -230,50 +208,45 @@ fn overlapping_holds_release_at_the_end_of_the_last() {
 }
 
 /// Cuts a link on which messages are in flight for 30 to 32 milliseconds.
-fn cut_with_messages_in_flight(in_flight: bool) -> (Run, Observed) {
+fn cut_with_messages_in_flight(in_flight: bool) -> Observed {
     let slow = Delay::Uniform {
         min: ms(30),
         max: ms(30),
     };
-    run([
-        episode(Fault::Delay(slow), link(1, 2), 0, 1_000),
-        episode(Fault::Cut { in_flight }, link(1, 2), 500, 600),
-    ])
+    let cut = Fault::Cut { in_flight };
+    run_on_link(1, 2, &[(Fault::Delay(slow), 0..1_000), (cut, 500..600)])
 }
 
 #[test]
 fn cut_drops_new_messages_but_not_those_in_flight() {
-    let (run, observed) = cut_with_messages_in_flight(false);
+    let observed = cut_with_messages_in_flight(false);
     for (at, effects) in observed.link(1, 2) {
         let is_cut = (500..600).contains(&(at / MILLISECOND));
         match effects {
-            [Effect::Dropped(DropCause::Cut, 0)] => assert!(is_cut, "sent at {at}"),
-            [Effect::Delivered { copy: 0, .. }] => assert!(!is_cut, "sent at {at}"),
+            [Dropped(DropCause::Cut, 0)] => assert!(is_cut, "sent at {at}"),
+            [Delivered(0, _)] => assert!(!is_cut, "sent at {at}"),
             // In flight when the run ends.
             [] => assert!(at / MILLISECOND > 900, "sent at {at}"),
             other => panic!("sent at {at}: {other:?}"),
         }
     }
-    assert_others_healthy(&observed, 1, 2);
-    assert!(is_effective(&run, 1));
 }
 
 #[test]
 fn cut_with_in_flight_also_drops_messages_in_flight() {
-    let (_, observed) = cut_with_messages_in_flight(true);
+    let observed = cut_with_messages_in_flight(true);
     let in_flight_messages = observed
         .link(1, 2)
         .filter(|(at, _)| (470..500).contains(&(at / MILLISECOND)));
     let mut lost = 0;
     for (at, effects) in in_flight_messages {
-        let [Effect::Dropped(DropCause::CutInFlight, after)] = effects else {
+        let [Dropped(DropCause::CutInFlight, after)] = effects else {
             panic!("sent at {at}: {effects:?}");
         };
         assert_eq!((at + after) / MILLISECOND, 500);
         lost += 1;
     }
     assert_eq!(lost, 3);
-    assert_others_healthy(&observed, 1, 2);
 }
 
 #[test]
@@ -298,7 +271,7 @@ fn each_partition_target_cuts_only_its_links() {
         for (from, to) in LINKS {
             let lost = observed
                 .link(from, to)
-                .filter(|(_, effects)| matches!(effects, [Effect::Dropped(DropCause::Cut, 0)]));
+                .filter(|(_, effects)| matches!(effects, [Dropped(DropCause::Cut, 0)]));
             let expected = if covered.contains(&(from, to)) { 40 } else { 0 };
             assert_eq!(lost.count(), expected, "n{from}->n{to}");
         }
@@ -316,7 +289,7 @@ fn storm() -> Vec<Episode> {
         (
             Fault::Reorder {
                 probability: 0.3,
-                window: Duration::from_millis(9),
+                window: ms(9),
             },
             node(3),
         ),
@@ -332,7 +305,9 @@ fn storm() -> Vec<Episode> {
 
 #[test]
 fn removing_an_episode_does_not_affect_other_links() {
-    let (_, all) = run(storm());
+    let (first, all) = run(storm());
+    assert!(first.report.episodes.iter().all(|report| report.effective));
+    assert_eq!(first.report, run(storm()).0.report);
     for removed in 0..storm().len() {
         let mut episodes = storm();
         let gone = episodes.remove(removed);
@@ -367,7 +342,7 @@ fn faults_on_one_link_are_independent() {
         observed
             .effects
             .iter()
-            .filter(|(_, effects)| matches!(effects[..], [Effect::Dropped(..)]))
+            .filter(|(_, effects)| matches!(effects[..], [Dropped(..)]))
             .map(|(id, _)| *id)
             .collect()
     };
@@ -383,38 +358,22 @@ fn faults_on_one_link_are_independent() {
 /// Returns whether two effects are equal within the scheduler's one-microsecond tolerance.
 fn is_same(effect: Effect, other: Effect) -> bool {
     match (effect, other) {
-        (
-            Effect::Delivered { copy, after },
-            Effect::Delivered {
-                copy: other,
-                after: later,
-            },
-        ) => copy == other && after.abs_diff(later) < 20_000,
-        (Effect::Dropped(cause, after), Effect::Dropped(other, later)) => {
+        (Delivered(copy, after), Delivered(other, later)) => {
+            copy == other && after.abs_diff(later) < 20_000
+        }
+        (Dropped(cause, after), Dropped(other, later)) => {
             cause == other && after.abs_diff(later) < 20_000
         }
-        (Effect::Refused, Effect::Refused) => true,
-        (Effect::Delivered { .. } | Effect::Dropped(..) | Effect::Refused, _) => false,
+        (Refused, Refused) => true,
+        (Delivered(..) | Dropped(..) | Refused, _) => false,
     }
-}
-
-#[test]
-fn overlapping_message_faults_are_deterministic() {
-    let (first, _) = run(storm());
-    let (second, _) = run(storm());
-    assert_eq!(first.report, second.report);
-    assert!(first.report.episodes.iter().all(|report| report.effective));
 }
 
 #[test]
 fn full_link_rejects_and_full_inbox_drops_messages() {
     let script = script().drive(|world| async move {
-        let runtime = |id| {
-            let node = world.node(NodeId(id)).expect("the node is up");
-            node.runtime().clone()
-        };
-        let sender = runtime(1);
-        let receiver = runtime(2);
+        let sender = runtime(&world, 1);
+        let receiver = runtime(&world, 2);
         let _inbox = receiver.bind(Port(1), 3).expect("the port is free");
         world.sleep_until(ms(250)).await;
         let most = 4_096;
@@ -434,7 +393,7 @@ fn full_link_rejects_and_full_inbox_drops_messages() {
     let run = script.run_passing(&plan([episode(Fault::Hold, link(1, 2), 200, 500)]));
     let observed = Observed::new(&run);
     let count = |cause| {
-        let dropped = |effect: &&Effect| matches!(effect, Effect::Dropped(c, _) if *c == cause);
+        let dropped = |effect: &&Effect| matches!(effect, Dropped(c, _) if *c == cause);
         observed.effects.values().flatten().filter(dropped).count()
     };
     assert_eq!(run.report.messages, 3);

@@ -16,10 +16,13 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Episode, Fault, Target};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::Plan;
+use crate::run::runtime::SimRuntime;
+use crate::run::world::World;
 
 const MILLISECOND: u64 = 1_000_000;
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -47,4 +50,16 @@ const fn link(from: u32, to: u32) -> Target {
 
 const fn node(node: u32) -> Target {
     Target::Node(NodeId(node))
+}
+
+/// A fault of 100 ms from the `count`th occurrence of an event.
+fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
+    Episode {
+        start: Start::On { event, count },
+        ..episode(fault, target, 0, 100)
+    }
+}
+
+fn runtime(world: &World, id: u32) -> SimRuntime {
+    world.node(NodeId(id)).unwrap().runtime().clone()
 }

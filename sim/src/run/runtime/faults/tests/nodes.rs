@@ -6,14 +6,13 @@ use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Spawner, TaskEnd};
 
 use super::observed::{Effect, Observed, chatter};
-use super::{MILLISECOND, episode, link, ms, node, plan};
-use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use super::{CRASH, MILLISECOND, episode, link, ms, node, on, plan};
+use crate::fault::{Episode, Fault, Target, Trigger};
 use crate::record::Run;
 use crate::run::runtime::SimRuntime;
 use crate::run::script::{events, of_node, script};
-use crate::trace::{DropCause, NodeEvent, TaskEvent, TraceEvent};
-
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
+use crate::trace::NodeEvent::{Paused, Resumed, Stopped, Stopping};
+use crate::trace::{DropCause, NetEvent, NodeEvent, Record, TaskEvent, TraceEvent};
 
 fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
     chatter().run_passing(&plan(episodes))
@@ -21,12 +20,7 @@ fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
 
 /// Returns a node's events with their times in milliseconds.
 fn life_of(run: &Run, id: u32) -> Vec<(u64, NodeEvent)> {
-    let is_stop = |event: &NodeEvent| {
-        matches!(
-            event,
-            NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. }
-        )
-    };
+    let is_stop = |event: &NodeEvent| matches!(event, Stopping { .. } | Stopped { .. });
     events!(of_node(&run.trace, id), Node)
         .filter(|(_, event)| !is_stop(event))
         .map(|(time, event)| (time / MILLISECOND, event))
@@ -47,14 +41,22 @@ const fn crashed(incarnation: u32, wiped: bool) -> NodeEvent {
 }
 
 #[test]
-fn crashed_node_restarts_when_the_episode_ends() {
+fn crashed_node_is_silent_and_restarts_when_the_episode_ends() {
     let run = run([episode(CRASH, node(2), 200, 500)]);
     let expected = [(0, started(1)), (200, crashed(1, false)), (500, started(2))];
     assert_eq!(life_of(&run, 2), expected);
     for other in [1, 3] {
         assert_eq!(life_of(&run, other), [(0, started(1))]);
     }
-    assert!(run.report.episodes[0].effective && run.report.episodes[0].healed);
+    let is_meanwhile = |record: &&Record| (201..500).contains(&(record.time / MILLISECOND));
+    for record in of_node(&run.trace, 2).filter(is_meanwhile) {
+        let TraceEvent::Net(NetEvent::Dropped { cause, .. }) = record.event else {
+            panic!("{record:?}");
+        };
+        assert_eq!(cause, DropCause::NodeDown);
+    }
+    let report = &run.report.episodes[0];
+    assert!(report.armed && report.fired && report.effective && report.healed);
 }
 
 #[test]
@@ -172,11 +174,7 @@ fn operations_of_a_dead_incarnation_have_no_effect() {
 #[test]
 fn paused_node_does_nothing_until_it_resumes() {
     let run = run([episode(Fault::Pause, node(2), 200, 500)]);
-    let expected = [
-        (0, started(1)),
-        (200, NodeEvent::Paused),
-        (500, NodeEvent::Resumed),
-    ];
+    let expected = [(0, started(1)), (200, Paused), (500, Resumed)];
     assert_eq!(life_of(&run, 2), expected);
     let observed = Observed::new(&run);
     let sent = |from, to| {
@@ -213,11 +211,11 @@ fn node_that_crashes_during_a_pause_restarts_paused() {
     ]);
     let expected = [
         (0, started(1)),
-        (200, NodeEvent::Paused),
+        (200, Paused),
         (300, crashed(1, false)),
         (400, started(2)),
-        (400, NodeEvent::Paused),
-        (600, NodeEvent::Resumed),
+        (400, Paused),
+        (600, Resumed),
     ];
     assert_eq!(life_of(&run, 2), expected);
     let observed = Observed::new(&run);
@@ -233,11 +231,7 @@ fn overlapping_pauses_end_with_the_last() {
         episode(Fault::Pause, node(2), 200, 400),
         episode(Fault::Pause, node(2), 300, 500),
     ]);
-    let expected = [
-        (0, started(1)),
-        (200, NodeEvent::Paused),
-        (500, NodeEvent::Resumed),
-    ];
+    let expected = [(0, started(1)), (200, Paused), (500, Resumed)];
     assert_eq!(life_of(&run, 2), expected);
 }
 
@@ -272,26 +266,17 @@ fn slow_node_delays_its_timers_and_messages_by_the_factor() {
     }
     assert!((10..=12).contains(&late), "{late}");
     let observed = Observed::new(&chatter().run(&plan([slow])));
-    let delays = observed.delays(2, 1, 210..800);
-    assert!(
-        delays
-            .iter()
-            .all(|after| (2_500_000..=10_000_000).contains(after))
-    );
-    assert!(
-        observed
-            .delays(1, 2, 210..800)
-            .iter()
-            .all(|after| *after <= 2_000_000)
-    );
+    for after in observed.delays(2, 1, 210..800) {
+        assert!((2_500_000..=10_000_000).contains(&after), "{after}");
+    }
+    for after in observed.delays(1, 2, 210..800) {
+        assert!(after <= 2_000_000, "{after}");
+    }
 }
 
 #[test]
 fn episode_begins_at_the_counted_occurrence_of_its_trigger() {
-    let on = |event, count| Episode {
-        start: Start::On { event, count },
-        ..episode(CRASH, node(2), 0, 100)
-    };
+    let on = |event, count| on(event, count, CRASH, node(2));
     let started_node = |id| Trigger::NodeStarted(NodeId(id));
     let sent = Trigger::MessageSent {
         from: NodeId(1),
@@ -317,13 +302,7 @@ fn episode_begins_at_the_counted_occurrence_of_its_trigger() {
 
 #[test]
 fn note_begins_an_episode() {
-    let mut plan = plan([Episode {
-        start: Start::On {
-            event: Trigger::Note("go".into()),
-            count: 2,
-        },
-        ..episode(CRASH, node(1), 0, 100)
-    }]);
+    let mut plan = plan([on(Trigger::Note("go".into()), 2, CRASH, node(1))]);
     plan.topology.nodes = 1;
     let script = script().drive(|world| async move {
         world.note("go once");

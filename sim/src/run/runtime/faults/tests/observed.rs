@@ -13,7 +13,8 @@ use crate::trace::{DropCause, MessageId, NetEvent, TraceEvent};
 /// The outcome of one message or duplicate, and its time since sending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
-    Delivered { copy: u8, after: u64 },
+    /// The number of the copy is 0 for the original.
+    Delivered(u8, u64),
     Dropped(DropCause, u64),
     Refused,
 }
@@ -47,7 +48,7 @@ impl Observed {
                 NetEvent::Delivered { message, copy } => {
                     observed.arrivals.push(*message);
                     let after = after(&observed.sent, message);
-                    (*message, Effect::Delivered { copy: *copy, after })
+                    (*message, Effect::Delivered(*copy, after))
                 }
                 NetEvent::Dropped { message, cause } => {
                     let after = after(&observed.sent, message);
@@ -75,8 +76,8 @@ impl Observed {
         let delays = sent
             .flat_map(|(_, effects)| effects)
             .filter_map(|effect| match effect {
-                Effect::Delivered { copy: 0, after } => Some(*after),
-                Effect::Delivered { .. } | Effect::Dropped(..) | Effect::Refused => None,
+                Effect::Delivered(0, after) => Some(*after),
+                Effect::Delivered(..) | Effect::Dropped(..) | Effect::Refused => None,
             });
         delays.collect()
     }

@@ -6,14 +6,14 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
 
-use super::{MILLISECOND, episode, ms, node, plan};
+use super::{CRASH, MILLISECOND, episode, ms, node, plan, runtime};
 use crate::fault::{Episode, ExtendedFault, Fault};
-use crate::run::script::{events, of_node, script};
+use crate::run::script::{events, of_node, run_workload, script};
+use crate::run::world::World;
 use crate::trace::NodeEvent;
 
 const STOP: Fault = ExtendedFault::Stop.to_fault();
 const KILL: Fault = ExtendedFault::Kill.to_fault();
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 /// Returns the life of node 2 before the last phase. Its process needs 100 ms to stop.
 fn life(episodes: impl IntoIterator<Item = Episode>) -> Vec<(u64, &'static str)> {
@@ -101,30 +101,22 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
 #[test]
 fn some_fault_points_fire_on_the_target_during_the_episode() {
     const POINTS: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "store.error.x"];
-    let fired = Arc::new(Mutex::new(SortedSet::new()));
-    let found = fired.clone();
-    let script = script().drive(move |world| {
-        let found = found.clone();
-        async move {
-            for time in (5..900).step_by(10) {
-                world.sleep_until(ms(time)).await;
-                for node in [1, 2].map(|id| world.node(NodeId(id)).unwrap()) {
-                    for name in POINTS
-                        .into_iter()
-                        .filter(|point| node.runtime().fault_point(point))
-                    {
-                        assert!((200..700).contains(&time), "{name} fires at {time}");
-                        assert_eq!(node.runtime().node(), NodeId(2));
-                        found.lock().unwrap().insert(name);
-                    }
+    let points = ExtendedFault::FaultPoints.into();
+    let plan = plan([episode(points, node(2), 200, 700)]);
+    let (run, fired) = run_workload(&plan, |world| async move {
+        let mut fired = SortedSet::new();
+        for time in (5..900).step_by(10) {
+            world.sleep_until(ms(time)).await;
+            for node in [1, 2].map(|id| runtime(&world, id)) {
+                for name in POINTS.into_iter().filter(|point| node.fault_point(point)) {
+                    assert!((200..700).contains(&time), "{name} fires at {time}");
+                    assert_eq!(node.node(), NodeId(2));
+                    fired.insert(name);
                 }
             }
-            Ok(())
         }
+        Ok(fired)
     });
-    let points = ExtendedFault::FaultPoints.into();
-    let run = script.run_passing(&plan([episode(points, node(2), 200, 700)]));
-    let fired = fired.lock().unwrap();
     assert!((1..8).contains(&fired.len()), "{fired:?}");
     assert!(!fired.contains("store.error.x"));
     assert!(run.report.episodes[0].effective);
@@ -132,52 +124,47 @@ fn some_fault_points_fire_on_the_target_during_the_episode() {
 
 #[test]
 fn store_errors_are_those_that_an_engine_may_return() {
-    let seen = Arc::new(Mutex::new(SortedSet::new()));
-    let found = seen.clone();
-    let script = script().drive(move |world| {
-        let found = found.clone();
-        async move {
-            let node = world.node(NodeId(1)).unwrap();
-            let store = LocalStore::start(&node, "store", LocalOptions::default())?;
-            let mut watch = store.watch(KeyRange::key("key")).await?;
-            // Only a watch that is behind can be compacted.
-            store.put("other", "").await?;
-            world.sleep_until(ms(300)).await;
-            let written = store.put("key", "value").await;
-            let changes = world.within(ms(100), watch.next()).await;
-            world.sleep_until(ms(700)).await;
-            let is_applied = store.get("key").await?.is_some();
-            let word = match (written, changes) {
-                (Err(TransactError::Unavailable(_)), _) => "unavailable",
-                (Err(TransactError::Unknown(_)), _) if is_applied => "applied",
-                (Err(TransactError::Unknown(_)), _) => "lost",
-                (Ok(revision), Some(Err(error))) => {
-                    assert!(watch.position() <= revision);
-                    assert_eq!(watch.next().await, Err(error.clone()));
-                    if matches!(error, WatchError::Compacted { .. }) {
-                        "compacted"
-                    } else {
-                        "watch unavailable"
-                    }
+    let workload = |world: World| async move {
+        let node = world.node(NodeId(1)).unwrap();
+        let store = LocalStore::start(&node, "store", LocalOptions::default())?;
+        let mut watch = store.watch(KeyRange::key("key")).await?;
+        // Only a watch that is behind can be compacted.
+        store.put("other", "").await?;
+        world.sleep_until(ms(300)).await;
+        let written = store.put("key", "value").await;
+        let changes = world.within(ms(100), watch.next()).await;
+        world.sleep_until(ms(700)).await;
+        let is_applied = store.get("key").await?.is_some();
+        let word = match (written, changes) {
+            (Err(TransactError::Unavailable(_)), _) => "unavailable",
+            (Err(TransactError::Unknown(_)), _) if is_applied => "applied",
+            (Err(TransactError::Unknown(_)), _) => "lost",
+            (Ok(revision), Some(Err(error))) => {
+                assert!(watch.position() <= revision);
+                assert_eq!(watch.next().await, Err(error.clone()));
+                if matches!(error, WatchError::Compacted { .. }) {
+                    "compacted"
+                } else {
+                    "watch unavailable"
                 }
-                (Ok(_), Some(Ok(_))) => "ok",
-                (Ok(revision), None) => {
-                    assert!(watch.position() <= revision);
-                    assert!(world.within(ms(300), watch.next()).await.is_some());
-                    "watch lags"
-                }
-                other => panic!("{other:?}"),
-            };
-            assert_eq!(is_applied, !["unavailable", "lost"].contains(&word));
-            found.lock().unwrap().insert(word);
-            Ok(())
-        }
-    });
+            }
+            (Ok(_), Some(Ok(_))) => "ok",
+            (Ok(revision), None) => {
+                assert!(watch.position() <= revision);
+                assert!(world.within(ms(300), watch.next()).await.is_some());
+                "watch lags"
+            }
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(is_applied, !["unavailable", "lost"].contains(&word));
+        Ok(word)
+    };
+    let mut seen = SortedSet::new();
     for seed in 0..200 {
         let errors = ExtendedFault::StoreErrors.into();
         let mut plan = plan([episode(errors, node(1), 200, 600)]);
         plan.seed = seed;
-        script.run_passing(&plan);
+        seen.insert(run_workload(&plan, workload).1);
     }
-    assert_eq!(seen.lock().unwrap().len(), 7, "{seen:?}");
+    assert_eq!(seen.len(), 7, "{seen:?}");
 }

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use steadfast::runtime::{Clock, FileName, Network, NodeId, Port, Spawner, Storage};
 
 use super::observed::{Effect, Observed};
-use super::{MILLISECOND, episode, link, ms, node, plan};
+use super::{MILLISECOND, episode, link, ms, node, plan, runtime};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::record::Run;
-use crate::run::runtime::{OpenFlags, SimRuntime};
+use crate::run::runtime::OpenFlags;
 use crate::run::scenario::TestError;
-use crate::run::script::script;
+use crate::run::script::run_workload;
 use crate::run::world::World;
 use crate::sockets::{TcpListener, TcpStream, address};
 
@@ -35,24 +35,19 @@ const DISK: Fault = ExtendedFault::DiskThroughput {
 }
 .to_fault();
 
-fn runtime(world: &World, id: u32) -> SimRuntime {
-    world.node(NodeId(id)).unwrap().runtime().clone()
-}
-
 /// Runs a workload from 100 ms on, and checks that it completes.
 fn run<F>(episodes: &[Episode], work: impl Fn(World) -> F + Send + Sync + 'static) -> Run
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    let work = Arc::new(work);
-    let script = script().drive_must_end(true).drive(move |world| {
-        let work = work.clone();
+    let delayed = move |world: World| {
+        let work = work(world.clone());
         async move {
             world.sleep_until(ms(100)).await;
-            work(world).await
+            work.await
         }
-    });
-    script.run_passing(&plan(episodes.to_vec()))
+    };
+    run_workload(&plan(episodes.to_vec()), delayed).0
 }
 
 /// Sends messages at 100 ms, each given as sender, receiver and kilobytes. Checks that each
@@ -72,7 +67,7 @@ fn assert_queued(episodes: &[Episode], messages: &'static [(u32, u32, usize, u64
             .iter()
             .filter(|&&(sender, receiver, ..)| (sender, receiver) == (from, to));
         let (_, effects) = observed.link(from, to).nth(earlier.count()).unwrap();
-        let [Effect::Delivered { copy: 0, after }] = effects else {
+        let [Effect::Delivered(0, after)] = effects else {
             panic!("message {index}: {effects:?}");
         };
         let expected = queued * MILLISECOND..=(queued + 2) * MILLISECOND;
@@ -194,12 +189,8 @@ fn slow_disk_charges_reads_writes_and_syncs_by_size() {
         timed(&world, 0..=0, disk.sync(&file)).await?;
         timed(&world, 50..=50, disk.read(&file)).await?;
         timed(&world, 0..=0, disk.remove(&file)).await?;
-        timed(
-            &world,
-            0..=0,
-            runtime(&world, 2).replace(&file, &[1; 40_000]),
-        )
-        .await?;
+        let healthy = runtime(&world, 2);
+        timed(&world, 0..=0, healthy.replace(&file, &[1; 40_000])).await?;
         let flags = OpenFlags {
             read: true,
             write: true,

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::trace::{RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 80;
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 fn at(node: u32) -> SocketAddr {
     SocketAddr::new(address(NodeId(node)), PORT)
@@ -29,6 +31,10 @@ async fn connect(to: SocketAddr) -> std::io::Result<TcpStream> {
     let stream = TcpStream::connect(&runtime, None, to)?;
     poll_fn(|context| stream.poll_connected(context)).await?;
     Ok(stream)
+}
+
+async fn error_of(to: SocketAddr) -> Option<ErrorKind> {
+    connect(to).await.err().map(|error| error.kind())
 }
 
 async fn read(stream: &TcpStream) -> std::io::Result<Vec<u8>> {
@@ -82,8 +88,11 @@ fn plan(nodes: u32) -> Plan {
     plan
 }
 
-fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Episode {
-    Episode::during(fault, target, at..at + duration)
+/// Returns a plan with one fault on one node.
+fn plan_with(nodes: u32, fault: Fault, node: u32, time: Range<Duration>) -> Plan {
+    let mut plan = plan(nodes);
+    plan.episodes = vec![Episode::during(fault, Target::Node(NodeId(node)), time)];
+    plan
 }
 
 /// Sends a request to node 1 every 100 ms; returns the response times and the final error.
@@ -156,10 +165,7 @@ fn connection_lifecycle_is_recorded_in_the_trace() {
 
 #[test]
 fn stream_stalls_during_a_cut_and_then_resumes() {
-    let mut plan = plan(2);
-    let cut = Fault::Cut { in_flight: true };
-    let target = Target::Node(NodeId(1));
-    plan.episodes.push(episode(cut, target, SECOND, 3 * SECOND));
+    let plan = plan_with(2, Fault::Cut { in_flight: true }, 1, SECOND..4 * SECOND);
     let (times, error, run) = responses(&plan);
     assert_eq!((times.len(), error), (50, None));
     assert!(run.report.episodes[0].effective);
@@ -186,8 +192,8 @@ fn loss_duplication_and_reordering_only_delay_a_stream() {
         },
         Fault::Delay(delay),
     ] {
-        plan.episodes
-            .push(episode(fault, Target::All, Duration::ZERO, 9 * SECOND));
+        let episode = Episode::during(fault, Target::All, Duration::ZERO..9 * SECOND);
+        plan.episodes.push(episode);
     }
     let (times, error, run) = responses(&plan);
     assert!(times.len() > 20, "{}", times.len());
@@ -197,19 +203,12 @@ fn loss_duplication_and_reordering_only_delay_a_stream() {
 
 #[test]
 fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
-    let mut crashed = plan(1);
-    let target = || Target::Node(NodeId(1));
-    let crash = Fault::Crash { wipe_disk: false };
-    crashed
-        .episodes
-        .push(episode(crash, target(), SECOND, SECOND));
+    let crashed = plan_with(1, CRASH, 1, SECOND..2 * SECOND);
     let (times, error, _) = responses_under(SimulationModel::V1, &crashed);
     assert_eq!(error, Some(ErrorKind::ConnectionReset));
     assert!(times.iter().all(|time| *time <= SECOND + SECOND / 100));
 
-    let mut paused = plan(1);
-    let pause = episode(Fault::Pause, target(), SECOND, SECOND);
-    paused.episodes.push(pause);
+    let paused = plan_with(1, Fault::Pause, 1, SECOND..2 * SECOND);
     let (times, error, run) = responses(&paused);
     assert_eq!((times.len(), error), (50, None));
     assert!(run.report.episodes[0].effective);
@@ -219,42 +218,26 @@ fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
 
 #[test]
 fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
-    let mut plan = plan(2);
-    let crash = Fault::Crash { wipe_disk: false };
-    let target = Target::Node(NodeId(2));
-    plan.episodes
-        .push(episode(crash, target, SECOND / 2, 5 * SECOND));
+    let mut plan = plan_with(2, CRASH, 2, SECOND / 2..SECOND * 11 / 2);
     let script = script().process(|context| async move {
         context.runtime().sleep(20 * SECOND).await;
     });
     let script = script.drive(|world| async move {
-        let refused = |error: Option<std::io::Error>| {
-            assert_eq!(
-                error.map(|error| error.kind()),
-                Some(ErrorKind::ConnectionRefused)
-            );
-        };
-        refused(connect(at(1)).await.err());
-        refused(connect("127.0.0.1:80".parse()?).await.err());
-        refused(connect("10.255.0.1:80".parse()?).await.err());
-        let error = connect("10.0.0.9:80".parse()?).await.err();
-        let kind = error.map(|error| error.kind());
-        assert_eq!(kind, Some(ErrorKind::NetworkUnreachable));
+        for to in [at(1), "127.0.0.1:80".parse()?, "10.255.0.1:80".parse()?] {
+            assert_eq!(error_of(to).await, Some(ErrorKind::ConnectionRefused));
+        }
+        assert_eq!(error_of(at(9)).await, Some(ErrorKind::NetworkUnreachable));
         world.sleep_until(SECOND).await;
-        refused(connect(at(2)).await.err());
+        assert_eq!(error_of(at(2)).await, Some(ErrorKind::ConnectionRefused));
         // After a power failure, the host responds only once it has restarted.
         let is_silent = world.time() > 5 * SECOND;
         world.note(if is_silent { "silent" } else { "refusing" });
         Ok(())
     });
-    let runs = (0..8).map(|seed| {
-        script.run(&Plan {
-            seed,
-            ..plan.clone()
-        })
-    });
-    let runs: Vec<Run> = runs.collect();
-    assert!(runs.iter().all(|run| run.report.outcome == Outcome::Passed));
+    let runs = Vec::from_iter((0..8).map(|seed| {
+        plan.seed = seed;
+        script.run_passing(&plan)
+    }));
     for text in ["silent", "refusing"] {
         let note = TraceEvent::Run(RunEvent::Note { text: text.into() });
         let mut records = runs.iter().flat_map(|run| &run.trace);
@@ -308,9 +291,7 @@ fn idle_stream_with_keepalive_detects_every_crash() {
     for seed in 0..4 {
         let mut plan = Plan::new("script", seed, 1);
         plan.limits.safety = 7_400 * SECOND;
-        let crash = Fault::Crash { wipe_disk: false };
-        plan.episodes
-            .push(episode(crash, Target::All, SECOND, SECOND));
+        plan.episodes = vec![Episode::during(CRASH, Target::All, SECOND..2 * SECOND)];
         script.run_passing(&plan);
     }
 }
