@@ -5,16 +5,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
-use steadfast::runtime::NodeId;
 
 use super::tally::CountsByName;
 use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
-use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
 use crate::run::TestError;
 use crate::testing::test;
-use crate::testing::tests::failure;
+use crate::testing::tests::{SECOND, assert_contains, crash, failure};
 
 /// A minimal store: a map outside the nodes.
 type Map = Mutex<SortedMap<String, String>>;
@@ -36,6 +34,10 @@ fn map_clients() -> Clients<Handle> {
     Clients::new(Kv, |client| async move {
         Ok(Handle(client.world().shared_state()))
     })
+}
+
+fn readers() -> Clients<Handle> {
+    map_clients().operation("get", get)
 }
 
 #[test]
@@ -74,18 +76,16 @@ fn only_linearizable_histories_pass() {
             Ok(if call.number() % 5 > 0 { found } else { None })
         });
     let text = failure(|| test("forgetful").seeds(0..5).run_clients(lossy));
-    assert!(text.contains("clients: linearizable"), "{text}");
+    assert_contains(&text, &["clients: linearizable"]);
 }
 
 #[test]
 fn every_model_accepts_its_generated_operations() {
-    let slot = || {
-        Clients::new(Register, |client| async move {
-            Ok(client.world().shared_state::<Slot>())
-        })
-    };
     type Slot = Mutex<Option<i64>>;
-    let register = slot()
+    let slot = Clients::new(Register, |client| async move {
+        Ok(client.world().shared_state::<Slot>())
+    });
+    let register = slot
         .operation("read", |slot, _| async move { Ok(*slot.lock().unwrap()) })
         .operation("write", |slot, call| async move {
             *slot.lock().unwrap() = Some(call.number());
@@ -137,47 +137,35 @@ fn every_model_accepts_its_generated_operations() {
 #[test]
 fn errors_and_timeouts_are_indeterminate_except_not_done() {
     // Half of the writes are applied but unconfirmed; the history must remain linearizable.
-    let indeterminate =
-        map_clients()
-            .operation("get", get)
-            .operation("put", |map, call| async move {
-                let number = call.number();
-                if number % 3 == 0 {
-                    return Err(NotDone::new("refused").into());
-                }
-                put(map, call).await?;
-                match number % 4 {
-                    0 => Err("the connection broke")?,
-                    1 => std::future::pending().await,
-                    _ => Ok(()),
-                }
-            });
+    let indeterminate = readers().operation("put", |map, call| async move {
+        let number = call.number();
+        if number % 3 == 0 {
+            return Err(NotDone::new("refused").into());
+        }
+        put(map, call).await?;
+        match number % 4 {
+            0 => Err("the connection broke")?,
+            1 => std::future::pending().await,
+            _ => Ok(()),
+        }
+    });
     test("unsure").seeds(0..5).run_clients(indeterminate);
     // A rejected write that was applied anyway is a violation.
-    let misreporting =
-        map_clients()
-            .operation("get", get)
-            .operation("put", |map, call| async move {
-                put(map, call).await?;
-                Err::<(), TestError>(NotDone::new("refused").into())
-            });
+    let misreporting = readers().operation("put", |map, call| async move {
+        put(map, call).await?;
+        Err::<(), TestError>(NotDone::new("refused").into())
+    });
     let text = failure(|| test("liar").seeds(0..5).run_clients(misreporting));
-    assert!(text.contains("clients: linearizable"), "{text}");
+    assert_contains(&text, &["clients: linearizable"]);
 }
 
 #[test]
 fn clients_reconnect_after_their_node_crashes() {
-    let time = Duration::from_secs(2)..Duration::from_secs(4);
-    let crash = Episode::during(
-        Fault::Crash { wipe_disk: false },
-        Target::Node(NodeId(2)),
-        time,
-    );
     let trace = test("crash")
-        .faults(move |_| vec![crash.clone()])
+        .faults(move |_| vec![crash(2, 2 * SECOND..4 * SECOND)])
         .clients(map_clients().operation("put", put).operation("get", get))
         .event_log(3);
-    assert!(trace.contains(r#""error":"n2 is down""#), "{trace}");
+    assert_contains(&trace, &[r#""error":"n2 is down""#]);
     let after = trace.split("incarnation 2").nth(1).unwrap();
     let responses = after
         .lines()
@@ -225,18 +213,16 @@ fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
     let test = || test("late").seeds(0..2).shrink(Duration::ZERO);
     test().run_clients(clients());
     let text = failure(|| test().run_clients(clients().reuse_connections()));
-    assert!(text.contains("clients: linearizable"), "{text}");
+    assert_contains(&text, &["clients: linearizable"]);
 }
 
 #[test]
 fn unknown_operation_is_rejected_immediately() {
     let text = failure(|| drop(map_clients().operation("gte", get)));
-    assert!(
-        text.contains(r#"unknown operation "gte": expected get, put, append, delete or cas"#),
-        "{text}"
-    );
+    let expected = r#"unknown operation "gte": expected get, put, append, delete or cas"#;
+    assert_contains(&text, &[expected]);
     let text = failure(|| test("idle").run_clients(map_clients()));
-    assert!(text.contains("have no operations"), "{text}");
+    assert_contains(&text, &["have no operations"]);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! A rolling upgrade finds a release whose stored actors, children or requests fail.
 
 use std::future::pending;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{
@@ -13,12 +12,10 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
 
-use super::failure;
+use super::{SECOND, assert_fails, quick};
 use crate::sync::Mutex;
-use crate::testing::{Test, this_test};
+use crate::testing::Test;
 use crate::{TestError, World};
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The treatments of a state that another release has created.
 const WORKS: u8 = 0;
@@ -75,8 +72,8 @@ impl<const RELEASE: u8> ClusterActor for Account<RELEASE> {
 /// Returns a test without faults. With one node, seed 0 upgrades it at 10 s, and seed 1 also rolls
 /// it back at 25 s.
 fn test(nodes: u32, seed: u64) -> Test {
-    let test = this_test().nodes(nodes).seeds(seed..seed + 1);
-    test.shrink(Duration::ZERO).faults(|_| Vec::new())
+    let test = quick().nodes(nodes).seeds(seed..seed + 1);
+    test.faults(|_| Vec::new())
 }
 
 fn upgrade<Old: ClusterActor, New: ClusterActor>(nodes: u32, seed: u64) -> Test {
@@ -87,12 +84,6 @@ async fn open_account(world: World) -> Result<(), TestError> {
     let system = world.system(NodeId(1)).await;
     system.actor::<Account<WORKS>>("a")?.call(()).await?;
     Ok(())
-}
-
-#[track_caller]
-fn assert_fails(parts: &[&str], run: impl FnOnce()) {
-    let report = failure(run);
-    assert!(parts.iter().all(|part| report.contains(part)), "{report}");
 }
 
 #[test]

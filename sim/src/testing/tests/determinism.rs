@@ -7,13 +7,13 @@
 )]
 
 use std::collections::{HashMap, HashSet};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs, process, thread};
 
 use steadfast::process::Node;
 
+use super::{assert_contains, failure_if_any};
 use crate::run::runtime::SimRuntime;
 use crate::testing::test;
 
@@ -27,17 +27,15 @@ fn divergence(observe: fn() -> String) -> Option<String> {
         node.runtime().note(format!("found {}", observe()));
         Ok(())
     };
-    let run = AssertUnwindSafe(|| {
+    failure_if_any(|| {
         let test = test("twice")
             .nodes(1)
             .seeds(0..2)
             .jobs(1)
             .shrink(Duration::ZERO);
         let test = test.duration(Duration::from_millis(10)).boot(boot);
-        test.check_determinism().run(|_| async { Ok(()) });
-    });
-    let payload = catch_unwind(run).err()?;
-    Some(payload.downcast_ref::<String>().unwrap().trim().to_owned())
+        test.check_determinism().run_programs();
+    })
 }
 
 #[test]
@@ -75,10 +73,8 @@ fn nondeterminism_is_detected_and_located() {
 #[test]
 fn thread_spawn_is_rejected_with_the_reason() {
     let text = divergence(|| thread::spawn(|| "x".to_owned()).join().unwrap()).unwrap();
-    assert!(
-        text.contains("the code spawns a thread, which the simulator does not support"),
-        "{text}"
-    );
+    let expected = "the code spawns a thread, which the simulator does not support";
+    assert_contains(&text, &[expected]);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Episode, Fault, FaultKind, Swarm, Target};
+use super::{after, assert_contains, assert_starts_with, crash};
+use crate::fault::{FaultKind, Swarm};
 use crate::plan::Plan;
 use crate::record::target_directory;
 use crate::record::{EpisodeReport, Outcome, RunReport};
@@ -22,8 +23,7 @@ use crate::testing::{Test, test};
 /// Returns a test that fails if n2 crashes, with much unrelated activity.
 fn fragile(jobs: usize) -> Test {
     let millis = Duration::from_millis;
-    let crash = Fault::Crash { wipe_disk: false };
-    let crash = Episode::during(crash, Target::Node(NodeId(2)), millis(500)..millis(600));
+    let crash = crash(2, millis(500)..millis(600));
     test("fragile")
         .seeds(0..6)
         .jobs(jobs)
@@ -54,39 +54,23 @@ fn failure(test: Test) -> String {
     })
 }
 
-/// Returns the rest of the line that begins with `start`.
-fn after<'a>(text: &'a str, start: &str) -> &'a str {
-    let found = text
-        .lines()
-        .find_map(|line| line.trim().strip_prefix(start));
-    found.unwrap_or_else(|| panic!("no {start:?}: {text}"))
-}
-
 #[test]
 fn report_names_a_shrink_limit_that_allowed_no_progress() {
     let text = failure(fragile(1).shrink(Duration::from_nanos(1)));
-    assert!(text.contains("not shrunk within 1ns"), "{text}");
+    assert_contains(&text, &["not shrunk within 1ns"]);
 }
 
 #[test]
 fn failure_is_shrunk_and_replays_from_its_capsule() {
     let text = failure(fragile(1));
-    assert!(
-        text.starts_with("fragile seed 4: violated (shrunk run)\n"),
-        "{text}"
-    );
-    assert!(text.contains("faults: 1 planned, 1 effective"), "{text}");
+    assert_starts_with(&text, "fragile seed 4: violated (shrunk run)\n");
+    assert_contains(&text, &["faults: 1 planned, 1 effective"]);
     assert!(text.lines().count() <= LINES_MAX, "{text}");
     assert!(after(&text, "shrunk: ").contains(" became 1 "), "{text}");
-    assert!(
-        text.lines()
-            .last()
-            .unwrap()
-            .starts_with("STEADFAST_SEED=4 cargo test"),
-        "{text}"
-    );
+    let command = text.lines().last().unwrap();
+    assert!(command.starts_with("STEADFAST_SEED=4 cargo test"), "{text}");
     let trace = fs::read_to_string(after(&text, "full trace: ")).unwrap();
-    assert!(trace.contains("n2.1 node crashed"), "{trace}");
+    assert_contains(&trace, &["n2.1 node crashed"]);
     let page = fs::read_to_string(after(&text, "HTML page: ")).unwrap();
     assert!(page.contains("<html") && page.contains("n2 has crashed"));
     let capsule = fs::read_to_string(after(&text, "capsule: ")).unwrap();
@@ -96,17 +80,11 @@ fn failure_is_shrunk_and_replays_from_its_capsule() {
             .shrink(Duration::ZERO)
             .replay(&capsule),
     );
-    assert!(again.contains("n2 has crashed"), "{again}");
+    assert_contains(&again, &["n2 has crashed"]);
     // The failure comes from a kept capsule, so the command to repeat it needs no seed.
-    assert!(
-        again.lines().last().unwrap().starts_with("cargo test"),
-        "{again}"
-    );
+    assert_starts_with(again.lines().last().unwrap(), "cargo test");
     let kept = after(&text, "to keep it as a test: ");
-    assert!(
-        kept.contains("src/testing/tests/ and `.replay(include_str!("),
-        "{text}"
-    );
+    assert_contains(kept, &["src/testing/tests/ and `.replay(include_str!("]);
 }
 
 #[test]
@@ -114,7 +92,7 @@ fn report_is_independent_of_the_number_of_jobs() {
     let report = |jobs| failure(fragile(jobs).shrink(Duration::ZERO));
     let alone = report(1);
     assert_eq!(alone, report(3));
-    assert!(alone.starts_with("fragile seed 4: violated\n"), "{alone}");
+    assert_starts_with(&alone, "fragile seed 4: violated\n");
 }
 
 #[test]
@@ -161,33 +139,20 @@ fn failure_files_overwrite_nothing_and_are_bounded() {
     let error = FailureDirectory::open_in(foreign.path(), "suite")
         .map(drop)
         .unwrap_err();
-    assert!(
-        error.to_string().contains("not created by the simulator"),
-        "{error}"
-    );
+    assert_contains(&error.to_string(), &["not created by the simulator"]);
 }
 
 #[test]
 fn invalid_stored_run_is_rejected_with_the_reason() {
     let plan = Plan::new("stored", 1, 3);
     let text = serde_json::to_string(&plan).unwrap();
-    assert_eq!(
-        StoredRun::parse(&text)
-            .map(|stored| stored.plan)
-            .map_err(drop),
-        Ok(plan)
-    );
+    assert_eq!(StoredRun::parse(&text).unwrap().plan, plan);
+    let with_nodes = |nodes| text.replace(r#""nodes":3"#, &format!(r#""nodes":{nodes}"#));
     let cases = [
         ("", "EOF"),
         (r#"{"format_version":9}"#, "format_version"),
-        (
-            &text.replace(r#""nodes":3"#, r#""nodes":0"#),
-            "a plan needs",
-        ),
-        (
-            &text.replace(r#""nodes":3"#, r#""nodes":"x""#),
-            "topology.nodes",
-        ),
+        (&with_nodes("0"), "a plan needs"),
+        (&with_nodes(r#""x""#), "topology.nodes"),
     ];
     for (text, part) in cases {
         let error = StoredRun::parse(text).unwrap_err().to_string();
@@ -218,22 +183,11 @@ fn test_without_effective_faults_or_successful_operations_warns() {
     };
     summary.operations.insert("read".to_owned(), counts(0));
     summary.never_held = vec!["a retry".to_owned(), "steadfast.case".to_owned()];
-    let mut coverage_warnings = summary.coverage_warnings();
-    assert_eq!(coverage_warnings.len(), 3);
-    assert!(
-        coverage_warnings
-            .remove(1)
-            .contains("\"a retry\" held in none")
-    );
+    let [faults, assertions, operations] = summary.coverage_warnings().try_into().unwrap();
+    assert_contains(&faults, &["none of its 1 planned faults"]);
+    assert_contains(&assertions, &["\"a retry\" held in none"]);
+    assert_contains(&operations, &["ever succeeded; the last error: no route"]);
     summary.never_held.clear();
-    assert!(
-        coverage_warnings[0].contains("none of its 1 planned faults"),
-        "{coverage_warnings:?}"
-    );
-    assert!(
-        coverage_warnings[1].contains("ever succeeded; the last error: no route"),
-        "{coverage_warnings:?}"
-    );
     summary.add(&run(true));
     summary.operations.insert("read".to_owned(), counts(1));
     assert_eq!(summary.coverage_warnings(), Vec::<String>::new());

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
-use super::{failure, output_of};
+use super::{after, assert_contains, assert_fails, crash, failure, note, output_of};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::SimulationModel;
 use crate::run::host_support::record_external_kill;
@@ -40,25 +40,17 @@ async fn loses_its_value(world: World, warm_up: Duration) -> Result<(), TestErro
 
 /// Returns the capsule that a failure report names.
 pub(super) fn capsule_of(report: &str) -> String {
-    let path = report
-        .lines()
-        .find_map(|line| line.trim().strip_prefix("capsule: "));
-    fs::read_to_string(path.unwrap_or_else(|| panic!("{report}"))).unwrap()
+    fs::read_to_string(after(report, "capsule: ")).unwrap()
+}
+
+fn one_run() -> Test {
+    test("kept").nodes(1).seeds(0..1)
 }
 
 /// Returns a test whose first seed crashes n1 at these times. They are not premises.
 fn crashing(times: &'static [u64]) -> Test {
-    let crash = |at: &u64| {
-        Episode::during(
-            Fault::Crash { wipe_disk: false },
-            Target::Node(NodeId(1)),
-            millis(*at)..millis(at + 5),
-        )
-    };
-    test("kept")
-        .nodes(1)
-        .seeds(0..1)
-        .faults(move |seed| times.iter().filter(|_| seed == 0).map(crash).collect())
+    let crash = |at: &u64| crash(1, millis(*at)..millis(at + 5));
+    one_run().faults(move |seed| times.iter().filter(|_| seed == 0).map(crash).collect())
 }
 
 /// Returns the capsule of a failure that has kept only its crash at 10 ms.
@@ -94,16 +86,23 @@ fn scenario(warm_up: Duration) -> Arc<dyn Scenario> {
         .build()
 }
 
+/// Returns `scenario` without its bug.
+fn fixed_scenario() -> Arc<dyn Scenario> {
+    let fixed = ScenarioBuilder::new("kept", "keeps a value")
+        .drive(|world| note(world, "the value is stored"));
+    fixed.build()
+}
+
 #[test]
 fn kept_failure_finds_its_bug_after_the_timing_changes() {
     let capsule = shrunk_capsule();
     let text = failure(|| replay(&*scenario(millis(500)), &capsule));
-    assert!(text.contains("but its original plan fails"), "{text}");
+    assert_contains(&text, &["but its original plan fails"]);
     let text = failure(|| replay(&*scenario(millis(30)), &in_format_1(&capsule)));
-    assert!(text.contains("but a nearby schedule"), "{text}");
+    assert_contains(&text, &["but a nearby schedule"]);
 
     // The capsule of the new failure still holds the first plan.
-    let test = test("kept").nodes(1).seeds(0..1).replay(&capsule);
+    let test = one_run().replay(&capsule);
     let text = failure(|| test.run(|world| loses_its_value(world, millis(30))));
     let origin = |text: &str| StoredRun::parse(text).unwrap().origin.unwrap().plan;
     assert_eq!(origin(&capsule_of(&text)), origin(&capsule));
@@ -112,16 +111,9 @@ fn kept_failure_finds_its_bug_after_the_timing_changes() {
 #[test]
 fn kept_failure_warns_only_if_its_events_no_longer_occur() {
     let capsule = shrunk_capsule();
-    let fixed = ScenarioBuilder::new("kept", "keeps a value").drive(|world| async move {
-        world.note("the value is stored");
-        Ok(())
-    });
-    assert_eq!(warnings(&*fixed.build(), &capsule), "");
+    assert_eq!(warnings(&*fixed_scenario(), &capsule), "");
     let text = warnings(&*scenario(millis(2_000)), &capsule);
-    assert!(
-        text.contains("note `the value is stored` before crash"),
-        "{text}"
-    );
+    assert_contains(&text, &["note `the value is stored` before crash"]);
 }
 
 #[test]
@@ -129,11 +121,12 @@ fn format_1_capsule_runs_under_its_model_and_is_rewritten_in_format_1() {
     let capsule = in_format_1(&shrunk_capsule());
     let text = failure(|| {
         let test = test("kept").seeds(0..1).replay(&capsule);
-        test.run(
-            |world| async move { Err(format!("model {:?}", world.shared().lock().model).into()) },
-        );
+        test.run(|world| async move {
+            let model = world.shared().lock().behaviors.model;
+            Err(format!("model {model:?}").into())
+        });
     });
-    assert!(text.contains("model V1"), "{text}");
+    assert_contains(&text, &["model V1"]);
     let rewritten: Value = serde_json::from_str(&capsule_of(&text)).unwrap();
     assert_eq!(rewritten["format_version"], 1);
     assert_eq!(rewritten.get("origin"), None);
@@ -160,10 +153,7 @@ fn scheduled_fault_that_misses_its_event_is_a_warning() {
         |warm_up| with_booking(crashing(&[]).crash("n1", millis(301)..millis(310)), warm_up);
     let capsule = capsule_of(&failure(|| booking(300).run_programs()));
     let text = warnings(&*booking(250).into_program_scenario(), &capsule);
-    assert!(
-        text.contains("a scheduled fault may now miss the bug"),
-        "{text}"
-    );
+    assert_contains(&text, &["a scheduled fault may now miss the bug"]);
 }
 
 #[test]
@@ -180,16 +170,15 @@ fn triggered_fault_is_tried_at_other_occurrences() {
     let check = |counts: &'static [u32]| {
         let booking = || {
             let faults = move |seed| Vec::from_iter(counts.get(seed as usize).copied().map(crash));
-            with_booking(test("kept").nodes(1).seeds(0..1).faults(faults), 3_000)
+            with_booking(one_run().faults(faults), 3_000)
         };
         let capsule = capsule_of(&failure(|| booking().run_programs()));
-        booking().replay(&capsule).run(|world| async move {
-            world.note("debited elsewhere");
-            Ok(())
-        });
+        booking()
+            .replay(&capsule)
+            .run(|world| note(world, "debited elsewhere"));
     };
     let text = failure(|| check(&[1, 3]));
-    assert!(text.contains("another occurrence"), "{text}");
+    assert_contains(&text, &["another occurrence"]);
     // No seed crashes at the second occurrence, so that failure is only a warning.
     check(&[1]);
 }
@@ -200,10 +189,7 @@ fn kept_fault_follows_its_event() {
     let capsule = capsule_of(&failure(|| booking(crashing(&[301, 900]), 300)));
     for warm_up in [520, 777] {
         let text = failure(|| booking(crashing(&[]).replay(&capsule), warm_up));
-        assert!(
-            text.contains("a fault moved to") && text.contains("debited`"),
-            "{text}"
-        );
+        assert_contains(&text, &["a fault moved to", "debited`"]);
         assert!(!text.contains("shrunk"), "{text}");
     }
     // The test never crashes a node this late, so that failure is only a warning.
@@ -225,24 +211,21 @@ fn kept_fault_follows_its_host() {
     let capsule = capsule_of(&failure(|| run(crashing(&[10]), ["db", "web"], 1)));
     for hosts in [["web", "db"], ["web", "renamed"]] {
         let text = failure(|| run(crashing(&[]).replay(&capsule), hosts, 2));
-        assert!(text.contains("the database is down"), "{text}");
+        assert_contains(&text, &["the database is down"]);
     }
 }
 
 #[test]
 fn kept_race_is_found_with_other_decisions_or_is_reported_as_too_rare() {
     let racy = |period: u64, unlucky: u64| {
-        test("kept")
-            .nodes(1)
-            .seeds(0..1)
-            .boot(move |node| async move {
-                assert_ne!(node.runtime().0.shared.plan.seed % period, unlucky);
-                Ok(())
-            })
+        one_run().boot(move |node| async move {
+            assert_ne!(node.runtime().0.shared.plan.seed % period, unlucky);
+            Ok(())
+        })
     };
     let frequent = capsule_of(&failure(|| racy(10, 0).run_programs()));
     let text = failure(|| racy(10, 7).replay(&frequent).run_programs());
-    assert!(text.contains("but a nearby run"), "{text}");
+    assert_contains(&text, &["but a nearby run"]);
 
     let fixed = racy(1, 1).into_program_scenario();
     assert_eq!(warnings(&*fixed, &frequent), "");
@@ -281,17 +264,13 @@ fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
             .shrink(Duration::ZERO)
             .run(|world| loses_its_value(world, millis(5)));
     }));
-    let text = failure(|| {
+    assert_fails(&["but the plan of its seed fails"], || {
         scheduled(3_010)
             .replay(&capsule)
             .run(|world| loses_its_value(world, millis(3_000)));
     });
-    assert!(text.contains("but the plan of its seed fails"), "{text}");
     let text = warnings(&*scheduled(3_010).into_program_scenario(), &capsule);
-    assert!(
-        text.contains("other scheduled faults") && text.contains("without shrinking"),
-        "{text}"
-    );
+    assert_contains(&text, &["other scheduled faults", "without shrinking"]);
 }
 
 #[test]
@@ -306,16 +285,12 @@ fn external_kill_of_a_probe_fails_the_replay() {
         Ok(())
     });
     let text = failure(|| replay(&*scenario.build(), &capsule));
-    assert!(text.contains("killed from outside"), "{text}");
+    assert_contains(&text, &["killed from outside"]);
 }
 
 #[test]
 fn fixed_failure_passes() {
-    let fixed = ScenarioBuilder::new("kept", "keeps a value").drive(|world| async move {
-        world.note("the value is stored");
-        Ok(())
-    });
-    replay(&*fixed.build(), &shrunk_capsule());
+    replay(&*fixed_scenario(), &shrunk_capsule());
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod recovery;
 mod shorthands;
 mod upgrade;
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;
 use std::sync::Mutex;
@@ -23,24 +24,84 @@ use steadfast::supervision::ChildSpec;
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::{SystemBuilder, SystemError};
 
-use super::test;
+use super::{Test, test, this_test};
 use crate::assert_trace_snapshot;
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run::runtime::SimRuntime;
 use crate::run::{TestError, World};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-/// Returns the message that a test panics with.
-pub(super) fn failure(run: impl FnOnce()) -> String {
-    let payload = catch_unwind(AssertUnwindSafe(run)).unwrap_err();
+/// Returns a test of one node and one seed, without shrinking.
+fn quick() -> Test {
+    this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO)
+}
+
+pub(super) fn crash(node: u32, time: Range<Duration>) -> Episode {
+    let fault = Fault::Crash { wipe_disk: false };
+    Episode::during(fault, Target::Node(NodeId(node)), time)
+}
+
+/// A workload that only sleeps.
+async fn idle(world: World, time: Duration) -> Result<(), TestError> {
+    world.sleep(time).await;
+    Ok(())
+}
+
+/// A workload that only records a note.
+#[expect(clippy::unused_async, reason = "a workload is a future")]
+async fn note(world: World, text: &'static str) -> Result<(), TestError> {
+    world.note(text);
+    Ok(())
+}
+
+/// Returns the message that a test panics with, or `None` if it passes.
+fn failure_if_any(run: impl FnOnce()) -> Option<String> {
+    let payload = catch_unwind(AssertUnwindSafe(run)).err()?;
     let text = payload
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| payload.downcast_ref::<&str>().copied());
-    text.unwrap().trim().to_owned()
+    Some(text.unwrap().trim().to_owned())
+}
+
+pub(super) fn failure(run: impl FnOnce()) -> String {
+    failure_if_any(run).expect("the test fails")
+}
+
+#[track_caller]
+pub(super) fn assert_fails(parts: &[&str], run: impl FnOnce()) {
+    assert_contains(&failure(run), parts);
+}
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(super) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[track_caller]
+fn assert_starts_with(text: &str, start: &str) {
+    assert!(text.starts_with(start), "{start}: {text}");
+}
+
+/// Returns the rest of the line that begins with `start`.
+fn after<'a>(text: &'a str, start: &str) -> &'a str {
+    let mut lines = text.lines();
+    let found = lines.find_map(|line| line.trim().strip_prefix(start));
+    found.unwrap_or_else(|| panic!("no {start:?}: {text}"))
+}
+
+/// Runs another test, and returns the part of its stderr that the harness does not capture.
+fn stderr_of(name: &str) -> String {
+    let mut command = process::Command::new(std::env::current_exe().unwrap());
+    let output = command.arg(name).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
 }
 
 /// Runs another test, and returns its stdout and stderr.
@@ -49,15 +110,6 @@ fn output_of(name: &str) -> String {
     let output = command.args([name, "--show-output"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
-}
-
-#[test]
-fn correct_test_passes() {
-    test("holds").nodes(2).seeds(0..5).run(|world| async move {
-        world.sleep(Duration::from_secs(1)).await;
-        assert!(world.is_up(NodeId(2)));
-        Ok(())
-    });
 }
 
 #[test]
@@ -71,9 +123,8 @@ fn failure_names_its_seed_and_the_command() {
             Ok(())
         });
     });
-    assert!(text.starts_with("fails seed 13: violated"), "{text}");
-    assert!(text.contains("thirteen"), "{text}");
-    assert!(text.contains("the story so far"), "{text}");
+    assert_starts_with(&text, "fails seed 13: violated");
+    assert_contains(&text, &["thirteen", "the story so far"]);
     assert!(text.lines().count() <= LINES_MAX);
     let name = "testing::tests::failure_names_its_seed_and_the_command";
     let flags = "--exact --include-ignored";
@@ -89,20 +140,12 @@ fn panic_in_the_test_body_fails_the_test() {
             Ok(())
         });
     });
-    assert!(
-        text.starts_with("panics seed 4: panicked\n  n1 is up\n  at "),
-        "{text}"
-    );
+    assert_starts_with(&text, "panics seed 4: panicked\n  n1 is up\n  at ");
 }
 
 #[test]
 fn failure_is_announced_once_on_the_uncaptured_stderr() {
-    let output = process::Command::new(std::env::current_exe().unwrap())
-        .arg("panic_in_the_test_body_fails_the_test")
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let text = String::from_utf8(output.stderr).unwrap();
+    let text = stderr_of("panic_in_the_test_body_fails_the_test");
     let line = "note: panics seed 4: panicked: n1 is up\n";
     assert_eq!(text.matches(line).count(), 1, "{text}");
 }
@@ -117,12 +160,11 @@ fn report_of_diverging_runs_keeps_both_failures() {
             Ok(())
         });
     });
-    assert!(text.starts_with("diverges seed 0: diverged"), "{text}");
+    assert_starts_with(&text, "diverges seed 0: diverged");
     let own = concat!("\n    n1 is up\n    at ", file!(), ":");
     assert_eq!(text.matches(own).count(), 2, "{text}");
-    for part in ["likely causes: real I/O", "`.check_determinism()`"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+    let parts = ["likely causes: real I/O", "`.check_determinism()`"];
+    assert_contains(&text, &parts);
 }
 
 #[test]
@@ -138,16 +180,12 @@ fn hang_and_abort_fail_their_seed() {
             }
         });
     });
-    assert!(
-        text.starts_with("hangs seed 0: stalled\n  the run was killed"),
-        "{text}"
-    );
-    let text = failure(|| {
+    assert_starts_with(&text, "hangs seed 0: stalled\n  the run was killed");
+    assert_fails(&["SIGABRT"], || {
         test("aborts")
             .seeds(0..1)
             .run(|_| async { process::abort() });
     });
-    assert!(text.contains("SIGABRT"), "{text}");
 }
 
 #[test]
@@ -162,43 +200,24 @@ fn trace_is_compared_with_its_snapshot() {
     assert_trace_snapshot!(one_process(), seed = 1);
     assert_trace_snapshot!(
         "kept_with_a_note",
-        one_process().trace(1, |world| async move {
-            world.note("driven");
-            Ok(())
-        })
+        one_process().trace(1, |world| note(world, "driven"))
     );
 }
 
 #[test]
 fn trace_includes_boot_faults_and_settling() {
-    let crash = |seed| Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(NodeId(1)),
-        start: Start::At(Duration::from_millis(100 + seed)),
-        duration: Some(Duration::from_millis(100)),
-    };
+    let millis = Duration::from_millis;
+    let crash = move |seed| crash(1, millis(100 + seed)..millis(200 + seed));
     let text = test("takes part")
         .nodes(1)
         .plan(|plan| plan.limits.safety = Duration::from_secs(1))
         .faults(move |seed| vec![crash(seed)])
-        .boot(|node| async move {
-            let spec = ProcessSpec::new("root");
-            node.start(spec, |_| std::future::pending::<()>())?;
-            Ok(())
-        })
-        .settle(|world| async move {
-            world.note("settled");
-            Ok(())
-        })
-        .trace(7, |world| async move {
-            world.note("driven");
-            Ok(())
-        });
-    for part in ["driven", "crash", "settled", "root spawned"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+        .app(app)
+        .settle(|world| note(world, "settled"))
+        .trace(7, |world| note(world, "driven"));
+    assert_contains(&text, &["driven", "crash", "settled", "root spawned"]);
     assert_eq!(text.matches("root spawned").count(), 2, "{text}");
-    assert!(text.contains("+0.107"), "{text}");
+    assert_contains(&text, &["+0.107"]);
 }
 
 #[test]
@@ -215,17 +234,16 @@ fn unfinished_test_body_fails_and_names_the_limit() {
     });
     let limits = [("late seed 0", "10s", late), ("hangs seed 0", "1s", hangs)];
     for (name, limit, text) in limits {
-        assert!(text.starts_with(name), "{text}");
+        assert_starts_with(&text, name);
         let after = format!("did not finish within {limit} of simulated time: plan.limits.safety");
-        for part in [
+        let parts = [
             "the workload did not finish",
             &after,
             ".duration(",
             ".endless()",
             "the test body is waiting for",
-        ] {
-            assert!(text.contains(part), "{part}: {text}");
-        }
+        ];
+        assert_contains(&text, &parts);
     }
 }
 
@@ -238,17 +256,11 @@ fn fixed_stored_run_gets_the_full_duration() {
         test("repaired")
             .seeds(0..1)
             .replay(&stored)
-            .run(move |world| async move {
-                world.sleep(time).await;
-                Ok(())
-            });
+            .run(move |world| idle(world, time));
     };
     ends_after(SECOND);
     let too_late = failure(|| ends_after(20 * SECOND));
-    assert!(
-        too_late.contains("the workload did not finish"),
-        "{too_late}"
-    );
+    assert_contains(&too_late, &["the workload did not finish"]);
 }
 
 #[test]
@@ -261,18 +273,13 @@ fn error_at_the_time_limit_fails_the_test() {
         world.sleep(world.plan().limits.safety).await;
         Err("claimed at the end")?
     };
-    let text = failure(|| test("at_the_end").duration(SECOND).run(at_the_end));
-    assert!(text.contains("claimed at the end"), "{text}");
-    let text = failure(|| {
-        test("in_its_own_time")
-            .duration(SECOND)
-            .run(in_its_own_time);
-    });
-    assert!(text.contains("claimed at the end"), "{text}");
-    test("slept_through").seeds(0..3).run(|world| async move {
-        world.sleep(10 * SECOND).await;
-        Ok(())
-    });
+    let short = |name| test(name).duration(SECOND);
+    let parts = ["claimed at the end"];
+    assert_fails(&parts, || short("at_the_end").run(at_the_end));
+    assert_fails(&parts, || short("in_its_own_time").run(in_its_own_time));
+    test("slept_through")
+        .seeds(0..3)
+        .run(|world| idle(world, 10 * SECOND));
 }
 
 #[test]
@@ -289,12 +296,10 @@ fn endless_test_body_may_outlast_the_run() {
 fn nodes_that_do_not_settle_fail_and_name_the_limit() {
     let text = failure(|| {
         let torn = test("torn").duration(SECOND);
-        torn.settle(|_| std::future::pending())
-            .run(|_| async { Ok(()) });
+        torn.settle(|_| std::future::pending()).run_programs();
     });
-    for part in ["had not converged", "after 30s", "plan.limits.liveness"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+    let parts = ["had not converged", "after 30s", "plan.limits.liveness"];
+    assert_contains(&text, &parts);
 }
 
 /// The context in which a panic occurs.
@@ -389,22 +394,18 @@ fn run_with_panic(site: PanicSite) -> Option<String> {
         })?;
         Ok(())
     };
-    let run = AssertUnwindSafe(|| {
+    failure_if_any(|| {
         let test = test("beside").nodes(1).seeds(0..2).duration(SECOND);
-        test.boot(boot).run(|_| async { Ok(()) });
-    });
-    let payload = catch_unwind(run).err()?;
-    Some(payload.downcast_ref::<String>().unwrap().trim().to_owned())
+        test.boot(boot).run_programs();
+    })
 }
 
 #[test]
 fn unobserved_panic_fails_the_test_with_its_location() {
+    let in_process = "(request), a process that is neither";
     let expected = [
-        (PanicSite::Process, "(request), a process that is neither"),
-        (
-            PanicSite::ProcessAtStop,
-            "(request), a process that is neither",
-        ),
+        (PanicSite::Process, in_process),
+        (PanicSite::ProcessAtStop, in_process),
         (PanicSite::RawTask, "(request) from sim/src/testing"),
     ];
     for (site, expected) in expected {
@@ -504,12 +505,8 @@ fn service(system: SystemBuilder) -> SystemBuilder {
 
 #[test]
 fn systems_share_names_and_locks_and_restart_after_a_crash() {
-    let crash = |seed| Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(NodeId(2)),
-        start: Start::At(SECOND * 3 + Duration::from_millis(seed)),
-        duration: Some(SECOND),
-    };
+    let millis = Duration::from_millis;
+    let crash = move |seed| crash(2, millis(3_000 + seed)..millis(4_000 + seed));
     test("system")
         .seeds(0..4)
         .duration(SECOND * 30)
@@ -539,7 +536,7 @@ fn systems_share_names_and_locks_and_restart_after_a_crash() {
 
 #[test]
 fn failed_start_fails_a_test_without_faults() {
-    let text = failure(|| {
+    assert_fails(&["the application did not start"], || {
         let fails = |system: SystemBuilder| {
             let child = ChildSpec::worker("worker", |_| async {
                 ExitReason::failed("no configuration")
@@ -549,10 +546,6 @@ fn failed_start_fails_a_test_without_faults() {
         test("bad_start")
             .seeds(0..1)
             .system(fails)
-            .run(|world| async move {
-                world.sleep(SECOND).await;
-                Ok(())
-            });
+            .run(|world| idle(world, SECOND));
     });
-    assert!(text.contains("the application did not start"), "{text}");
 }

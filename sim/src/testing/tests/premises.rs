@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::{NodeId, Observer as _};
 
 use super::kept::capsule_of;
-use super::{SECOND, failure, output_of};
+use super::{SECOND, assert_contains, crash, failure, note, output_of};
 use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm, Target};
 use crate::plan::Plan;
 use crate::search::capsule::StoredRun;
@@ -30,13 +30,7 @@ fn kinds(test: Test) -> Vec<&'static str> {
 
 #[test]
 fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
-    let crash = |seed| {
-        Episode::during(
-            CRASH,
-            Target::Node(NodeId(2)),
-            SECOND + Duration::from_millis(seed)..SECOND * 2,
-        )
-    };
+    let crash = |seed| crash(2, SECOND + Duration::from_millis(seed)..SECOND * 2);
     for test in [
         test("scheduled").crash("n2", SECOND..SECOND * 2),
         test("jittered").faults(move |seed| vec![crash(seed)]),
@@ -48,15 +42,8 @@ fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
         }),
         test("several").faults(move |seed| (seed..=seed + seed % 3).map(crash).collect()),
         test("with another").faults(move |seed| {
-            let other = Episode {
-                target: Target::Node(NodeId(1)),
-                ..crash(0)
-            };
-            (seed == 0)
-                .then_some(other)
-                .into_iter()
-                .chain([crash(seed)])
-                .collect()
+            let other = (seed == 0).then(|| super::crash(1, SECOND..SECOND * 2));
+            other.into_iter().chain([crash(seed)]).collect()
         }),
         test("planned").plan(move |plan| plan.episodes.push(crash(0))),
     ] {
@@ -154,10 +141,9 @@ fn fault_point_does_not_shift_the_decisions_of_another() {
 #[test]
 fn digest_ignores_source_locations() {
     let digests = |text: &'static str| {
-        test("digest").seeds(0..1).digests(move |world| async move {
-            world.note(text);
-            Ok(())
-        })
+        test("digest")
+            .seeds(0..1)
+            .digests(move |world| note(world, text))
     };
     let first = digests("failed at src/a.rs:9:1 with 1");
     assert_eq!(
@@ -193,7 +179,7 @@ fn shrinking_ends_when_its_work_exceeds_the_budget() {
     };
     assert!(!report(0).contains("not shrunk"));
     let text = report(5_000);
-    assert!(text.contains("not shrunk within 51 runs"), "{text}");
+    assert_contains(&text, &["not shrunk within 51 runs"]);
 }
 
 #[test]
@@ -214,6 +200,6 @@ fn fault_beyond_the_duration_does_not_fail_the_test() {
 #[test]
 fn second_fault_beyond_the_duration_gets_a_warning() {
     let text = output_of("fault_beyond_the_duration_does_not_fail_the_test");
-    assert!(text.contains("crash at 90s never started"), "{text}");
+    assert_contains(&text, &["crash at 90s never started"]);
     assert_eq!(text.matches("warning").count(), 1, "{text}");
 }

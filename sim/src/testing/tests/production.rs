@@ -1,7 +1,6 @@
 //! A service that fails in production does not pass its test in silence.
 
 use std::future::pending;
-use std::process::Command;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,23 +9,9 @@ use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast::{Context, SystemBuilder};
 
-use super::failure;
+use super::{SECOND, assert_contains, assert_fails, output_of, quick, stderr_of};
 use crate::check::linearizability::Register;
-use crate::testing::{Clients, Test, this_test};
-
-const SECOND: Duration = Duration::from_secs(1);
-
-fn quick() -> Test {
-    this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO)
-}
-
-#[track_caller]
-fn assert_fails(run: impl FnOnce(), parts: &[&str]) {
-    let report = failure(run);
-    for part in parts {
-        assert!(report.contains(part), "{part}: {report}");
-    }
-}
+use crate::testing::Clients;
 
 async fn importer(context: Context) -> Result<(), &'static str> {
     context.sleep(SECOND / 10).await;
@@ -36,10 +21,8 @@ async fn importer(context: Context) -> Result<(), &'static str> {
 #[test]
 fn system_that_gives_up_without_a_fault_fails() {
     let test = || quick().system(|system| system.worker("importer", importer));
-    assert_fails(
-        || test().run_programs(),
-        &["the system on n1", "the importer is broken"],
-    );
+    let parts = ["the system on n1", "the importer is broken"];
+    assert_fails(&parts, || test().run_programs());
     test().allow_failure("n1").run_programs();
 }
 
@@ -50,10 +33,8 @@ fn setting_that_production_rejects_fails() {
             .raft()
             .configure(|config| config.session_ttl = SECOND / 2)
     };
-    assert_fails(
-        || quick().system(service).run_programs(),
-        &["session_ttl_ms"],
-    );
+    let parts = ["session_ttl_ms"];
+    assert_fails(&parts, || quick().system(service).run_programs());
 }
 
 #[test]
@@ -72,7 +53,7 @@ fn stop_is_bounded_by_the_configured_limit() {
                 .configure(|config| config.stop_limit = stop_limit)
         })
     };
-    assert_fails(|| test(10 * SECOND).run_programs(), &["not gracefully"]);
+    assert_fails(&["not gracefully"], || test(10 * SECOND).run_programs());
     test(30 * SECOND).run_programs();
 }
 
@@ -150,38 +131,33 @@ fn send<const N: usize>(requests: fn() -> [Request; N]) {
 
 #[test]
 fn error_in_the_reply_to_a_send_is_swallowed() {
-    assert_fails(
-        || send(|| [Request::Refuse]),
-        &["swallowed error", "Till", "the drawer is stuck"],
-    );
+    let parts = ["swallowed error", "Till", "the drawer is stuck"];
+    assert_fails(&parts, || send(|| [Request::Refuse]));
 }
 
 #[test]
 fn helper_of_a_failed_instance_is_an_orphan() {
     send(|| [Request::Panic, Request::SpawnHelper]);
-    assert_fails(
-        || send(|| [Request::SpawnHelper, Request::Panic]),
-        &["orphan: 1 actor"],
-    );
+    let parts = ["orphan: 1 actor"];
+    assert_fails(&parts, || send(|| [Request::SpawnHelper, Request::Panic]));
 }
 
 #[test]
 fn helper_for_each_request_leaks() {
-    let test = || {
+    assert_fails(&["actors", "leak: 1, 2, 3"], || {
         let test = quick().system(SystemBuilder::actors::<Till>);
         test.check_tasks().run(async |world| {
             let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
             till.call(Request::SpawnHelper).await??;
             Ok(())
         });
-    };
-    assert_fails(test, &["actors", "leak: 1, 2, 3"]);
+    });
 }
 
 #[test]
 fn actor_that_keeps_panicking_fails() {
     let panics = || [Request::Panic, Request::Panic, Request::Panic];
-    assert_fails(|| send(panics), &["panicked 3 times", "the till is broken"]);
+    assert_fails(&["panicked 3 times", "the till is broken"], || send(panics));
 }
 
 #[test]
@@ -190,10 +166,8 @@ fn message_that_no_other_node_can_decode_fails() {
         [|number| Request::Attach(number.into()), Request::Note];
     for request in requests {
         let test = quick().nodes(2).duration(2 * SECOND).faults(|_| Vec::new());
-        assert_fails(
-            || test.run_actor::<Till>(request),
-            &["no other node can decode"],
-        );
+        let parts = ["no other node can decode"];
+        assert_fails(&parts, || test.run_actor::<Till>(request));
     }
 }
 
@@ -208,7 +182,7 @@ fn report_about_an_actor_shows_its_calls() {
         "with unsaved changes",
         "starts without a stored state",
     ];
-    assert_fails(|| test.run_actor::<Till>(|_| Request::Add), &parts);
+    assert_fails(&parts, || test.run_actor::<Till>(|_| Request::Add));
 }
 
 #[test]
@@ -227,16 +201,6 @@ fn failed_operations_do_not_fail_a_test() {
     quick()
         .crash("n1", Duration::ZERO..SECOND)
         .run_clients(clients());
-}
-
-/// Runs another test, which must pass, and returns its output.
-fn output_of(test: &str) -> String {
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args([test, "--nocapture"])
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 
 #[test]
@@ -267,26 +231,24 @@ fn restarted_worker_and_large_message_do_not_fail_a_test() {
 #[test]
 fn restarted_worker_and_large_message_get_warnings() {
     let text = output_of("restarted_worker_and_large_message_do_not_fail_a_test");
-    for part in [
+    let parts = [
         "importer` keeps failing",
         "the importer is broken",
         "but the limit is",
-    ] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+    ];
+    assert_contains(&text, &parts);
 }
 
 #[test]
 fn report_names_the_actor_that_did_not_reply() {
-    let run = || {
+    assert_fails(&["actor Mailroom fails a request", "no response"], || {
         quick().system(|system| system).run(|world| async move {
             let system = world.system(NodeId(1)).await;
             let mailroom = system.spawn(Mailroom::default).await?;
             mailroom.within(SECOND / 100).call(Vec::new()).await?;
             Ok(())
         });
-    };
-    assert_fails(run, &["actor Mailroom fails a request", "no response"]);
+    });
 }
 
 #[test]
@@ -304,7 +266,7 @@ fn test_on_another_thread_passes() {
 #[test]
 fn test_that_is_not_isolated_gets_a_warning() {
     let text = output_of("test_on_another_thread_passes");
-    assert!(text.contains("elsewhere runs on threads"), "{text}");
+    assert_contains(&text, &["elsewhere runs on threads"]);
 }
 
 #[test]
@@ -331,13 +293,9 @@ fn doubtful_tests_pass() {
 
 #[test]
 fn missing_failover_and_replaced_setting_are_warnings() {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    let output = command.arg("doubtful_tests_pass").output().unwrap();
-    let text = String::from_utf8(output.stderr).unwrap();
-    assert!(
-        text.contains("short passed, but the workload never met a failover"),
-        "{text}"
-    );
+    let text = stderr_of("doubtful_tests_pass");
+    let expected = "short passed, but the workload never met a failover";
+    assert_contains(&text, &[expected]);
     assert!(!text.contains("long passed, but"), "{text}");
-    assert!(text.contains("sets `settle` twice"), "{text}");
+    assert_contains(&text, &["sets `settle` twice"]);
 }

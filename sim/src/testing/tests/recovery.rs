@@ -8,16 +8,13 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::ChildSpec;
 use steadfast::{SystemBuilder, SystemError};
 
-use super::failure;
+use super::{SECOND, assert_contains, assert_fails, crash, failure};
 use crate::fault::{Episode, Fault, Target};
 use crate::testing::{Test, test};
 
-const SECOND: Duration = Duration::from_secs(1);
-
 /// A test of two seconds in which n1 is down from 500 ms until `end`.
 fn with_crash_until(end: Duration) -> Test {
-    let crash = Fault::Crash { wipe_disk: false };
-    let crash = Episode::during(crash, Target::Node(NodeId(1)), SECOND / 2..end);
+    let crash = crash(1, SECOND / 2..end);
     let test = test("recovery").nodes(1).seeds(0..1).duration(2 * SECOND);
     test.shrink(Duration::ZERO)
         .faults(move |_| vec![crash.clone()])
@@ -39,11 +36,10 @@ fn fragile_worker() -> ChildSpec {
 fn system_that_never_starts_again_fails_with_its_error() {
     let service = |system: SystemBuilder| system.child(fragile_worker());
     let test = || with_crash_until(SECOND).system(service);
-    let text = failure(|| test().run(|_| async { Ok(()) }));
-    for part in ["the system on n1 had not recovered", "error: damaged"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
-    test().allow_failure("n1").run(|_| async { Ok(()) });
+    let text = failure(|| test().run_programs());
+    let parts = ["the system on n1 had not recovered", "error: damaged"];
+    assert_contains(&text, &parts);
+    test().allow_failure("n1").run_programs();
 }
 
 #[test]
@@ -62,20 +58,16 @@ fn system_that_gave_up_is_restarted_and_fails_only_if_it_keeps_giving_up() {
                 }
             })
         };
-        with_crash_until(SECOND)
-            .system(service)
-            .run(|_| async { Ok(()) });
+        with_crash_until(SECOND).system(service).run_programs();
     };
     run(2..3);
     let text = failure(|| run(2..u32::MAX));
-    for part in ["used up its restarts (3)", "gave up"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+    assert_contains(&text, &["used up its restarts (3)", "gave up"]);
 }
 
 #[test]
 fn boot_that_fails_after_a_crash_that_outlasts_the_test_is_found() {
-    let text = failure(|| {
+    assert_fails(&["n1.2: the state file is damaged"], || {
         let test = with_crash_until(60 * SECOND).boot(|node| async move {
             node.runtime().sleep(SECOND / 10).await;
             match node.runtime().incarnation().0 {
@@ -83,9 +75,8 @@ fn boot_that_fails_after_a_crash_that_outlasts_the_test_is_found() {
                 _ => Err("the state file is damaged".into()),
             }
         });
-        test.run(|_| async { Ok(()) });
+        test.run_programs();
     });
-    assert!(text.contains("n1.2: the state file is damaged"), "{text}");
 }
 
 #[test]
@@ -96,11 +87,11 @@ fn node_whose_disk_is_wiped_while_it_is_down_may_restart_without_its_vote() {
         .nodes(3)
         .plan(move |plan| plan.episodes.push(wipe.clone()))
         .system(SystemBuilder::store)
-        .run(|_| async { Ok(()) });
+        .run_programs();
 }
 
 #[test]
 fn allowed_failure_of_an_unknown_host_is_rejected() {
     let text = failure(|| test("typo").allow_failure("sever").run_programs());
-    assert!(text.contains("names no host or node"), "{text}");
+    assert_contains(&text, &["names no host or node"]);
 }

@@ -9,7 +9,7 @@ use steadfast::failure::Severity;
 use steadfast::process::Context;
 use steadfast::runtime::NodeId;
 
-use super::{SECOND, failure};
+use super::{SECOND, assert_contains, assert_fails, assert_starts_with, failure, idle};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::testing::this_test;
 
@@ -48,27 +48,19 @@ fn named_faults_become_episodes_of_their_nodes() {
 fn fault_with_an_unknown_name_or_a_reversed_time_is_rejected() {
     let server = || this_test().host("server", pending::<()>);
     let text = failure(|| server().crash("n2", TIME).run_programs());
-    assert!(
-        text.contains(
-            r#"the crash of "n2" names no host or node: use one of the hosts ["server"]"#
-        ),
-        "{text}"
-    );
-    let text = failure(|| {
+    let expected = r#"the crash of "n2" names no host or node: use one of the hosts ["server"]"#;
+    assert_contains(&text, &[expected]);
+    assert_fails(&["ends before it starts"], || {
         server()
             .pause("server", TIME.end..TIME.start)
             .run_programs();
     });
-    assert!(text.contains("ends before it starts"), "{text}");
 }
 
 #[test]
 fn test_is_named_after_its_function() {
     let text = failure(|| this_test().seeds(0..1).run(|_| async { Err("no".into()) }));
-    assert!(
-        text.starts_with("test_is_named_after_its_function seed 0"),
-        "{text}"
-    );
+    assert_starts_with(&text, "test_is_named_after_its_function seed 0");
 }
 
 #[test]
@@ -79,10 +71,7 @@ fn test_ends_with_its_body_only_on_request() {
             Ok(())
         });
         let test = if ends_early { test.end_early() } else { test };
-        test.run(|world| async move {
-            world.sleep(SECOND).await;
-            Ok(())
-        });
+        test.run(|world| idle(world, SECOND));
     }
 }
 

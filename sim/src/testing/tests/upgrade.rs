@@ -12,9 +12,9 @@ use steadfast::actor::{
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 
-use super::failure;
+use super::{assert_contains, assert_fails, failure, quick};
 use crate::fault::{Episode, Fault, Target};
-use crate::testing::{Test, this_test};
+use crate::testing::Test;
 use crate::{TestError, World};
 
 /// A counter whose releases have different versions of the state. Each reads earlier versions.
@@ -44,16 +44,15 @@ impl<const VERSION: u32> ClusterActor for Counter<VERSION> {
     }
 }
 
+type Release = fn(SystemBuilder) -> SystemBuilder;
+
+fn upgrade_between(old: Release, new: Release) -> Test {
+    quick().rolling_upgrade(old, new).faults(|_| Vec::new())
+}
+
 fn upgrade() -> Test {
-    this_test()
-        .nodes(1)
-        .seeds(0..2)
-        .shrink(Duration::ZERO)
-        .rolling_upgrade(
-            SystemBuilder::actors::<Counter<1>>,
-            SystemBuilder::actors::<Counter<2>>,
-        )
-        .faults(|_| Vec::new())
+    let old = SystemBuilder::actors::<Counter<1>>;
+    upgrade_between(old, SystemBuilder::actors::<Counter<2>>).seeds(0..2)
 }
 
 /// Increments the counter before, between and after the deployments.
@@ -78,8 +77,7 @@ async fn count(world: World) -> Result<(), TestError> {
 #[test]
 fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
     let report = failure(|| upgrade().run(count));
-    assert!(report.contains("seed 1: violated"), "{report}");
-    assert!(report.contains("state version 2 to 1"), "{report}");
+    assert_contains(&report, &["seed 1: violated", "state version 2 to 1"]);
 }
 
 async fn store_a_state(world: World) -> Result<(), TestError> {
@@ -90,19 +88,15 @@ async fn store_a_state(world: World) -> Result<(), TestError> {
 
 #[test]
 fn stranded_state_fails_although_no_call_needs_it() {
-    let upgrade_to = |new: fn(SystemBuilder) -> SystemBuilder| {
-        let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
-        let test = test.rolling_upgrade(SystemBuilder::actors::<Counter<2>>, new);
-        test.faults(|_| Vec::new())
-    };
+    let upgrade_to = |new: Release| upgrade_between(SystemBuilder::actors::<Counter<2>>, new);
     let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<1>>).run(store_a_state));
-    assert!(report.contains("counter/a cannot be read"), "{report}");
+    assert_contains(&report, &["counter/a cannot be read"]);
     let retire = SystemBuilder::store;
     let report = failure(|| upgrade_to(retire).end_early().run(store_a_state));
-    assert!(report.contains("no node runs the actor type"), "{report}");
+    assert_contains(&report, &["no node runs the actor type"]);
     upgrade_to(retire).allow_site("counter").run(store_a_state);
     let report = failure(|| upgrade_to(|builder| builder).run(store_a_state));
-    assert!(report.contains("the nodes have no store"), "{report}");
+    assert_contains(&report, &["the nodes have no store"]);
 }
 
 /// A database that never responds.
@@ -124,12 +118,10 @@ impl CheckpointStore for Unresponsive {
 
 #[test]
 fn release_that_cannot_reach_its_states_fails() {
-    let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
-    let test = test.rolling_upgrade(SystemBuilder::actors::<Counter<1>>, |new| {
+    let test = upgrade_between(SystemBuilder::actors::<Counter<1>>, |new| {
         new.actors_with(ActorType::<Counter<1>>::new().checkpoints(Unresponsive))
     });
-    let report = failure(|| test.faults(|_| Vec::new()).run(async |_| Ok(())));
-    assert!(report.contains("could serve the actors"), "{report}");
+    assert_fails(&["could serve the actors"], || test.run_programs());
 }
 
 /// A database without rows or `list`.
@@ -150,14 +142,10 @@ fn release_that_forgets_its_database_fails() {
     let with_database = |builder: SystemBuilder| {
         builder.actors_with(ActorType::<Counter<2>>::new().checkpoints(Empty))
     };
-    let upgrade_to = |new: fn(SystemBuilder) -> SystemBuilder| {
-        let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
-        test.rolling_upgrade(with_database, new)
-            .faults(|_| Vec::new())
-    };
+    let upgrade_to = |new: Release| upgrade_between(with_database, new);
     upgrade_to(with_database).run(store_a_state);
     let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<2>>).run(store_a_state));
-    assert!(report.contains("which this node lacks"), "{report}");
+    assert_contains(&report, &["which this node lacks"]);
 }
 
 /// A release of the counter that loads its state, but handles no message.
@@ -179,14 +167,13 @@ impl ClusterActor for Broken {
 
 #[test]
 fn release_whose_actor_always_fails_is_caught() {
-    let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
-    let test = test.rolling_upgrade(SystemBuilder::messaging, SystemBuilder::actors::<Broken>);
+    let test = quick().rolling_upgrade(SystemBuilder::messaging, SystemBuilder::actors::<Broken>);
     // A fault that outlasts the test excuses a store that does not respond, but no failed call.
     let fault = Fault::ClockOffset { offset_ms: 1 };
     let time = Duration::ZERO..Duration::from_secs(70);
     let test = test.faults(move |_| vec![Episode::during(fault, Target::All, time.clone())]);
     let report = failure(|| test.run_actor::<Broken>(|_| ()));
-    assert!(report.contains("could serve the actors"), "{report}");
+    assert_contains(&report, &["could serve the actors"]);
 }
 
 #[test]
