@@ -2,7 +2,6 @@
 
 use std::future::pending;
 use std::io::{self, ErrorKind};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use steadfast_sim::fault::{ExtendedFault, ExtendedFaultKind, FaultKind, Swarm};
@@ -12,17 +11,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::hosts::assert_fails;
+use crate::ownership::SECOND;
 
 fn quick(name: &'static str) -> Test {
     test(name).seeds(0..20).jobs(1).duration(60 * SECOND)
-}
-
-#[track_caller]
-fn assert_fails(test: Test, parts: &[&str]) {
-    let payload = catch_unwind(AssertUnwindSafe(|| test.run_programs())).expect_err("a seed fails");
-    let report = payload.downcast_ref::<String>().unwrap();
-    assert!(parts.iter().all(|part| report.contains(part)), "{report}");
 }
 
 async fn echo() -> io::Result<()> {

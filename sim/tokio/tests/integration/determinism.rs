@@ -17,6 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::{interval, sleep, timeout};
 
+use crate::hosts::{assert_contains, report};
+
 type Counts = Arc<Mutex<HashMap<String, u64>>>;
 
 /// Counts the words it receives and records all counts at every tick.
@@ -149,9 +151,8 @@ fn payloads_of_clients_and_within_a_host_are_compared() {
                 std::future::pending::<io::Result<()>>().await
             }))
         };
-        let payload = std::panic::catch_unwind(|| test().check_determinism().run_programs());
-        let report = payload.unwrap_err().downcast::<String>().unwrap();
-        assert!(report.contains("not deterministic"), "{report}");
+        let report = report(test().check_determinism());
+        assert_contains(&report, &["not deterministic"]);
         assert_eq!(report.matches(expected).count(), 2, "{report}");
         assert!(!test().event_log(0).contains(expected));
     }

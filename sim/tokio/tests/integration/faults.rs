@@ -3,7 +3,6 @@
 
 use std::future::pending;
 use std::io::{self, ErrorKind};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
@@ -12,9 +11,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::hosts::{assert_contains, report};
+use crate::ownership::SECOND;
+
 type Done = Result<(), TestError>;
 
-const SECOND: Duration = Duration::from_secs(1);
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 fn quick(name: &'static str) -> Test {
@@ -26,10 +27,7 @@ fn quick(name: &'static str) -> Test {
 
 #[track_caller]
 fn assert_fails(test: Test, expected: &str) {
-    let run = AssertUnwindSafe(|| test.seeds(0..100).run_programs());
-    let payload = catch_unwind(run).expect_err("a seed fails");
-    let report = payload.downcast_ref::<String>().unwrap();
-    assert!(report.contains(expected), "{report}");
+    assert_contains(&report(test.seeds(0..100)), &[expected]);
 }
 
 /// Returns a test whose server sends half of a response and crashes from second 2 to 3.

@@ -1,7 +1,6 @@
 //! Files on a simulated disk and on the real one, and the bugs that a simulated disk exposes.
 
 use std::io::{ErrorKind, IoSlice, SeekFrom};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -11,6 +10,8 @@ use steadfast_sim::{SimRuntime, Test, TestError, test};
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio::time::sleep;
+
+use crate::hosts::{assert_contains, assert_fails, report};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -137,17 +138,10 @@ where
         .faults(move |_| faults.clone())
 }
 
-fn failure(test: Test) -> String {
-    let test = test.jobs(1).shrink(Duration::ZERO);
-    let panic = catch_unwind(AssertUnwindSafe(|| test.run_programs()));
-    let report = panic.expect_err("a seed fails").downcast::<String>();
-    *report.expect("the report is a string")
-}
-
 /// Asserts that a program fails with `symptom` within 100 seeds, and passes once corrected.
 fn assert_found(symptom: &str, test: impl Fn(bool) -> Test) {
-    let report = failure(test(false).seeds(0..100));
-    assert!(report.contains(symptom), "{report}");
+    let wrong = test(false).seeds(0..100).jobs(1).shrink(Duration::ZERO);
+    assert_fails(wrong, &[symptom]);
     test(true).seeds(0..20).jobs(1).run_programs();
 }
 
@@ -278,9 +272,8 @@ fn read_dir_order_is_arbitrary() {
 fn determinism_check_compares_file_contents() {
     let client = || fs::write("identity", format!("{:012}", std::process::id()));
     let test = test("contents").seeds(0..1).client("client", client);
-    let report = failure(test.check_determinism());
-    assert!(report.contains("not deterministic"), "{report}");
-    assert!(report.contains("12 bytes to /identity"), "{report}");
+    let report = report(test.check_determinism().jobs(1).shrink(Duration::ZERO));
+    assert_contains(&report, &["not deterministic", "12 bytes to /identity"]);
 }
 
 #[test]

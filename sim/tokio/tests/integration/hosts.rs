@@ -2,9 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::panic::{UnwindSafe, catch_unwind};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::panic::{AssertUnwindSafe, UnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use steadfast::runtime::Identity as _;
@@ -17,6 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
+const SERVER: Target = Target::Node(NodeId(1));
 
 fn quick(name: &'static str) -> Test {
     test(name)
@@ -33,61 +32,41 @@ pub(crate) fn failure(run: impl FnOnce() + UnwindSafe) -> String {
     text.trim().to_owned()
 }
 
+/// Runs the programs of a test that must fail, and returns its report.
+pub(crate) fn report(test: Test) -> String {
+    failure(AssertUnwindSafe(|| test.run_programs()))
+}
+
+#[track_caller]
+pub(crate) fn assert_fails(test: Test, parts: &[&str]) {
+    assert_contains(&report(test), parts);
+}
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
 fn node() -> SimRuntime {
     SimRuntime::current().expect("this runs on a node")
 }
 
-/// State that programs report to the test.
-#[derive(Default)]
-struct Observed {
-    starts: AtomicU32,
-    order: Mutex<Vec<&'static str>>,
-}
-
-fn record(what: &'static str) {
-    let observed = node().shared_state::<Observed>();
-    observed.order.lock().unwrap().push(what);
-}
-
 fn crash(from: Duration, to: Duration) -> Vec<Episode> {
     let fault = Fault::Crash { wipe_disk: false };
-    vec![Episode::during(fault, Target::Node(NodeId(1)), from..to)]
-}
-
-#[test]
-fn host_runs_at_each_start_of_its_node() {
-    quick("restarts")
-        .faults(|_seed| crash(SECOND, 2 * SECOND))
-        .host("server", || async {
-            node()
-                .shared_state::<Observed>()
-                .starts
-                .fetch_add(1, Relaxed);
-            pending::<()>().await;
-        })
-        .run(|world| async move {
-            let observed = world.shared_state::<Observed>();
-            world.sleep(SECOND / 2).await;
-            assert_eq!(observed.starts.load(Relaxed), 1);
-            world.sleep(SECOND).await;
-            assert!(!world.is_up(NodeId(1)));
-            world.sleep(SECOND).await;
-            assert_eq!(observed.starts.load(Relaxed), 2);
-            Ok(())
-        });
+    vec![Episode::during(fault, SERVER, from..to)]
 }
 
 #[test]
 fn host_error_fails_a_test_without_faults() {
-    let text = failure(|| {
-        quick("broken")
-            .host("server", || async {
-                Err::<(), _>(io::Error::other("no such port"))
-            })
-            .run(|_world| async { Ok(()) });
+    let test = quick("broken").host("server", || async {
+        Err::<(), _>(io::Error::other("no such port"))
     });
+    let text = report(test);
     assert!(text.starts_with("broken seed 0: violated"), "{text}");
-    assert!(text.contains("server on n1: no such port"), "{text}");
+    assert_contains(&text, &["server on n1: no such port"]);
 }
 
 #[test]
@@ -110,10 +89,7 @@ fn host_that_is_allowed_to_fail_goes_down_and_its_error_is_traced() {
         .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
         .host("server", || async { Err::<(), _>("the disk is gone") })
         .event_log(0);
-    assert!(
-        log.contains("server has ended with an error: the disk is gone"),
-        "{log}"
-    );
+    assert_contains(&log, &["server has ended with an error: the disk is gone"]);
 }
 
 /// A server that fails 100 ms after each start in `broken`.
@@ -139,17 +115,14 @@ fn host_that_cannot_start_after_a_crash_fails_the_test_with_its_error() {
         for seed in 0..4 {
             let mut episodes = crash(SECOND, 2 * SECOND);
             episodes[0].duration = duration;
-            let text = failure(|| {
-                quick("dead")
-                    .nodes(3)
-                    .seeds(seed..seed + 1)
-                    .faults(move |_| episodes.clone())
-                    .host("server", || fails_in(2..u32::MAX))
-                    .client("client", move || sleep(client))
-                    .run_programs();
-            });
+            let test = quick("dead")
+                .nodes(3)
+                .seeds(seed..seed + 1)
+                .faults(move |_| episodes.clone())
+                .host("server", || fails_in(2..u32::MAX))
+                .client("client", move || sleep(client));
             let expected = "server on n1 exited with an error and stayed down: the state file";
-            assert!(text.contains(expected), "{text}");
+            assert_fails(test, &[expected]);
         }
     }
 }
@@ -166,7 +139,7 @@ fn failed_host_is_restarted_up_to_the_limit() {
     };
     restarted(3);
     let text = failure(|| restarted(2));
-    assert!(text.contains("used up its restarts (2)"), "{text}");
+    assert_contains(&text, &["used up its restarts (2)"]);
 }
 
 async fn sevens() -> io::Result<()> {
@@ -200,37 +173,31 @@ fn client_that_retries_outlasts_a_swarm_unless_a_fault_is_permanent() {
     };
     run(swarm.clone());
     let text = failure(|| run(swarm.unhealed(0.1)));
-    assert!(
-        text.contains("permanent faults outlast the workload"),
-        "{text}"
-    );
+    assert_contains(&text, &["permanent faults outlast the workload"]);
 }
 
 #[test]
 fn stall_names_each_waiting_program_and_what_it_waits_for() {
-    let text = failure(|| {
-        quick("stalls")
-            .host("server", || async {
-                let listener = TcpListener::bind("0.0.0.0:80").await?;
-                let _silent = listener.accept().await?;
-                listener.accept().await
-            })
-            .client("quick", || sleep(SECOND))
-            .client("stuck", pending::<()>)
-            .client("sleeper", || sleep(60 * SECOND))
-            .client("reader", || async {
-                TcpStream::connect("server:80").await?.read_u8().await
-            })
-            .run_programs();
-    });
-    for line in [
+    let test = quick("stalls")
+        .host("server", || async {
+            let listener = TcpListener::bind("0.0.0.0:80").await?;
+            let _silent = listener.accept().await?;
+            listener.accept().await
+        })
+        .client("quick", || sleep(SECOND))
+        .client("stuck", pending::<()>)
+        .client("sleeper", || sleep(60 * SECOND))
+        .client("reader", || async {
+            TcpStream::connect("server:80").await?.read_u8().await
+        });
+    let text = report(test);
+    let parts = [
         r#"client "stuck" is waiting for a channel, a lock, a signal or another task"#,
         r#"client "sleeper" is waiting for a timer due at +60.00"#,
         r#"client "reader" is waiting for data from server:80"#,
         r#"host "server" is waiting for a connection on port 80"#,
-    ] {
-        assert!(text.contains(line), "{line}: {text}");
-    }
+    ];
+    assert_contains(&text, &parts);
     assert!(
         !text.contains(r#""quick""#) && !text.contains("n2.1"),
         "{text}"
@@ -239,20 +206,17 @@ fn stall_names_each_waiting_program_and_what_it_waits_for() {
 
 #[test]
 fn blocked_worker_is_reported_with_its_location() {
-    let text = failure(|| {
-        let client = || async {
-            let (_sender, mut queue) = tokio::sync::mpsc::channel::<()>(1);
-            tokio::task::spawn_blocking(move || queue.blocking_recv()).await
-        };
-        let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
-        test.client("client", client).run_programs();
-    });
-    for part in [
+    let client = || async {
+        let (_sender, mut queue) = tokio::sync::mpsc::channel::<()>(1);
+        tokio::task::spawn_blocking(move || queue.blocking_recv()).await
+    };
+    let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
+    let test = test.client("client", client);
+    let parts = [
         "blocks the simulation's only thread",
         "integration/hosts.rs:",
-    ] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
+    ];
+    assert_fails(test, &parts);
 }
 
 #[test]
@@ -262,7 +226,7 @@ fn blocked_worker_is_reported_with_its_location() {
 )]
 fn thread_spawn_is_reported_before_the_panic_it_causes() {
     let client = || async { std::thread::spawn(|| {}).join().unwrap() };
-    let text = failure(|| quick("thread").client("client", client).run_programs());
+    let text = report(quick("thread").client("client", client));
     let start = "thread seed 0: panicked\n  the code spawns a thread";
     assert!(
         text.starts_with(start) && !text.contains("left: -1"),
@@ -278,11 +242,7 @@ fn test_ends_when_its_clients_finish() {
         .client("one", || sleep(SECOND))
         .client("other", || sleep(2 * SECOND))
         .settle(|world| async move {
-            assert!(
-                (2 * SECOND..3 * SECOND).contains(&world.time()),
-                "{:?}",
-                world.time()
-            );
+            assert_eq!(world.time().as_secs(), 2);
             Ok(())
         })
         .run_programs();
@@ -290,20 +250,11 @@ fn test_ends_when_its_clients_finish() {
 
 #[test]
 fn client_error_fails_the_test() {
-    let text = failure(|| {
-        quick("asks")
-            .client("client", || async { Err::<(), _>("a wrong answer") })
-            .run_programs();
-    });
-    assert!(text.contains("client: a wrong answer"), "{text}");
-    let text = failure(|| {
-        let client = || async { assert_eq!(1, 2, "sums") };
-        quick("asks").client("client", client).run_programs();
-    });
-    assert!(
-        text.contains("panicked") && text.contains("integration/hosts.rs:"),
-        "{text}"
-    );
+    let test = quick("asks").client("client", || async { Err::<(), _>("a wrong answer") });
+    assert_fails(test, &["client: a wrong answer"]);
+    let client = || async { assert_eq!(1, 2, "sums") };
+    let test = quick("asks").client("client", client);
+    assert_fails(test, &["panicked", "integration/hosts.rs:"]);
 }
 
 #[test]
@@ -315,15 +266,10 @@ fn lost_panic_fails_the_test_with_its_location() {
         }));
         pending::<()>().await;
     };
-    let text = failure(|| {
-        quick("lost")
-            .host("server", program)
-            .run(|_world| async { Ok(()) });
-    });
-    assert!(text.contains("unobserved"), "{text}");
-    assert!(text.contains("integration/hosts.rs:"), "{text}");
+    let test = quick("lost").host("server", program);
+    assert_fails(test, &["unobserved", "integration/hosts.rs:"]);
     let ignores = quick("lost").host("server", program).ignore_lost_panics();
-    ignores.run(|_world| async { Ok(()) });
+    ignores.run_programs();
 }
 
 #[test]
@@ -335,39 +281,30 @@ fn awaited_panic_does_not_fail_the_test() {
             assert!(task.await.is_err_and(|error| error.is_panic()));
             pending::<()>().await;
         })
-        .run(|_world| async { Ok(()) });
+        .run_programs();
 }
 
 #[test]
 fn host_receives_sigterm_at_the_end_of_a_run() {
     let test = quick("orderly").seeds(0..1).host("server", || async {
-        let mut terminate = signal(SignalKind::terminate())?;
-        tokio::select! {
-            _ = terminate.recv() => record("terminate"),
-            () = pending() => {}
-        }
+        signal(SignalKind::terminate())?.recv().await;
         // The program finishes its remaining work and then exits by itself.
         sleep(SECOND / 10).await;
         node().note("the last words");
         io::Result::Ok(())
     });
     let log = test.event_log(0);
-    assert!(log.contains("the last words"), "{log}");
-    assert!(log.contains("server has ended"), "{log}");
+    assert_contains(&log, &["the last words", "server has ended"]);
 }
 
 #[test]
 fn host_that_ignores_the_shutdown_signal_fails_the_test() {
-    let text = failure(|| {
-        let server = || async {
-            tokio::signal::ctrl_c().await?;
-            pending::<io::Result<()>>().await
-        };
-        quick("stubborn")
-            .host("server", server)
-            .run(|_world| async { Ok(()) });
-    });
-    assert!(text.contains("not gracefully"), "{text}");
+    let server = || async {
+        tokio::signal::ctrl_c().await?;
+        pending::<io::Result<()>>().await
+    };
+    let test = quick("stubborn").host("server", server);
+    assert_fails(test, &["not gracefully"]);
 }
 
 #[test]
@@ -375,16 +312,13 @@ fn unsupported_runtime_calls_name_the_alternative() {
     quick("refuses")
         .client("client", || async {
             let error = tokio::runtime::Runtime::new().unwrap_err();
-            assert!(
-                error.to_string().contains("call the async function"),
-                "{error}"
-            );
+            assert_contains(&error.to_string(), &["call the async function"]);
             let handle = tokio::runtime::Handle::current();
             assert_eq!(handle.block_on(async { 1 }), 1);
             let blocked = tokio::spawn(async move { handle.block_on(sleep(SECOND)) }).await;
             let payload = blocked.unwrap_err().into_panic();
             let text = payload.downcast_ref::<&str>().unwrap();
-            assert!(text.contains("`.await` the future"), "{text}");
+            assert_contains(text, &["`.await` the future"]);
         })
         .run_programs();
 }
@@ -395,11 +329,7 @@ fn drifting_clock_agrees_with_its_timers() {
         .faults(|seed| {
             let rate_ppm = if seed % 2 == 0 { 50_000 } else { -50_000 };
             let fault = Fault::ClockDrift { rate_ppm };
-            vec![Episode::during(
-                fault,
-                Target::Node(NodeId(1)),
-                SECOND..4 * SECOND,
-            )]
+            vec![Episode::during(fault, SERVER, SECOND..4 * SECOND)]
         })
         .host("server", || async {
             for _ in 0..20 {

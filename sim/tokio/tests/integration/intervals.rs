@@ -1,10 +1,8 @@
 //! Interval ticks and missed-tick behaviour.
 
-use std::time::Duration;
-
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
 
-use crate::time::steps;
+use crate::time::{millis, steps};
 
 crate::behaviours! {
     Paused:
@@ -16,10 +14,6 @@ crate::behaviours! {
     missed_ticks_are_skipped
     cancelled_tick_is_not_lost
     interval_can_be_reset
-}
-
-fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
 }
 
 async fn first_tick_is_immediate() -> u128 {

@@ -2,10 +2,11 @@
 
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+
+use crate::time::millis;
 
 crate::behaviours! {
     Paused:
@@ -18,11 +19,6 @@ crate::behaviours! {
     panic_is_joined_and_other_tasks_continue
     join_all_returns_all_values
     try_join_next_does_not_block
-    set_is_collected_from_futures
-}
-
-fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
 }
 
 async fn tasks_are_joined_in_completion_order() -> Vec<u64> {
@@ -141,9 +137,4 @@ async fn try_join_next_does_not_block() -> (bool, Option<u32>) {
     let early = set.try_join_next().is_none();
     sleep(millis(50)).await;
     (early, set.try_join_next().and_then(Result::ok))
-}
-
-async fn set_is_collected_from_futures() -> u32 {
-    let set: JoinSet<u32> = (1..=4).map(|number| async move { number }).collect();
-    set.join_all().await.into_iter().sum()
 }

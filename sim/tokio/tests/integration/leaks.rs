@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, broadcast, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::failure;
+use crate::hosts::{assert_contains, failure, report};
 use crate::ownership::{SECOND, assert_found, host, server, server_only, stderr_of, tick};
 
 /// Sends each key on a connection of its own, one second apart.
@@ -230,8 +230,8 @@ fn leak_is_reported_instead_of_the_orphan_that_a_fault_leaves() {
     };
     let test = server(forward).seeds(0..10).host("upstream", upstream);
     let test = test.crash("upstream", SECOND / 2..SECOND * 3 / 4);
-    let report = failure(AssertUnwindSafe(|| test.check_tasks().run_programs()));
-    assert!(report.contains("leak: 2, 4"), "{report}");
+    let report = report(test.check_tasks());
+    assert_contains(&report, &["leak: 2, 4"]);
     assert!(!report.contains("keepalive"), "{report}");
 }
 
@@ -283,7 +283,7 @@ fn repetition_of_a_body_starts_at_time_zero() {
             Ok(())
         });
     }));
-    assert!(report.contains("leak: 1, 2, 3"), "{report}");
+    assert_contains(&report, &["leak: 1, 2, 3"]);
 }
 
 #[test]
@@ -337,9 +337,9 @@ fn growth_that_cannot_be_repeated_passes() {
 #[test]
 fn growth_that_cannot_be_repeated_gets_a_warning() {
     let text = stderr_of("growth_that_cannot_be_repeated_passes");
-    assert!(text.contains("its count was 1, 2, 3, 4, 5"), "{text}");
-    assert!(text.contains("leaks were not fully checked"), "{text}");
-    assert!(text.contains("it exists already"), "{text}");
+    assert_contains(&text, &["its count was 1, 2, 3, 4, 5"]);
+    assert_contains(&text, &["leaks were not fully checked"]);
+    assert_contains(&text, &["it exists already"]);
 }
 
 #[test]

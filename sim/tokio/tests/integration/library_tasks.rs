@@ -5,7 +5,7 @@
 )]
 
 use std::future::pending;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{catch_unwind, resume_unwind};
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use steadfast_tokio::net::{TcpListener, TcpStream};
 use steadfast_tokio::sync::Notify;
 use steadfast_tokio::time::{Instant, sleep};
 
-use crate::hosts::failure;
+use crate::hosts::assert_fails;
 use crate::ownership::{host, server};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -138,11 +138,7 @@ fn panic_of_a_detached_task_is_lost_even_if_it_wakes_another() {
         drop(tokio::join!(receiver, tokio::spawn(sleep(MILLISECOND))));
         pending::<()>().await;
     };
-    let report = failure(AssertUnwindSafe(|| host(program).run_programs()));
-    assert!(
-        report.contains("a bad job") && report.contains("allow_site"),
-        "{report}"
-    );
+    assert_fails(host(program), &["a bad job", "allow_site"]);
     host(program).allow_site("library_tasks.rs").run_programs();
 }
 
@@ -154,8 +150,7 @@ fn panic_that_a_handler_catches_and_resumes_is_lost() {
             resume_unwind(catch_unwind::<_, ()>(|| panic!("a bad job")).unwrap_err());
         });
     });
-    let report = failure(AssertUnwindSafe(|| test.run_programs()));
-    assert!(report.contains("a bad job"), "{report}");
+    assert_fails(test, &["a bad job"]);
 }
 
 /// When a task of a library ran, in each incarnation. A run has a process of its own.

@@ -2,7 +2,6 @@
 
 use std::future::pending;
 use std::io;
-use std::panic::AssertUnwindSafe;
 use std::process::Command;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, LocalSet};
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::failure;
+use crate::hosts::{assert_contains, report};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
@@ -59,12 +58,9 @@ pub(crate) fn server<F: Future<Output: Send> + Send + 'static>(
 
 #[track_caller]
 pub(crate) fn assert_found(test: Test, parts: &[&str]) {
-    let report = failure(AssertUnwindSafe(|| test.check_tasks().run_programs()));
+    let report = report(test.check_tasks());
     // Where a line wraps depends on the length of the test's name.
-    let unwrapped = report.replace("\n    ", " ");
-    for part in parts {
-        assert!(unwrapped.contains(part), "{part}: {report}");
-    }
+    assert_contains(&report.replace("\n    ", " "), parts);
 }
 
 async fn refuse() -> io::Result<()> {
@@ -405,7 +401,7 @@ pub(crate) fn stderr_of(test: &str) -> String {
 fn each_site_that_is_not_allowed_gets_one_warning() {
     let text = stderr_of("findings_do_not_fail_a_test_by_default");
     assert_eq!(text.matches("warning: ").count(), 3, "{text}");
-    assert!(text.contains("`cache` returned an error after"), "{text}");
-    assert!(text.contains("leak: 2, 4, 6"), "{text}");
-    assert!(text.contains("seed 0: swallowed error: "), "{text}");
+    let parts = ["`cache` returned an error after", "leak: 2, 4, 6"];
+    assert_contains(&text, &parts);
+    assert_contains(&text, &["seed 0: swallowed error: "]);
 }

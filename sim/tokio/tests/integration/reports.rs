@@ -15,9 +15,8 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, debug, info, info_span, warn};
 
-use crate::hosts::failure;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::hosts::{assert_contains, assert_fails, failure, report};
+use crate::ownership::SECOND;
 
 async fn shop() -> io::Result<()> {
     // A subscriber of the program must not hide its events.
@@ -36,10 +35,6 @@ async fn shop() -> io::Result<()> {
 
 fn quick() -> Test {
     this_test().seeds(0..1).shrink(Duration::ZERO)
-}
-
-fn report(test: Test) -> String {
-    failure(AssertUnwindSafe(|| test.run_programs()))
 }
 
 /// Returns the path in the line of a report that has this label.
@@ -74,9 +69,9 @@ fn report_trace_and_page_name_the_kind_of_crash() {
         };
         let test = quick().host("server", server).client("client", client);
         let report = report(test.seeds(0..32).crash("server", SECOND..2 * SECOND));
-        assert!(report.contains(expected), "{report}");
+        assert_contains(&report, &[expected]);
         let trace = std::fs::read_to_string(path(&report, "full trace")).unwrap();
-        assert!(trace.contains(expected), "{trace}");
+        assert_contains(&trace, &[expected]);
         let page = std::fs::read_to_string(path(&report, "HTML page")).unwrap();
         let on_lane = expected.replace("incarnation 1", "crashed");
         assert!(page.contains(&on_lane), "{report}");
@@ -103,9 +98,7 @@ fn report_leads_with_the_error_and_selects_events_by_their_type() {
         "plan: host shop (n1), client buyer",
         "0 pause on shop",
     ];
-    for part in parts {
-        assert!(report.contains(part), "{part}: {report}");
-    }
+    assert_contains(&report, &parts);
     for jargon in ["tokio task", "workload", "stored key"] {
         assert!(!report.contains(jargon), "{jargon}: {report}");
     }
@@ -143,7 +136,7 @@ fn run_that_aborts_keeps_its_logs() {
         warn!("last words");
         std::process::abort()
     }));
-    assert!(report.contains("buyer WARN last words"), "{report}");
+    assert_contains(&report, &["buyer WARN last words"]);
     assert!(log(&report, "buyer.log").contains("last words"));
 }
 
@@ -155,10 +148,7 @@ fn log_whose_argument_hides_the_failure_is_omitted() {
         warn!("harmless");
         assert_eq!(CALLS.load(Relaxed), 1);
     }));
-    assert!(
-        report.contains("WARN harmless") && report.contains("debug logs are omitted"),
-        "{report}"
-    );
+    assert_contains(&report, &["WARN harmless", "debug logs are omitted"]);
 }
 
 #[test]
@@ -184,10 +174,7 @@ fn stalled_run_names_the_primitive_that_each_task_waits_for() {
         let _held = lock.lock().await;
         drop(lock.lock().await);
     }));
-    assert!(
-        report.contains("buyer is still waiting for a lock or a permit"),
-        "{report}"
-    );
+    assert_contains(&report, &["buyer is still waiting for a lock or a permit"]);
 }
 
 #[test]
@@ -205,7 +192,7 @@ fn stalled_run_lists_each_distinct_wait_of_a_site_once() {
         }
         tasks.join_all().await;
     }));
-    assert!(report.contains("10 × buyer task from"), "{report}");
+    assert_contains(&report, &["10 × buyer task from"]);
 
     let trace = std::fs::read_to_string(path(&report, "full trace")).unwrap();
     // Without debug information, the two waits look alike.
@@ -236,7 +223,7 @@ fn snapshot_selects_logs_by_target() {
         INFO charged order=2, in session{user="ada"}
     "#);
     let error = failure(|| drop(test("shop::order").event_log(1)));
-    assert!(error.contains("no event has the target"), "{error}");
+    assert_contains(&error, &["no event has the target"]);
 }
 
 #[test]
@@ -255,14 +242,12 @@ fn report_shows_a_datagram_and_unsynced_data_that_has_survived() {
         "server",
         Duration::ZERO..3 * SECOND,
     );
-    let report = report(test.crash("server", SECOND..2 * SECOND));
-    for part in [
+    let parts = [
         "receives a datagram",
         "kept the unsynced changes of /state",
         "2 planned, 2 effective",
-    ] {
-        assert!(report.contains(part), "{part}: {report}");
-    }
+    ];
+    assert_fails(test.crash("server", SECOND..2 * SECOND), &parts);
 }
 
 /// Asserts that the report about a workload that calls `program` has its line and `cause`.

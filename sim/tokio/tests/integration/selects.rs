@@ -2,13 +2,12 @@
 
 use std::future::{pending, ready};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, duplex};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::time::steps;
+use crate::time::{millis, steps};
 
 crate::behaviours! {
     Paused:
@@ -22,10 +21,6 @@ crate::behaviours! {
     full_duplex_buffer_blocks_its_writer
     duplex_closes_with_its_writer
     lines_are_read_one_by_one
-}
-
-fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
 }
 
 async fn ready_branches_are_chosen_fairly() -> [bool; 3] {

@@ -17,7 +17,6 @@ crate::behaviours! {
     port_zero_binds_an_ephemeral_port
     second_bind_of_a_port_fails
     dropped_listener_frees_its_port
-    closed_port_refuses_connections
     connection_is_queued_until_accepted
     dropped_listener_refuses_connections
     bytes_arrive_in_order_and_once
@@ -47,21 +46,25 @@ const LOCAL: &str = "127.0.0.1:0";
 /// Long enough for any operation that terminates.
 const LONG: Duration = Duration::from_secs(20);
 
-/// Returns the connecting and accepting ends of a local connection.
-async fn connected() -> (TcpStream, TcpStream) {
+async fn listen() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
+    (listener, address)
+}
+
+/// Returns the connecting and accepting ends of a local connection.
+async fn connected() -> (TcpStream, TcpStream) {
+    let (listener, address) = listen().await;
     let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
     (client.unwrap(), accepted.unwrap().0)
 }
 
-fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
+pub(crate) fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
 }
 
 async fn local_and_peer_addresses_match() -> (bool, bool, bool) {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let address = listener.local_addr().unwrap();
+    let (listener, address) = listen().await;
     let client = TcpStream::connect(address).await.unwrap();
     let (accepted, peer) = listener.accept().await.unwrap();
     (
@@ -72,11 +75,7 @@ async fn local_and_peer_addresses_match() -> (bool, bool, bool) {
 }
 
 async fn port_zero_binds_an_ephemeral_port() -> (bool, bool) {
-    let one = TcpListener::bind(LOCAL)
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let (_, one) = listen().await;
     let listener = TcpListener::bind("0.0.0.0:0").await.unwrap();
     let other = listener.local_addr().unwrap();
     (
@@ -91,27 +90,14 @@ async fn second_bind_of_a_port_fails() -> Option<ErrorKind> {
 }
 
 async fn dropped_listener_frees_its_port() -> Option<ErrorKind> {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let address = listener.local_addr().unwrap();
+    let (listener, address) = listen().await;
     drop(listener);
     kind(TcpListener::bind(address).await)
 }
 
-/// Returns an address with no listener.
-async fn closed() -> SocketAddr {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    listener.local_addr().unwrap()
-}
-
-async fn closed_port_refuses_connections() -> Option<ErrorKind> {
-    kind(TcpStream::connect(closed().await).await)
-}
-
 async fn connection_is_queued_until_accepted() -> String {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let mut client = TcpStream::connect(listener.local_addr().unwrap())
-        .await
-        .unwrap();
+    let (listener, address) = listen().await;
+    let mut client = TcpStream::connect(address).await.unwrap();
     client.write_all(b"early").await.unwrap();
     drop(client);
     let (mut accepted, _) = listener.accept().await.unwrap();
@@ -121,8 +107,7 @@ async fn connection_is_queued_until_accepted() -> String {
 }
 
 async fn dropped_listener_refuses_connections() -> (Option<ErrorKind>, u8) {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let address = listener.local_addr().unwrap();
+    let (listener, address) = listen().await;
     let mut client = TcpStream::connect(address).await.unwrap();
     let (mut accepted, _) = listener.accept().await.unwrap();
     drop(listener);
@@ -263,16 +248,13 @@ async fn shutdown_after_reset_succeeds() -> Option<ErrorKind> {
 }
 
 async fn bound_socket_reserves_its_port() -> [Option<ErrorKind>; 3] {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
+    let (_listener, server) = listen().await;
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(LOCAL.parse().unwrap()).unwrap();
     let address = socket.local_addr().unwrap();
     let second_socket = kind(TcpSocket::new_v4().unwrap().bind(address));
     let before_connecting = kind(TcpListener::bind(address).await);
-    let stream = socket
-        .connect(listener.local_addr().unwrap())
-        .await
-        .unwrap();
+    let stream = socket.connect(server).await.unwrap();
     assert_eq!(stream.local_addr().unwrap(), address);
     [
         second_socket,
@@ -344,8 +326,7 @@ async fn cancelled_read_loses_no_data() -> (bool, u8) {
 }
 
 async fn many_connections_are_served() -> usize {
-    let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let address = listener.local_addr().unwrap();
+    let (listener, address) = listen().await;
     let server = tokio::spawn(async move {
         loop {
             let (stream, _) = listener.accept().await.unwrap();

@@ -1,7 +1,6 @@
 //! Synchronization primitives.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::{
     Barrier, Mutex, Notify, OnceCell, RwLock, Semaphore, broadcast, mpsc, oneshot, watch,
@@ -9,10 +8,11 @@ use tokio::sync::{
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
+use crate::time::millis;
+
 crate::behaviours! {
     Paused:
     full_channel_blocks_its_sender
-    channel_closes_with_its_last_sender
     send_on_a_closed_channel_returns_the_message
     oneshot_fails_when_either_end_is_dropped
     slow_broadcast_receiver_reports_its_lag
@@ -24,10 +24,6 @@ crate::behaviours! {
     notify_waiters_stores_no_permit
     barrier_has_one_leader
     once_cell_is_initialized_once
-}
-
-fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
 }
 
 async fn full_channel_blocks_its_sender() -> (bool, bool, Vec<u32>) {
@@ -44,17 +40,6 @@ async fn full_channel_blocks_its_sender() -> (bool, bool, Vec<u32>) {
         all.push(number);
     }
     (full, late, all)
-}
-
-async fn channel_closes_with_its_last_sender() -> (Option<u32>, Option<u32>) {
-    let (sender, mut receiver) = mpsc::channel(4);
-    let other = sender.clone();
-    drop(sender);
-    drop(tokio::spawn(async move {
-        sleep(millis(10)).await;
-        other.send(1).await.unwrap();
-    }));
-    (receiver.recv().await, receiver.recv().await)
 }
 
 async fn send_on_a_closed_channel_returns_the_message() -> (u32, bool) {

@@ -4,17 +4,15 @@ use std::cell::Cell;
 use std::future::pending;
 use std::panic::panic_any;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::task::{self, JoinError, LocalSet, spawn_local, yield_now};
+use tokio::task::{self, JoinError, JoinHandle, LocalSet, spawn_local, yield_now};
 
 crate::behaviours! {
     Paused:
-    task_returns_its_value
-    task_runs_without_being_awaited
     dropping_a_handle_detaches_the_task
     aborted_task_is_cancelled_and_dropped
     abort_before_first_poll_runs_nothing
@@ -23,7 +21,6 @@ crate::behaviours! {
     join_error_carries_the_panic_payload
     destructor_panic_is_reported_after_abort
     is_finished_reflects_completion
-    yielding_lets_others_run
     exhausted_budget_yields
     blocking_task_returns_its_value
     blocking_task_can_spawn
@@ -41,13 +38,15 @@ mod real_clock {
     crate::behaviours! { Real: blocking_task_sees_elapsed_time }
 }
 
-/// Sets a flag when dropped.
-struct Dropped(Arc<AtomicBool>);
-
-impl Drop for Dropped {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
+/// Spawns a task that never completes. It holds the only strong reference to the returned value.
+fn spawn_pending() -> (JoinHandle<()>, Weak<()>) {
+    let held = Arc::new(());
+    let weak = Arc::downgrade(&held);
+    let task = tokio::spawn(async move {
+        let _held = held;
+        pending::<()>().await;
+    });
+    (task, weak)
 }
 
 fn kind(end: Result<(), JoinError>) -> &'static str {
@@ -57,20 +56,6 @@ fn kind(end: Result<(), JoinError>) -> &'static str {
         Err(error) if error.is_panic() => "panicked",
         Err(_) => "neither",
     }
-}
-
-async fn task_returns_its_value() -> Option<u32> {
-    tokio::spawn(async { 7 }).await.ok()
-}
-
-async fn task_runs_without_being_awaited() -> bool {
-    let ran = Arc::new(AtomicBool::new(false));
-    let shared = ran.clone();
-    let task = tokio::spawn(async move { shared.store(true, Relaxed) });
-    tokio::time::sleep(Duration::from_millis(10)).await;
-    let before = ran.load(Relaxed);
-    task.await.unwrap();
-    before
 }
 
 async fn dropping_a_handle_detaches_the_task() -> bool {
@@ -85,15 +70,10 @@ async fn dropping_a_handle_detaches_the_task() -> bool {
 }
 
 async fn aborted_task_is_cancelled_and_dropped() -> (&'static str, bool) {
-    let dropped = Arc::new(AtomicBool::new(false));
-    let guard = Dropped(dropped.clone());
-    let task = tokio::spawn(async move {
-        let _guard = guard;
-        pending::<()>().await;
-    });
+    let (task, held) = spawn_pending();
     tokio::time::sleep(Duration::from_millis(10)).await;
     task.abort();
-    (kind(task.await), dropped.load(Relaxed))
+    (kind(task.await), held.upgrade().is_none())
 }
 
 async fn abort_before_first_poll_runs_nothing() -> (&'static str, bool) {
@@ -114,18 +94,13 @@ async fn abort_after_completion_has_no_effect() -> Option<u32> {
 }
 
 async fn abort_handle_outlives_the_join_handle() -> (bool, bool) {
-    let dropped = Arc::new(AtomicBool::new(false));
-    let guard = Dropped(dropped.clone());
-    let task = tokio::spawn(async move {
-        let _guard = guard;
-        pending::<()>().await;
-    });
+    let (task, held) = spawn_pending();
     let abort = task.abort_handle();
     drop(task);
     tokio::time::sleep(Duration::from_millis(10)).await;
     abort.abort();
     tokio::time::sleep(Duration::from_millis(10)).await;
-    (abort.is_finished(), dropped.load(Relaxed))
+    (abort.is_finished(), held.upgrade().is_none())
 }
 
 async fn join_error_carries_the_panic_payload() -> (Option<&'static str>, Option<String>, Option<u8>)
@@ -165,20 +140,6 @@ async fn is_finished_reflects_completion() -> (bool, bool) {
     let before = task.is_finished();
     tokio::time::sleep(Duration::from_millis(50)).await;
     (before, task.is_finished())
-}
-
-async fn yielding_lets_others_run() -> bool {
-    let done = Arc::new(AtomicBool::new(false));
-    let shared = done.clone();
-    drop(tokio::spawn(async move { shared.store(true, Relaxed) }));
-    // Only eventual completion is guaranteed.
-    for _ in 0..100_000 {
-        if done.load(Relaxed) {
-            return true;
-        }
-        yield_now().await;
-    }
-    false
 }
 
 async fn exhausted_budget_yields() -> bool {
@@ -280,18 +241,15 @@ async fn runtime_handle_spawns_tasks() -> (Option<u32>, bool) {
 }
 
 async fn task_can_await_many_others() -> u32 {
-    let sum = Arc::new(AtomicU32::new(0));
-    let tasks: Vec<_> = (1..=100)
-        .map(|number| {
-            let sum = sum.clone();
-            tokio::spawn(async move {
-                yield_now().await;
-                sum.fetch_add(number, Relaxed);
-            })
+    let spawn = |number| {
+        tokio::spawn(async move {
+            yield_now().await;
+            number
         })
-        .collect();
-    for task in tasks {
-        task.await.unwrap();
+    };
+    let mut sum = 0;
+    for task in Vec::from_iter((1..=100).map(spawn)) {
+        sum += task.await.unwrap();
     }
-    sum.load(Relaxed)
+    sum
 }

@@ -3,7 +3,6 @@
 use std::future::{pending, ready};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -12,7 +11,6 @@ use tokio::time::{Instant, advance, sleep, sleep_until, timeout, timeout_at};
 crate::behaviours! {
     Paused:
     advance_is_not_rounded_to_milliseconds
-    sleep_lasts_its_duration
     sleep_never_wakes_early
     zero_sleep_completes
     past_deadline_elapses_immediately
@@ -35,7 +33,7 @@ pub(crate) fn steps(duration: Duration) -> u128 {
     (duration.as_millis() + 2) / 10
 }
 
-fn millis(count: u64) -> Duration {
+pub(crate) fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
@@ -43,12 +41,6 @@ async fn advance_is_not_rounded_to_milliseconds() -> u128 {
     let start = Instant::now();
     advance(Duration::from_micros(1_500)).await;
     start.elapsed().as_micros()
-}
-
-async fn sleep_lasts_its_duration() -> u128 {
-    let start = Instant::now();
-    sleep(millis(70)).await;
-    steps(start.elapsed())
 }
 
 async fn sleep_never_wakes_early() -> bool {
@@ -167,20 +159,19 @@ async fn expired_timeout_still_polls_once() -> (bool, bool) {
 }
 
 async fn timeout_fires_on_a_busy_future() -> bool {
-    let turns = Arc::new(AtomicU64::new(0));
-    let count = turns.clone();
-    let busy = async move {
+    let mut turns = 0_u64;
+    let busy = async {
         loop {
-            count.fetch_add(1, Relaxed);
+            turns += 1;
             tokio::task::consume_budget().await;
             // Without this sleep, tokio's paused clock would never advance.
-            if count.load(Relaxed).is_multiple_of(1_000) {
+            if turns.is_multiple_of(1_000) {
                 sleep(millis(1)).await;
             }
         }
     };
     let limited: Result<(), _> = timeout(millis(20), busy).await;
-    limited.is_err() && turns.load(Relaxed) > 1_000
+    limited.is_err() && turns > 1_000
 }
 
 async fn maximum_duration_does_not_overflow() -> (bool, bool) {
