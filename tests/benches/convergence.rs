@@ -7,8 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use steadfast::membership::Member;
@@ -21,7 +20,7 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Capture, NetEvent, Record, TraceEvent};
-use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_plan};
+use steadfast_sim::{Outcome, ScenarioBuilder, SimRuntime, TestError, World, run_plan};
 
 const NAMES: usize = 10_000;
 const CONTESTED: usize = 100;
@@ -33,29 +32,18 @@ const IDLE: Duration = Duration::from_secs(20);
 const LIMIT: Duration = Duration::from_secs(15);
 
 /// Counts of sent messages and bytes.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Traffic {
-    messages: AtomicU64,
-    bytes: AtomicU64,
-}
-
-/// The values of [`Traffic`] at one time.
-struct Sample {
     messages: u64,
     bytes: u64,
 }
 
-impl Traffic {
-    fn read(&self) -> Sample {
-        Sample {
-            messages: self.messages.load(Ordering::Relaxed),
-            bytes: self.bytes.load(Ordering::Relaxed),
-        }
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A checker that counts traffic and never reports a violation.
-struct TrafficCounter(Arc<Traffic>);
+struct TrafficCounter(Arc<Mutex<Traffic>>);
 
 impl Checker for TrafficCounter {
     fn name(&self) -> &'static str {
@@ -64,14 +52,15 @@ impl Checker for TrafficCounter {
 
     fn observe(&mut self, record: &Record, _findings: &mut Findings) {
         if let TraceEvent::Net(NetEvent::Sent { len, .. }) = &record.event {
-            self.0.messages.fetch_add(1, Ordering::Relaxed);
-            self.0.bytes.fetch_add(u64::from(*len), Ordering::Relaxed);
+            let mut traffic = lock(&self.0);
+            traffic.messages += 1;
+            traffic.bytes += u64::from(*len);
         }
     }
 }
 
 /// The measured results.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 struct Figures {
     time: Duration,
     messages: u64,
@@ -90,13 +79,7 @@ struct Replica {
 #[derive(Default)]
 struct Replicas(Mutex<BTreeMap<NodeId, Replica>>);
 
-struct Convergence {
-    nodes: u32,
-    traffic: Arc<Traffic>,
-    figures: Arc<Mutex<Figures>>,
-}
-
-async fn boot(node: Node<SimRuntime>) -> Result<(), String> {
+async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
     let feed = ManualFeed::default();
     // The loser of a conflict keeps running, because it holds other names too.
@@ -109,21 +92,18 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), String> {
         backend
     });
     let backend = made.expect("the registry made its backend");
-    let opened = registry.open_scope(SCOPE, Keys::Unique).await;
-    opened.map_err(|error| error.to_string())?;
+    registry.open_scope(SCOPE, Keys::Unique).await?;
     let member_feed = feed.clone();
     let driver = backend.child_spec("replication", move || member_feed.reader());
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(driver);
-    let top = Supervisor::start(&node, "top", spec).await;
-    top.map_err(|error| error.to_string())?;
+    Supervisor::start(&node, "top", spec).await?;
     let replica = Replica {
         registry,
         backend,
         feed,
     };
     let replicas = runtime.shared_state::<Replicas>();
-    let mut replicas = replicas.0.lock().unwrap_or_else(PoisonError::into_inner);
-    replicas.insert(runtime.node(), replica);
+    lock(&replicas.0).insert(runtime.node(), replica);
     Ok(())
 }
 
@@ -141,19 +121,25 @@ fn set_members(replicas: &[Replica], members: impl Iterator<Item = u32>) {
 
 /// Registers a node's share of the names. The first node of each side also registers the
 /// contested names.
-async fn fill(world: &World, replica: &Replica, index: usize, nodes: usize) -> Result<(), String> {
+async fn fill(
+    world: &World,
+    replica: &Replica,
+    index: usize,
+    nodes: usize,
+) -> Result<(), TestError> {
     let id = NodeId(u32::try_from(index + 1).expect("few nodes"));
     let node = world.node(id).ok_or("the node is not up")?;
-    let process = node.start(ProcessSpec::new("holder"), |_| std::future::pending::<()>());
-    let process = process.map_err(|error| error.to_string())?;
+    let process = node.start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?;
     let own = (0..NAMES).filter(|number| number % nodes == index);
     let own = own.map(|number| format!("name/{number}"));
     let is_first_of_side = index == 0 || index == nodes / 2;
     let contested = if is_first_of_side { CONTESTED } else { 0 };
     let names = own.chain((0..contested).map(|number| format!("both/{number}")));
     let registrations = names.map(|name| Registration::new(SCOPE, name, process));
-    let registered = replica.registry.register_all(registrations.collect()).await;
-    registered.map_err(|error| error.to_string())?;
+    replica
+        .registry
+        .register_all(registrations.collect())
+        .await?;
     Ok(())
 }
 
@@ -176,15 +162,17 @@ fn agree(replicas: &[Replica]) -> bool {
         })
 }
 
-async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figures, String> {
-    let replicas: Vec<Replica> = {
-        let shared = world.shared_state::<Replicas>();
-        let replicas = shared.0.lock().unwrap_or_else(PoisonError::into_inner);
-        replicas.values().cloned().collect()
-    };
+async fn measure(
+    world: World,
+    nodes: u32,
+    traffic: Arc<Mutex<Traffic>>,
+    figures: Arc<OnceLock<Figures>>,
+) -> Result<(), TestError> {
+    let shared = world.shared_state::<Replicas>();
+    let replicas: Vec<Replica> = lock(&shared.0).values().cloned().collect();
     let count = replicas.len();
     if count != nodes as usize {
-        return Err(format!("{count} of {nodes} nodes are up"));
+        return Err(format!("{count} of {nodes} nodes are up").into());
     }
     let (left, right) = replicas.split_at(count / 2);
     let half = nodes / 2;
@@ -205,96 +193,58 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
             .iter()
             .map(|replica| replica.backend.health().entries);
         let seen: Vec<_> = seen.collect();
-        return Err(format!("the sides see {seen:?}, not {lefts} and {rights}"));
+        return Err(format!("the sides see {seen:?}, not {lefts} and {rights}").into());
     }
     let start = world.time();
-    let before = traffic.read();
+    let before = *lock(&traffic);
     set_members(&replicas, 1..=nodes);
     if !world.until(LIMIT, || agree(&replicas)).await {
-        return Err("no agreement".to_owned());
+        return Err("no agreement".into());
     }
     let agreed = world.time();
-    let between = traffic.read();
+    let between = *lock(&traffic);
     // Let in-flight messages drain before measuring idle traffic.
     world.sleep(Duration::from_secs(3)).await;
-    let idle = traffic.read();
+    let idle = *lock(&traffic);
     world.sleep(IDLE).await;
-    let after = traffic.read();
-    Ok(Figures {
+    let after = *lock(&traffic);
+    figures.get_or_init(|| Figures {
         time: agreed - start,
         messages: between.messages - before.messages,
         bytes: between.bytes - before.bytes,
         idle_messages: after.messages - idle.messages,
         idle_bytes: after.bytes - idle.bytes,
-    })
-}
-
-impl Scenario for Convergence {
-    fn name(&self) -> &'static str {
-        "convergence"
-    }
-
-    fn story(&self) -> &'static str {
-        "a partition of a replicated registry heals"
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::new(self.name(), seed, self.nodes);
-        plan.limits.safety = Duration::from_secs(60);
-        plan.limits.records_max = 100_000_000;
-        plan
-    }
-
-    fn boot(
-        &self,
-        node: Node<SimRuntime>,
-        _plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(boot(node))
-    }
-
-    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let nodes = self.nodes;
-        let traffic = self.traffic.clone();
-        let figures = self.figures.clone();
-        Box::pin(async move {
-            let measured = measure(world, nodes, traffic).await?;
-            *figures.lock().unwrap_or_else(PoisonError::into_inner) = measured;
-            Ok(())
-        })
-    }
-
-    fn settle(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(TrafficCounter(self.traffic.clone()))]
-    }
+    });
+    Ok(())
 }
 
 fn row(nodes: u32) -> Result<String, String> {
-    let scenario = Convergence {
-        nodes,
-        traffic: Arc::default(),
-        figures: Arc::default(),
-    };
+    let traffic = Arc::<Mutex<Traffic>>::default();
+    let figures = Arc::new(OnceLock::new());
+    let (counted, measured) = (traffic.clone(), figures.clone());
+    let scenario =
+        ScenarioBuilder::new("convergence", "a partition of a replicated registry heals")
+            .plan(move |plan| {
+                plan.topology.nodes = nodes;
+                plan.limits.safety = Duration::from_secs(60);
+                plan.limits.records_max = 100_000_000;
+            })
+            .boot(|node, _| boot(node))
+            .drive(move |world| measure(world, nodes, traffic.clone(), measured.clone()))
+            .checkers(move || vec![Box::new(TrafficCounter(counted.clone()))])
+            .build();
     let plan = scenario.plan(1);
     // A fresh thread, since the standard library seeds its maps once per thread.
     let run = std::thread::scope(|scope| {
-        let run = scope.spawn(|| run_plan(&scenario, &plan, Capture::Nothing));
+        let run = scope.spawn(|| run_plan(&*scenario, &plan, Capture::Nothing));
         run.join().expect("a run never panics")
     });
     if run.report.outcome != Outcome::Passed {
         return Err(format!("{nodes} nodes: {:?}", run.report.outcome));
     }
-    let figures = *scenario
-        .figures
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    if figures.time.is_zero() {
+    let Some(figures) = figures.get().filter(|figures| !figures.time.is_zero()) else {
         return Err(format!("{nodes} nodes: nothing was measured in time"));
-    }
+    };
     let trip = plan.topology.delay_min + plan.topology.delay_max;
     let seconds = f64::from(nodes) * IDLE.as_secs_f64();
     Ok(format!(

@@ -6,20 +6,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::{Context, Node};
+use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::check::{Checker, standard};
+use steadfast_sim::check::standard;
 use steadfast_sim::explain::explain;
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::history::{HistoryRecorder, Value};
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_plan};
+use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, SimRuntime, run_plan};
 
-use crate::meter::{Spread, cpu_time};
+use crate::meter::{Spread, cpu_time, on_thread};
 
 const NODES: u32 = 3;
 const HISTORY: &str = "register";
@@ -27,15 +26,6 @@ const KEY: &str = "register";
 
 /// Client request timeout.
 const LIMIT: Duration = Duration::from_secs(1);
-
-/// A replicated store with a client on each node.
-#[derive(Debug, Clone, Copy)]
-struct Group {
-    /// Operations started per simulated second by all clients. Half are writes.
-    operations: u32,
-    /// Whether the history ends with a read of a value that was never written.
-    is_violated: bool,
-}
 
 /// Issues sequential requests at the given rate and records them.
 async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
@@ -73,49 +63,31 @@ async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
     }
 }
 
-impl Scenario for Group {
-    fn name(&self) -> &'static str {
-        "group"
-    }
-
-    fn story(&self) -> &'static str {
-        "a replicated register under faults"
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::new(self.name(), seed, NODES);
-        let faults = Swarm::of(FaultKind::MESSAGES).and(&[FaultKind::Crash, FaultKind::TornTail]);
-        plan.episodes = faults.draw(seed, &plan.topology);
-        plan
-    }
-
-    fn boot(&self, node: Node<SimRuntime>, _: Arc<Plan>) -> BoxFuture<'static, Result<(), String>> {
-        let operations = self.operations;
-        Box::pin(async move {
+/// Returns a replicated store with a client on each node. Together they start `operations` per
+/// simulated second, and half are writes. If `is_violated`, the history ends with a read of a value
+/// that was never written.
+fn group(operations: u32, is_violated: bool) -> Arc<dyn Scenario> {
+    let faults = Swarm::of(FaultKind::MESSAGES).and(&[FaultKind::Crash, FaultKind::TornTail]);
+    ScenarioBuilder::new("group", "a replicated register under faults")
+        .plan(move |plan| {
+            plan.topology.nodes = NODES;
+            plan.episodes = faults.draw(plan.seed, &plan.topology);
+        })
+        .boot(move |node, _| async move {
             let options = RaftOptions::new((1..=NODES).map(NodeId));
             let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
             let store = raft.store().within(LIMIT);
-            let spec =
-                SupervisorSpec::new(Strategy::OneForOne)
-                    .child(child)
-                    .child(ChildSpec::worker("client", move |context| {
-                        client(context, store.clone(), operations)
-                    }));
-            let started = Supervisor::start(&node, "top", spec).await;
-            started.map(|_| ()).map_err(|error| error.to_string())
+            let client = move |context| client(context, store.clone(), operations);
+            let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
+            let spec = spec.child(ChildSpec::worker("client", client));
+            Supervisor::start(&node, "top", spec).await?;
+            Ok(())
         })
-    }
-
-    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async move {
+        .drive(|world| async move {
             world.sleep_until(world.plan().limits.safety).await;
             Ok(())
         })
-    }
-
-    fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let is_violated = self.is_violated;
-        Box::pin(async move {
+        .settle(move |world| async move {
             world.sleep(Duration::from_millis(1)).await;
             if is_violated {
                 let mut nodes = (1..=NODES).filter_map(|id| world.node(NodeId(id)));
@@ -126,13 +98,12 @@ impl Scenario for Group {
             }
             Ok(())
         })
-    }
-
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let mut checkers = standard();
-        checkers.push(Box::new(Linearizable::new(HISTORY, Register)));
-        checkers
-    }
+        .checkers(|| {
+            let mut checkers = standard();
+            checkers.push(Box::new(Linearizable::new(HISTORY, Register)));
+            checkers
+        })
+        .build()
 }
 
 /// Runs the benchmark and prints its results.
@@ -148,20 +119,15 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
         "", "messages", "min", "median", "max"
     );
     for operations in [5, 20, 50, 100] {
-        let group = Group {
-            operations,
-            is_violated: false,
-        };
+        let group = group(operations, false);
         let mut messages = 0.0;
         let rounds = (0..rounds).map(|round| {
             let mut simulated = 0.0;
             let mut sent = 0;
             let time = cpu_time(|| {
                 for seed in round * seeds..(round + 1) * seeds {
-                    let run = move || run_plan(&group, &group.plan(seed), Capture::Nothing).report;
-                    let Ok(Ending::Returned(report)) = on_fresh_thread(run) else {
-                        panic!("seed {seed} did not end");
-                    };
+                    let run = || run_plan(&*group, &group.plan(seed), Capture::Nothing).report;
+                    let report = on_thread(run);
                     assert_eq!(report.outcome, Outcome::Passed, "seed {seed}: {report:?}");
                     simulated += report.simulated.as_secs_f64();
                     sent += report.messages;
@@ -180,17 +146,14 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn measure_explanation(seeds: u64) {
     let time = |seed, is_violated| {
-        let group = Group {
-            operations: 100,
-            is_violated,
-        };
+        let group = group(100, is_violated);
         let run = move || {
             let capture = if is_violated {
                 Capture::All
             } else {
                 Capture::Nothing
             };
-            let run = run_plan(&group, &group.plan(seed), capture);
+            let run = run_plan(&*group, &group.plan(seed), capture);
             assert_eq!(run.report.outcome != Outcome::Passed, is_violated);
             assert_eq!(
                 explain(&run.trace, &run.report.outcome)
@@ -199,7 +162,7 @@ pub(crate) fn measure_explanation(seeds: u64) {
                 !is_violated
             );
         };
-        cpu_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(())))))
+        cpu_time(|| on_thread(run))
     };
     let ratios = (0..seeds).map(|seed| time(seed, true).div_duration_f64(time(seed, false)));
     let Spread { min, median, max } = Spread::from_measurements(ratios.collect());

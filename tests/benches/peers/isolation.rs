@@ -1,15 +1,14 @@
 //! The overhead of running each seed in its own process.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast_sim::__private::isolation::{Ending, Stopwatch, isolate, on_fresh_thread};
+use steadfast_sim::__private::isolation::{Ending, Stopwatch, isolate};
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
 
 use crate::load::SendTiming;
-use crate::meter::{Spread, cpu_time};
+use crate::meter::{Spread, cpu_time, on_thread};
 use crate::on_steadfast::{Concurrency, Mesh};
 
 const MESH: Mesh = Mesh {
@@ -69,15 +68,14 @@ fn measure(work: impl FnOnce()) -> Cost {
 fn on_threads(seeds: Seeds) {
     let ended = isolate(WATCHDOG, || {
         for seed in seeds.range() {
-            let ended = on_fresh_thread(|| MESH.run(seed));
-            assert!(matches!(ended, Ok(Ending::Returned(_))), "{ended:?}");
+            on_thread(|| MESH.run(seed));
         }
     });
     assert!(matches!(ended, Ok(Ending::Returned(()))), "{ended:?}");
 }
 
 fn in_a_sweep(seeds: Seeds) {
-    let sweep = Sweep::new(vec![Arc::new(MESH)], 1, Watchdog::new(WATCHDOG));
+    let sweep = Sweep::new(vec![MESH.scenario()], 1, Watchdog::new(WATCHDOG));
     let swept = sweep.run(
         seeds,
         |_| {},

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast_scenarios::catalogue;
-use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Scenario, run_plan};
+
+use crate::meter::on_thread;
 
 /// Watchdog timeout for a run.
 const WATCHDOG: Duration = Duration::from_secs(60);
@@ -56,15 +57,7 @@ pub(crate) fn measure(seeds: u64) {
 fn on_threads(scenario: &Arc<dyn Scenario>, seeds: u64, every: u64) -> Vec<u64> {
     let mut samples = Vec::new();
     for seed in 0..seeds {
-        let run = || {
-            drop(run_plan(
-                &**scenario,
-                &scenario.plan(seed),
-                Capture::Nothing,
-            ));
-        };
-        let ended = on_fresh_thread(run);
-        assert!(matches!(ended, Ok(Ending::Returned(()))), "{ended:?}");
+        on_thread(|| run_plan(&**scenario, &scenario.plan(seed), Capture::Nothing).report);
         if (seed + 1).is_multiple_of(every) {
             samples.push(resident("self"));
         }

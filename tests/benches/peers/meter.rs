@@ -1,9 +1,11 @@
 //! CPU time measurement and summary statistics.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use nix::sys::resource::{Usage, UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
+use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 
 /// Returns the CPU time of `work`, including its threads and awaited child processes. Other
 /// load on the machine has little effect on it.
@@ -11,6 +13,15 @@ pub(crate) fn cpu_time(work: impl FnOnce()) -> Duration {
     let before = used();
     work();
     used().saturating_sub(before)
+}
+
+/// Returns the result of `run` on a fresh thread, which every simulation needs.
+#[track_caller]
+pub(crate) fn on_thread<T: Debug + Send>(run: impl FnOnce() -> T + Send) -> T {
+    match on_fresh_thread(run) {
+        Ok(Ending::Returned(result)) => result,
+        other => panic!("the run did not return: {other:?}"),
+    }
 }
 
 /// The minimum, median and maximum of a set of measurements.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use steadfast::process::{Context, Node, ProcessSpec};
+use steadfast::process::{Context, Node, ProcessSpec, SpawnError};
 use steadfast::runtime::{Clock as _, Identity as _, Network as _, NodeId, Port, Spawner as _};
-use steadfast_sim::check::{Checker, standard};
+use steadfast_sim::check::standard;
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_plan};
+use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, SimRuntime, run_plan};
 
 use crate::load::{self, SendTiming};
 
@@ -32,69 +32,37 @@ impl Mesh {
     /// Runs a seed on this thread, which must be fresh. Returns the number of delivered
     /// messages.
     pub(crate) fn run(&self, seed: u64) -> u64 {
-        let run = run_plan(self, &self.plan(seed), Capture::Nothing);
+        let scenario = self.scenario();
+        let run = run_plan(&*scenario, &scenario.plan(seed), Capture::Nothing);
         assert_eq!(run.report.outcome, Outcome::Passed, "{:?}", run.report);
         run.report.messages
     }
-}
 
-impl Scenario for Mesh {
-    fn name(&self) -> &'static str {
-        "mesh"
-    }
-
-    fn story(&self) -> &'static str {
-        "Five nodes send to each other."
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::new(self.name(), seed, load::NODES);
-        plan.topology.delay_min = load::DELAY_MIN;
-        plan.topology.delay_max = load::DELAY_MAX;
-        plan.limits.safety = load::LIMIT;
-        plan
-    }
-
-    fn boot(
-        &self,
-        node: Node<SimRuntime>,
-        _plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        let Self {
-            concurrency,
-            timing,
-            ..
-        } = *self;
-        Box::pin(async move {
-            let started = match concurrency {
-                Concurrency::Tasks => {
-                    let mesh = move |context| run_tasks(context, timing);
-                    node.start(ProcessSpec::new("mesh"), mesh).map(drop)
+    pub(crate) fn scenario(self) -> Arc<dyn Scenario> {
+        ScenarioBuilder::new("mesh", "Five nodes send to each other.")
+            .plan(|plan| {
+                plan.topology.nodes = load::NODES;
+                plan.topology.delay_min = load::DELAY_MIN;
+                plan.topology.delay_max = load::DELAY_MAX;
+                plan.limits.safety = load::LIMIT;
+            })
+            .boot(move |node, _| async move {
+                match self.concurrency {
+                    Concurrency::Tasks => {
+                        let mesh = move |context| run_tasks(context, self.timing);
+                        node.start(ProcessSpec::new("mesh"), mesh)?;
+                    }
+                    Concurrency::Processes => start(&node, self.timing)?,
                 }
-                Concurrency::Processes => start(&node, timing),
-            };
-            started.map_err(|error| error.to_string())
-        })
-    }
-
-    fn drive(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn settle(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        if self.checked { standard() } else { Vec::new() }
+                Ok(())
+            })
+            .checkers(move || if self.checked { standard() } else { Vec::new() })
+            .build()
     }
 }
 
 /// Starts the processes of a node.
-fn start(
-    node: &Node<SimRuntime>,
-    timing: SendTiming,
-) -> Result<(), steadfast::process::SpawnError> {
+fn start(node: &Node<SimRuntime>, timing: SendTiming) -> Result<(), SpawnError> {
     let receiver = |context: Context<SimRuntime>| receive(context.runtime().clone());
     node.start(ProcessSpec::new("receiver"), receiver)?;
     for peer in load::peers(node.runtime().node().0) {

@@ -15,13 +15,12 @@ use std::time::Duration;
 
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, ScenarioBuilder, run_plan};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::load::{DELAY_MAX, DELAY_MIN, PORT};
-use crate::meter::{Spread, cpu_time};
+use crate::meter::{Spread, cpu_time, on_thread};
 
 /// A closed-loop workload: each client waits for a response before its next request.
 #[derive(Debug, Clone, Copy)]
@@ -262,10 +261,7 @@ fn measure((name, run, seeds): &Contender, round: u64, load: Load) -> f64 {
     let mut completed = 0;
     let time = cpu_time(|| {
         for seed in first..first + seeds {
-            match on_fresh_thread(|| run(black_box(seed), load)) {
-                Ok(Ending::Returned(responses)) => completed += responses,
-                other => panic!("{name}: {other:?}"),
-            }
+            completed += on_thread(|| run(black_box(seed), load));
         }
     });
     assert_eq!(completed, load.clients * load.requests * seeds, "{name}");

@@ -2,10 +2,8 @@
 
 use std::hint::black_box;
 
-use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
-
 use crate::load::{self, SendTiming};
-use crate::meter::{Spread, cpu_time};
+use crate::meter::{Spread, cpu_time, on_thread};
 use crate::on_steadfast::{Concurrency, Mesh};
 use crate::{on_madsim, on_turmoil};
 
@@ -112,10 +110,7 @@ impl Contender {
         let mut arrived = 0;
         let time = cpu_time(|| {
             for seed in first..first + self.seeds {
-                match on_fresh_thread(|| (self.run)(black_box(seed), timing)) {
-                    Ok(Ending::Returned(messages)) => arrived += messages,
-                    other => panic!("{}: {other:?}", self.name),
-                }
+                arrived += on_thread(|| (self.run)(black_box(seed), timing));
             }
         });
         assert_eq!(arrived, load::MESSAGES * self.seeds, "{}", self.name);

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use crate::certificates::Certificates;
-use crate::grpc::{Channel, Content, field, put, text};
+use crate::grpc::{Channel, Content, field, put};
 use crate::load::{Figures, Load, drive, sleep};
-use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
+use crate::{ELECTION, HEARTBEAT, Result, VALUE_LEN};
 
 /// Timeout for the first leader election.
 const START_LIMIT: Duration = Duration::from_secs(20);
@@ -43,22 +43,17 @@ impl Drop for Cluster {
 }
 
 /// Returns currently unused ports.
-fn free_ports(count: usize) -> Result<Vec<u16>, String> {
+fn free_ports(count: usize) -> Result<Vec<u16>> {
     let bind = |_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    let held: Result<Vec<_>, _> = (0..count).map(bind).collect();
-    let held = held.map_err(text)?;
-    let ports: Result<Vec<_>, _> = held.iter().map(TcpListener::local_addr).collect();
-    Ok(ports
-        .map_err(text)?
-        .iter()
-        .map(std::net::SocketAddr::port)
-        .collect())
+    let held = (0..count).map(bind).collect::<Result<Vec<_>, _>>()?;
+    let port = |listener: &TcpListener| Ok(listener.local_addr()?.port());
+    held.iter().map(port).collect()
 }
 
 impl Cluster {
     /// Starts three processes and waits for a leader.
-    pub(crate) async fn start(program: &Path) -> Result<Self, String> {
-        let files = TempDir::new().map_err(text)?;
+    pub(crate) async fn start(program: &Path) -> Result<Self> {
+        let files = TempDir::new()?;
         let ports = free_ports(6)?;
         let certificates = Certificates::new()?;
         let authority = certificates.authority();
@@ -93,8 +88,7 @@ impl Cluster {
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
-                .spawn()
-                .map_err(text)?;
+                .spawn()?;
             let address = format!("127.0.0.1:{port}");
             members.push(Member { process, address });
         }
@@ -107,7 +101,7 @@ impl Cluster {
         let limit = Instant::now() + START_LIMIT;
         while cluster.leader().await.is_err() {
             if Instant::now() > limit {
-                return Err("etcd elected no leader".to_owned());
+                return Err("etcd elected no leader".into());
             }
             sleep(HEARTBEAT).await;
         }
@@ -115,7 +109,7 @@ impl Cluster {
     }
 
     /// Returns the index of the leader.
-    pub(crate) async fn leader(&mut self) -> Result<usize, String> {
+    pub(crate) async fn leader(&mut self) -> Result<usize> {
         for member in 0..self.members.len() {
             let channel = self.channel(member).await?;
             let status = channel
@@ -132,23 +126,23 @@ impl Cluster {
                 _ => {}
             }
         }
-        Err("there is no leader".to_owned())
+        Err("there is no leader".into())
     }
 
     /// Opens a connection to a member.
-    pub(crate) async fn channel(&mut self, member: usize) -> Result<Channel, String> {
+    pub(crate) async fn channel(&mut self, member: usize) -> Result<Channel> {
         let address = self.members[member].address.clone();
         Channel::connect(&address, &self.tls, &mut self.tasks).await
     }
 
     /// Kills a member.
-    pub(crate) fn kill(&mut self, member: usize) -> Result<(), String> {
-        self.members[member].process.kill().map_err(text)
+    pub(crate) fn kill(&mut self, member: usize) -> Result<()> {
+        Ok(self.members[member].process.kill()?)
     }
 }
 
 /// Commits one write.
-pub(crate) async fn write(channel: &Channel, key: &str) -> Result<(), String> {
+pub(crate) async fn write(channel: &Channel, key: &str) -> Result<()> {
     let message = put(key.as_bytes(), &[7; VALUE_LEN]);
     let response = channel.call("/etcdserverpb.KV/Put", &message).await;
     response.map(drop)
@@ -158,7 +152,7 @@ pub(crate) async fn write(channel: &Channel, key: &str) -> Result<(), String> {
 const CLIENTS_PER_CHANNEL: usize = 16;
 
 /// Measures writes at the leader.
-pub(crate) async fn writes(program: &Path, load: Load) -> Result<Figures, String> {
+pub(crate) async fn writes(program: &Path, load: Load) -> Result<Figures> {
     let mut cluster = Cluster::start(program).await?;
     let leader = cluster.leader().await?;
     let mut channels = Vec::new();

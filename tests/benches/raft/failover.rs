@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use crate::load::sleep;
-use crate::{etcd, ours};
+use crate::{Result, etcd, ours};
 
 /// Timeout for one write attempt. It is short so that waiting for the dead leader does not
 /// hide the new one.
@@ -17,9 +17,9 @@ const ATTEMPT: Duration = Duration::from_millis(50);
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Retries a write until it succeeds. Returns the time elapsed since `start`.
-async fn until_written<F>(start: Instant, write: impl Fn() -> F) -> Result<Duration, String>
+async fn until_written<F>(start: Instant, write: impl Fn() -> F) -> Result<Duration>
 where
-    F: Future<Output = Result<(), String>>,
+    F: Future<Output = Result<()>>,
 {
     let mut last = String::new();
     while start.elapsed() < LIMIT {
@@ -27,19 +27,17 @@ where
         match timeout_at(until, write()).await {
             Ok(Ok(())) => return Ok(start.elapsed()),
             Ok(Err(error)) => {
-                last = error;
+                last = error.to_string();
                 // Back off after an immediate failure.
                 sleep(Duration::from_millis(5)).await;
             }
             Err(_) => {}
         }
     }
-    Err(format!(
-        "nothing was written after the leader had gone: {last}"
-    ))
+    Err(format!("nothing was written after the leader had gone: {last}").into())
 }
 
-pub(crate) async fn on_etcd(program: &Path) -> Result<Duration, String> {
+pub(crate) async fn on_etcd(program: &Path) -> Result<Duration> {
     let mut cluster = etcd::Cluster::start(program).await?;
     let leader = cluster.leader().await?;
     let other = cluster.channel((leader + 1) % 3).await?;
@@ -49,7 +47,7 @@ pub(crate) async fn on_etcd(program: &Path) -> Result<Duration, String> {
     until_written(start, || etcd::write(&other, "after")).await
 }
 
-pub(crate) async fn on_steadfast() -> Result<Duration, String> {
+pub(crate) async fn on_steadfast() -> Result<Duration> {
     let cluster = ours::Cluster::start().await?;
     let leader = cluster.leader().ok_or("there is no leader")?;
     let other = cluster.store((leader + 1) % 3);

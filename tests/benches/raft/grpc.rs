@@ -8,6 +8,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::{IpAddr, ServerName};
 
+use crate::Result;
+
 /// One connection. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Channel {
@@ -21,12 +23,12 @@ impl Channel {
         address: &str,
         tls: &TlsConnector,
         tasks: &mut JoinSet<()>,
-    ) -> Result<Self, String> {
-        let stream = TcpStream::connect(address).await.map_err(text)?;
-        stream.set_nodelay(true).map_err(text)?;
+    ) -> Result<Self> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
         let host = ServerName::IpAddress(IpAddr::from(std::net::Ipv4Addr::LOCALHOST));
-        let stream = tls.connect(host, stream).await.map_err(text)?;
-        let (send, connection) = h2::client::handshake(stream).await.map_err(text)?;
+        let stream = tls.connect(host, stream).await?;
+        let (send, connection) = h2::client::handshake(stream).await?;
         tasks.spawn(async move {
             // Connection errors are reported to the callers of requests.
             drop(connection.await);
@@ -38,32 +40,29 @@ impl Channel {
     }
 
     /// Calls a method and returns the response message.
-    pub(crate) async fn call(&self, method: &str, message: &[u8]) -> Result<Vec<u8>, String> {
-        let mut send = self.send.clone().ready().await.map_err(text)?;
+    pub(crate) async fn call(&self, method: &str, message: &[u8]) -> Result<Vec<u8>> {
+        let mut send = self.send.clone().ready().await?;
         let request = Request::post(format!("https://{}{method}", self.address))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
-            .body(())
-            .map_err(text)?;
-        let (response, mut body) = send.send_request(request, false).map_err(text)?;
+            .body(())?;
+        let (response, mut body) = send.send_request(request, false)?;
         let mut frame = vec![0];
         frame.extend((message.len() as u32).to_be_bytes());
         frame.extend(message);
-        body.send_data(frame.into(), true).map_err(text)?;
-        let response = response.await.map_err(text)?;
+        body.send_data(frame.into(), true)?;
+        let response = response.await?;
         let (head, mut body) = response.into_parts();
         let mut response = Vec::new();
         while let Some(part) = body.data().await {
-            let part = part.map_err(text)?;
-            body.flow_control()
-                .release_capacity(part.len())
-                .map_err(text)?;
+            let part = part?;
+            body.flow_control().release_capacity(part.len())?;
             response.extend(part);
         }
-        let trailers = body.trailers().await.map_err(text)?.unwrap_or(head.headers);
+        let trailers = body.trailers().await?.unwrap_or(head.headers);
         let status = trailers.get("grpc-status").map(http::HeaderValue::as_bytes);
         if status != Some(b"0") {
-            return Err(format!("{method}: {:?}", trailers.get("grpc-message")));
+            return Err(format!("{method}: {:?}", trailers.get("grpc-message")).into());
         }
         Ok(response.split_off(response.len().min(5)))
     }
@@ -135,8 +134,4 @@ pub(crate) fn field(mut message: &[u8], number: u64) -> Option<Content<'_>> {
             return Some(content);
         }
     }
-}
-
-pub(crate) fn text(error: impl std::fmt::Display) -> String {
-    error.to_string()
 }

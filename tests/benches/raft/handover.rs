@@ -10,9 +10,9 @@ use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::grpc::{Channel, Content, bytes, field, number, text};
+use crate::grpc::{Channel, Content, bytes, field, number};
 use crate::load::sleep;
-use crate::{etcd, ours};
+use crate::{Result, etcd, ours};
 
 /// Time allowed for the next client to enter the queue.
 const QUEUED: Duration = Duration::from_millis(10);
@@ -27,11 +27,11 @@ async fn measure<G, A, R>(
     times: usize,
     acquire: impl Fn(usize) -> A,
     release: impl Fn(usize, G) -> R,
-) -> Result<Vec<Duration>, String>
+) -> Result<Vec<Duration>>
 where
     G: Send + 'static,
-    A: Future<Output = Result<G, String>> + Send + 'static,
-    R: Future<Output = Result<(), String>>,
+    A: Future<Output = Result<G>> + Send + 'static,
+    R: Future<Output = Result<()>>,
 {
     let mut held = acquire(0).await?;
     let mut latencies = Vec::new();
@@ -42,15 +42,14 @@ where
         sleep(QUEUED).await;
         let start = Instant::now();
         release(turn % 2, held).await?;
-        let next = waiting.join_next().await.ok_or("there is no waiter")?;
-        let (next, at) = next.map_err(text)?;
+        let (next, at) = waiting.join_next().await.ok_or("there is no waiter")??;
         held = next?;
         latencies.push(at - start);
     }
     Ok(latencies)
 }
 
-pub(crate) async fn on_etcd(program: &Path, times: usize) -> Result<Vec<Duration>, String> {
+pub(crate) async fn on_etcd(program: &Path, times: usize) -> Result<Vec<Duration>> {
     let mut cluster = etcd::Cluster::start(program).await?;
     let leader = cluster.leader().await?;
     let mut clients = Vec::new();
@@ -60,7 +59,7 @@ pub(crate) async fn on_etcd(program: &Path, times: usize) -> Result<Vec<Duration
             .call("/etcdserverpb.Lease/LeaseGrant", &number(1, TTL.as_secs()))
             .await?;
         let Some(Content::Number(lease)) = field(&granted, 2) else {
-            return Err("etcd granted no lease".to_owned());
+            return Err("etcd granted no lease".into());
         };
         clients.push((channel, lease));
     }
@@ -81,17 +80,17 @@ pub(crate) async fn on_etcd(program: &Path, times: usize) -> Result<Vec<Duration
     .await
 }
 
-async fn lock(channel: &Channel, lease: u64) -> Result<Vec<u8>, String> {
+async fn lock(channel: &Channel, lease: u64) -> Result<Vec<u8>> {
     let mut request = bytes(1, b"handover");
     request.extend(number(2, lease));
     let locked = channel.call("/v3lockpb.Lock/Lock", &request).await?;
     match field(&locked, 2) {
         Some(Content::Bytes(key)) => Ok(key.to_vec()),
-        Some(Content::Number(_)) | None => Err("etcd named no key".to_owned()),
+        Some(Content::Number(_)) | None => Err("etcd named no key".into()),
     }
 }
 
-pub(crate) async fn on_steadfast(times: usize) -> Result<Vec<Duration>, String> {
+pub(crate) async fn on_steadfast(times: usize) -> Result<Vec<Duration>> {
     let cluster = ours::Cluster::start().await?;
     let leader = cluster.leader().ok_or("there is no leader")?;
     let mut clients = Vec::new();
@@ -101,17 +100,16 @@ pub(crate) async fn on_steadfast(times: usize) -> Result<Vec<Duration>, String> 
         let store = cluster.store(member);
         let coordinator = Coordinator::new(node, "locks", store, CoordinatorOptions::default());
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(coordinator.child_spec());
-        Supervisor::start(node, "top", spec).await.map_err(text)?;
-        let session = coordinator.session(SessionOptions::ttl(TTL)).await;
-        clients.push(session.map_err(text)?);
+        Supervisor::start(node, "top", spec).await?;
+        clients.push(coordinator.session(SessionOptions::ttl(TTL)).await?);
     }
     let latencies = measure(
         times,
         |client| {
             let mutex = Mutex::new(&clients[client], "handover");
-            async move { mutex.lock(LIMIT).await.map_err(text) }
+            async move { Ok(mutex.lock(LIMIT).await?) }
         },
-        |_, held| async move { held.release().await.map_err(text) },
+        |_, held| async move { Ok(held.release().await?) },
     )
     .await;
     cluster.stop().await;

@@ -6,6 +6,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::Result;
+
 /// The number of clients and the duration of a measurement.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
@@ -41,10 +43,10 @@ pub(crate) fn key(client: usize, number: usize) -> String {
 /// Runs the clients. `writer` creates the write function of one client.
 ///
 /// A tenth of the time is spent on warm-up and is not counted.
-pub(crate) async fn drive<W, F>(load: Load, writer: impl Fn(usize) -> W) -> Result<Figures, String>
+pub(crate) async fn drive<W, F>(load: Load, writer: impl Fn(usize) -> W) -> Result<Figures>
 where
     W: Fn(String) -> F + Send + 'static,
-    F: Future<Output = Result<(), String>> + Send,
+    F: Future<Output = Result<()>> + Send,
 {
     let begin = Instant::now() + load.time / 10;
     let end = begin + load.time;
@@ -57,7 +59,7 @@ where
             loop {
                 let sent_at = Instant::now();
                 if sent_at >= end {
-                    return Ok::<_, String>(times);
+                    return Result::<_>::Ok(times);
                 }
                 write(key(client, number)).await?;
                 number += 1;
@@ -69,10 +71,10 @@ where
     }
     let mut times = Vec::new();
     while let Some(client) = clients.join_next().await {
-        times.extend(client.map_err(|error| error.to_string())??);
+        times.extend(client??);
     }
     if times.is_empty() {
-        return Err("nothing was written".to_owned());
+        return Err("nothing was written".into());
     }
     times.sort();
     Ok(Figures {

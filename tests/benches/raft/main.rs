@@ -30,6 +30,8 @@ use std::time::Duration;
 
 use load::{Figures, Load};
 
+type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
+
 /// The heartbeat interval and the election timeout of both systems.
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(50);
 pub(crate) const ELECTION: Duration = Duration::from_millis(250);
@@ -80,7 +82,7 @@ fn main() -> ExitCode {
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(what) => report_failure(&what),
+        Err(what) => report_failure(&what.to_string()),
     }
 }
 
@@ -91,7 +93,7 @@ fn report_failure(what: &str) -> ExitCode {
 }
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
-async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<(), String> {
+async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<()> {
     if etcd.is_none() {
         println!("etcd is not installed (`apt-get install etcd-server`): ours alone");
     }

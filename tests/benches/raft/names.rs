@@ -9,10 +9,9 @@ use steadfast::registry::{Keys, Registration, Registry, RegistryConfig};
 use steadfast::store::{TransactError, Unknown};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 
-use crate::grpc::text;
 use crate::load::{Figures, Load, drive};
 use crate::ours::Cluster;
-use crate::{Scale, VALUE_LEN};
+use crate::{Result, Scale, VALUE_LEN};
 
 /// Returns a key that no client has written, because a registration creates one.
 fn new_key() -> String {
@@ -21,22 +20,17 @@ fn new_key() -> String {
 }
 
 /// Returns the figures of puts and of registrations, on a follower. Every node has a registry.
-async fn measure(load: Load) -> Result<(Figures, Figures), String> {
+async fn measure(load: Load) -> Result<(Figures, Figures)> {
     let cluster = Cluster::start().await?;
     let follower = (cluster.leader().ok_or("there is no leader")? + 1) % 3;
     let mut registries = Vec::new();
     for member in 0..3 {
-        let backend =
-            Consistent::spec(ConsistentConfig::default(), cluster.store(member)).map_err(text)?;
-        let (node, config) = (
-            cluster.node(member),
-            RegistryConfig::new().scope("s", Keys::Unique),
-        );
-        let registry = Registry::new_on(node, "names", backend, config)
-            .await
-            .map_err(text)?;
+        let backend = Consistent::spec(ConsistentConfig::default(), cluster.store(member))?;
+        let node = cluster.node(member);
+        let config = RegistryConfig::new().scope("s", Keys::Unique);
+        let registry = Registry::new_on(node, "names", backend, config).await?;
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
-        Supervisor::start(node, "top", spec).await.map_err(text)?;
+        Supervisor::start(node, "top", spec).await?;
         registries.push(registry);
     }
     let puts = drive(load, |_| {
@@ -47,7 +41,7 @@ async fn measure(load: Load) -> Result<(Figures, Figures), String> {
                 match store.put(new_key(), vec![7; VALUE_LEN]).await {
                     // With many clients, the store can forget a response. That counts in its favour.
                     Ok(_) | Err(TransactError::Unknown(Unknown::Forgotten)) => Ok(()),
-                    Err(error) => Err(text(error)),
+                    Err(error) => Err(error.into()),
                 }
             }
         }
@@ -61,7 +55,7 @@ async fn measure(load: Load) -> Result<(Figures, Figures), String> {
         let holder = holder.expect("the node is running");
         move |_| {
             let (registry, row) = (registry.clone(), Registration::new("s", new_key(), holder));
-            async move { registry.register(row).await.map(drop).map_err(text) }
+            async move { Ok(registry.register(row).await.map(drop)?) }
         }
     });
     let registrations = registrations.await?;
@@ -70,7 +64,7 @@ async fn measure(load: Load) -> Result<(Figures, Figures), String> {
 }
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
-pub(crate) async fn compare(scale: Scale) -> Result<(), String> {
+pub(crate) async fn compare(scale: Scale) -> Result<()> {
     println!("new keys a second (median of {} rounds):", scale.rounds);
     println!("clients      puts     names  ratio");
     for clients in [1, 16, 128, 500] {

@@ -11,9 +11,8 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use crate::certificates::Certificates;
-use crate::grpc::text;
 use crate::load::{Figures, Load, drive, sleep};
-use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
+use crate::{ELECTION, HEARTBEAT, Result, VALUE_LEN};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -34,12 +33,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts three nodes and waits for a leader.
-    pub(crate) async fn start() -> Result<Self, String> {
-        let files = TempDir::new().map_err(text)?;
+    pub(crate) async fn start() -> Result<Self> {
+        let files = TempDir::new()?;
         let certificates = Certificates::new()?;
         let mut networks = Vec::new();
         for _ in NODES {
-            networks.push(TcpNetwork::bind(ANY).await.map_err(text)?);
+            networks.push(TcpNetwork::bind(ANY).await?);
         }
         let addresses: Vec<_> = networks.iter().map(TcpNetwork::local_address).collect();
         let mut members = Vec::new();
@@ -55,13 +54,12 @@ impl Cluster {
             let runtime = TokioRuntime::builder(node)
                 .storage(files.path().join(node.to_string()))
                 .tcp_network(network)
-                .build()
-                .map_err(text)?;
+                .build()?;
             let node = Node::new(runtime);
             let mut options = RaftOptions::new(NODES);
             options.heartbeat = HEARTBEAT;
             options.election = ELECTION;
-            let store = RaftStore::start(&node, "store", options).map_err(text)?;
+            let store = RaftStore::start(&node, "store", options)?;
             members.push(Member { node, store });
         }
         let cluster = Self {
@@ -71,7 +69,7 @@ impl Cluster {
         let limit = Instant::now() + START_LIMIT;
         while cluster.settled().await.is_none() {
             if Instant::now() > limit {
-                return Err("the nodes elected no leader".to_owned());
+                return Err("the nodes elected no leader".into());
             }
             sleep(HEARTBEAT).await;
         }
@@ -118,13 +116,13 @@ impl Cluster {
 }
 
 /// Commits one write.
-pub(crate) async fn write(store: &Store, key: &str) -> Result<(), String> {
-    let put = store.put(key, vec![7; VALUE_LEN]).await;
-    put.map(drop).map_err(text)
+pub(crate) async fn write(store: &Store, key: &str) -> Result<()> {
+    store.put(key, vec![7; VALUE_LEN]).await?;
+    Ok(())
 }
 
 /// Measures writes at the leader and at a node that forwards to it.
-pub(crate) async fn writes(load: Load) -> Result<[Figures; 2], String> {
+pub(crate) async fn writes(load: Load) -> Result<[Figures; 2]> {
     let cluster = Cluster::start().await?;
     let leader = cluster.leader().ok_or("there is no leader")?;
     let mut figures = Vec::new();

@@ -12,7 +12,7 @@ use crate::fixture::{Backend, Fixture, executor};
 use crate::meter::{median, thread_time};
 use crate::names::{Name, SCOPE, shuffled};
 use crate::peers;
-use crate::raw::{Dash, Locked, Map, Papaya, Scc, SccIndex, Stored, filled};
+use crate::raw::{Dash, Locked, Map, Papaya, Scc, SccIndex, Stored, filled, hash};
 
 /// Looks up a name and returns whether it was found.
 type Find<'a> = Box<dyn Fn(&str) -> bool + Sync + 'a>;
@@ -104,11 +104,14 @@ struct Bare<V>(V);
 
 impl<V: Stored> Bare<V> {
     const ALL: [fn(u32) -> Contender<'static>; 5] = [
-        |count| bare("papaya", filled::<V, _>(Papaya::new(), count)),
-        |count| bare("dashmap", filled::<V, _>(Dash::new(), count)),
-        |count| bare("scc HashMap", filled::<V, _>(Scc::new(), count)),
-        |count| bare("scc HashIndex", filled::<V, _>(SccIndex::new(), count)),
-        |count| bare("RwLock of hashbrown", filled::<V, _>(Locked::new(), count)),
+        |count| bare("papaya", Papaya::<V>::with_hasher(hash()), count),
+        |count| bare("dashmap", Dash::<V>::with_hasher(hash()), count),
+        |count| bare("scc HashMap", Scc::<V>::with_hasher(hash()), count),
+        |count| bare("scc HashIndex", SccIndex::<V>::with_hasher(hash()), count),
+        |count| {
+            let map = hashbrown::HashMap::with_hasher(hash());
+            bare("RwLock of hashbrown", Locked::<V>::new(map), count)
+        },
     ];
 }
 
@@ -116,9 +119,14 @@ fn raw<V: Stored>(count: u32) -> Vec<Contender<'static>> {
     Bare::<V>::ALL.iter().map(|build| build(count)).collect()
 }
 
-fn bare<V: Stored>(name: &'static str, map: impl Map<V> + 'static) -> Contender<'static> {
+fn bare<V: Stored>(
+    name: &'static str,
+    map: impl Map<V> + 'static,
+    count: u32,
+) -> Contender<'static> {
+    let map = filled(map, count);
     contender(name, Group::Raw, move |name| {
-        black_box(map.get(name)).is_some()
+        black_box(map.find(name)).is_some()
     })
 }
 

@@ -39,7 +39,7 @@ impl Stored for RegistryEntry {
 /// A map of names.
 pub(crate) trait Map<V: Stored>: Send + Sync {
     fn put(&self, key: RegistryKey, value: V);
-    fn get(&self, name: &str) -> Option<V>;
+    fn find(&self, name: &str) -> Option<V>;
 }
 
 /// Fills a map with `count` names.
@@ -55,7 +55,7 @@ pub(crate) fn filled<V: Stored, M: Map<V>>(map: M, count: u32) -> M {
 
 /// The same hash for all, with a seed of this process: one seed may happen to spread the
 /// names of a small map well or badly.
-fn hash() -> FixedState {
+pub(crate) fn hash() -> FixedState {
     FixedState::with_seed(u64::from(std::process::id()))
 }
 
@@ -85,7 +85,7 @@ trait Pair {
 }
 
 /// A key of a dashmap.
-struct Owned(RegistryKey);
+pub(crate) struct Owned(RegistryKey);
 
 impl Pair for Owned {
     fn pair(&self) -> Borrowed<'_> {
@@ -137,102 +137,72 @@ impl<'a> Borrow<dyn Pair + 'a> for Owned {
 }
 
 /// papaya 0.2.
-pub(crate) struct Papaya<V>(papaya::HashMap<RegistryKey, V, FixedState>);
-
-impl<V> Papaya<V> {
-    pub(crate) fn new() -> Self {
-        Self(papaya::HashMap::with_hasher(hash()))
-    }
-}
+pub(crate) type Papaya<V> = papaya::HashMap<RegistryKey, V, FixedState>;
 
 impl<V: Stored> Map<V> for Papaya<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        self.0.pin().insert(key, value);
+        self.pin().insert(key, value);
     }
 
-    fn get(&self, name: &str) -> Option<V> {
-        self.0.pin().get(&Borrowed::new(name)).cloned()
+    fn find(&self, name: &str) -> Option<V> {
+        self.pin().get(&Borrowed::new(name)).cloned()
     }
 }
 
 /// dashmap 6.
-pub(crate) struct Dash<V>(dashmap::DashMap<Owned, V, FixedState>);
-
-impl<V: Stored> Dash<V> {
-    pub(crate) fn new() -> Self {
-        Self(dashmap::DashMap::with_hasher(hash()))
-    }
-}
+pub(crate) type Dash<V> = dashmap::DashMap<Owned, V, FixedState>;
 
 impl<V: Stored> Map<V> for Dash<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        self.0.insert(Owned(key), value);
+        self.insert(Owned(key), value);
     }
 
-    fn get(&self, name: &str) -> Option<V> {
+    fn find(&self, name: &str) -> Option<V> {
         let pair: &dyn Pair = &Borrowed::new(name);
-        self.0.get(pair).map(|found| found.value().clone())
+        self.get(pair).map(|found| found.value().clone())
     }
 }
 
 /// scc 3, the map.
-pub(crate) struct Scc<V: Stored>(scc::HashMap<RegistryKey, V, FixedState>);
-
-impl<V: Stored> Scc<V> {
-    pub(crate) fn new() -> Self {
-        Self(scc::HashMap::with_hasher(hash()))
-    }
-}
+pub(crate) type Scc<V> = scc::HashMap<RegistryKey, V, FixedState>;
 
 impl<V: Stored> Map<V> for Scc<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        self.0.upsert_sync(key, value);
+        self.upsert_sync(key, value);
     }
 
-    fn get(&self, name: &str) -> Option<V> {
+    fn find(&self, name: &str) -> Option<V> {
         let found = |_: &RegistryKey, value: &V| value.clone();
-        self.0.read_sync(&Borrowed::new(name), found)
+        self.read_sync(&Borrowed::new(name), found)
     }
 }
 
 /// scc 3, the index, which is made for readers.
-pub(crate) struct SccIndex<V: Stored>(scc::HashIndex<RegistryKey, V, FixedState>);
-
-impl<V: Stored> SccIndex<V> {
-    pub(crate) fn new() -> Self {
-        Self(scc::HashIndex::with_hasher(hash()))
-    }
-}
+pub(crate) type SccIndex<V> = scc::HashIndex<RegistryKey, V, FixedState>;
 
 impl<V: Stored> Map<V> for SccIndex<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        let fresh = self.0.insert_sync(key, value).is_ok();
+        let fresh = self.insert_sync(key, value).is_ok();
         assert!(fresh, "names are put once");
     }
 
-    fn get(&self, name: &str) -> Option<V> {
+    fn find(&self, name: &str) -> Option<V> {
         let found = |_: &RegistryKey, value: &V| value.clone();
-        self.0.peek_with(&Borrowed::new(name), found)
+        self.peek_with(&Borrowed::new(name), found)
     }
 }
 
 /// One map of the standard library's kind behind a lock.
-pub(crate) struct Locked<V>(RwLock<hashbrown::HashMap<RegistryKey, V, FixedState>>);
-
-impl<V> Locked<V> {
-    pub(crate) fn new() -> Self {
-        Self(RwLock::new(hashbrown::HashMap::with_hasher(hash())))
-    }
-}
+pub(crate) type Locked<V> = RwLock<hashbrown::HashMap<RegistryKey, V, FixedState>>;
 
 impl<V: Stored> Map<V> for Locked<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        let mut map = self.0.write().expect("the lock is not poisoned");
+        let mut map = self.write().expect("the lock is not poisoned");
         map.insert(key, value);
     }
 
-    fn get(&self, name: &str) -> Option<V> {
-        let map = self.0.read().expect("the lock is not poisoned");
+    fn find(&self, name: &str) -> Option<V> {
+        let map = self.read().expect("the lock is not poisoned");
         map.get(&Borrowed::new(name)).cloned()
     }
 }
