@@ -292,7 +292,7 @@ impl Test {
     /// or a panic fails the run.
     ///
     /// The test ends when all clients and the closure of [`run`](Self::run) have completed.
-    /// They must complete within [`duration`](Self::duration).
+    /// They must complete within [`duration`](Self::duration), plus a grace period of 5 seconds.
     ///
     /// Use it for fixed steps with their own assertions. For random operations whose history is
     /// checked, prefer [`Clients`](crate::Clients).
