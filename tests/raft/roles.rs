@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use steadfast::runtime::{Clock as _, timeout};
+use steadfast::runtime::timeout;
 use steadfast::store::contract::Harness as _;
 use steadfast::store::{Consistency, KeyRange, Operation, Read, Transaction};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};

@@ -94,7 +94,8 @@ fn on_one_host(ports: std::ops::RangeInclusive<u16>, case: impl AsyncFn() -> std
             "{reason}"
         );
         // Output of `eprintln!` would be shown only for failed tests.
-        return writeln!(std::io::stderr(), "\nskipped: {reason}").unwrap();
+        let notice = format!("\nskipped: {reason}\n");
+        return std::io::stderr().write_all(notice.as_bytes()).unwrap();
     }
     let output = run(&std::env::current_exe().unwrap()).unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

@@ -256,7 +256,7 @@ impl Director<'_> {
         self.shared
             .lock()
             .with_kernel(closed_at, &mut wakers, |kernel| {
-                kernel.close_since(host, now)
+                kernel.close_since(host, now);
             });
         wakers.into_iter().for_each(Waker::wake);
         self.sleep_and_count(SETTLING_TIME / 2).await

@@ -38,7 +38,7 @@ pub(crate) fn dispatch_due(
     while let Some(entry) = state.event_queue.pop_due(now) {
         match entry.event {
             QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_) => {
-                dispatch_to_host(state, now, &entry, wakeups)
+                dispatch_to_host(state, now, &entry, wakeups);
             }
             QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
             QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),

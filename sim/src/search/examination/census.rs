@@ -115,13 +115,13 @@ impl Examiner<'_> {
             return Ok(result);
         };
         calm.episodes.clear();
-        let first = self.take_census(calm.clone());
+        let first = self.take_census(&calm.clone());
         let excess = self.seeds_with_excess()?.into_iter();
         let excess = excess.map(|(seed, host)| without_restarts(plan(seed), host));
         let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
         let others = plans
             .filter(|it| *it != calm)
-            .map(|it| self.take_census(it));
+            .map(|it| self.take_census(&it));
         let mut gaps = SortedMap::new();
         for census in [first].into_iter().chain(others) {
             match census? {
@@ -158,7 +158,7 @@ impl Examiner<'_> {
         plans[0].episodes.clear();
         plans.dedup();
         for plan in plans {
-            if let Census::Failed(planned) = self.take_census(plan)? {
+            if let Census::Failed(planned) = self.take_census(&plan)? {
                 return Ok(Some(*planned));
             }
         }
@@ -166,9 +166,9 @@ impl Examiner<'_> {
     }
 
     /// Makes the census run of a plan, and one that protects each host that its calls crash.
-    fn take_census(&self, plan: Plan) -> Result<Census, String> {
+    fn take_census(&self, plan: &Plan) -> Result<Census, String> {
         let mut result = self.run_census(plan.clone())?;
-        if matches!(result, Census::Leaks | Census::Failed(_)) || protected_host(&plan).is_some() {
+        if matches!(result, Census::Leaks | Census::Failed(_)) || protected_host(plan).is_some() {
             return Ok(result);
         }
         let mut hosts = SortedSet::new();

@@ -129,6 +129,8 @@ pub(super) fn check_actor(
             let verdict = in_order.verdict(&ordered_model, reason.key, &interchangeable, brief);
             (verdict, caveat)
         }
-        verdict => (verdict, String::new()),
+        verdict @ (Verdict::Linearizable | Verdict::Illegal(_) | Verdict::Unknown(_)) => {
+            (verdict, String::new())
+        }
     }
 }

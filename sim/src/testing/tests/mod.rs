@@ -51,7 +51,6 @@ async fn idle(world: World, time: Duration) -> Result<(), TestError> {
 }
 
 /// A workload that only records a note.
-#[expect(clippy::unused_async, reason = "a workload is a future")]
 async fn note(world: World, text: &'static str) -> Result<(), TestError> {
     world.note(text);
     Ok(())

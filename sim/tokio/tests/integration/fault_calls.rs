@@ -212,7 +212,7 @@ fn shrunk_report_keeps_the_called_fault() {
         fault::repair("client", "server");
         fault::partition("client", "server");
         add(1).await;
-        pending().await
+        pending::<()>().await;
     });
     let expected = [
         "`repair(client, server)` has no effect",

@@ -297,7 +297,7 @@ fn failure_on_a_limit_reports_the_line_of_the_program_and_the_remedy() {
         thread::Builder::new().spawn(|| ()).map(drop)
     });
     assert_located(line!() + 1, "`libraries`", || {
-        drop(Some(SECOND).map(real_tokio::time::sleep));
+        drop([SECOND].map(real_tokio::time::sleep));
         Ok(())
     });
     assert_located(line!() + 3, "a socket of the real tokio", || {

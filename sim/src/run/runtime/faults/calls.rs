@@ -266,7 +266,7 @@ fn apply(
                     result = result.or(begin(state, now, Fault::Pause, target, commands));
                 }
                 Step::Begin(fault) => {
-                    result = result.or(begin(state, now, fault, target, commands))
+                    result = result.or(begin(state, now, fault, target, commands));
                 }
                 Step::End(fault) => {
                     if let Some(healed) = state.injector.end_call(now, fault, target) {

@@ -213,7 +213,7 @@ fn crash_machine(
     let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
     state.record(now, Some(node), event);
     state.with_kernel(now, &mut dead.wakers, |kernel| {
-        kernel.crash(node, incarnation.0)
+        kernel.crash(node, incarnation.0);
     });
     Some(dead)
 }

@@ -335,7 +335,7 @@ impl State {
                 {
                     // The endpoint then discards the segment.
                     self.with_kernel(now, wakers, |kernel| {
-                        kernel.reset_receiver(episode, &segment)
+                        kernel.reset_receiver(episode, &segment);
                     });
                 }
                 self.links.delivered += u64::from(is_counted);
@@ -357,7 +357,7 @@ impl State {
             }
             SocketPacket::Unreachable { from, to: peer } => {
                 self.with_kernel(now, wakers, |kernel| {
-                    kernel.receive_unreachable(to, from, peer)
+                    kernel.receive_unreachable(to, from, peer);
                 });
             }
         }

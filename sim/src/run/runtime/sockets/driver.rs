@@ -77,7 +77,7 @@ impl State {
             }
             SocketEvent::Connection(end, event) => on_connection(self, now, &end, event),
             SocketEvent::Crashed(host, kind) => {
-                annotate(self, now, host, || ProgramEvent::Crashed(kind))
+                annotate(self, now, host, || ProgramEvent::Crashed(kind));
             }
             SocketEvent::Effective(episode) => self.mark_effective(now, episode),
         }

@@ -326,7 +326,7 @@ impl Socket {
         self.peer_addr()?;
         if how != Shutdown::Write {
             with_kernel(&self.runtime, |kernel| {
-                kernel.change(stream.end, |connection, _| connection.read_ended = true)
+                kernel.change(stream.end, |connection, _| connection.read_ended = true);
             });
         }
         if how != Shutdown::Read {
@@ -469,14 +469,14 @@ impl Socket {
         let host = self.runtime.node();
         match self.role.get() {
             Some(Role::Listener(listener)) => with_kernel(&self.runtime, |kernel| {
-                kernel.configure_listener(host, listener.bound, &options)
+                kernel.configure_listener(host, listener.bound, &options);
             }),
             Some(Role::Stream(stream)) => with_kernel(&self.runtime, |kernel| {
-                kernel.configure(stream.end, &options)
+                kernel.configure(stream.end, &options);
             }),
             // The options are irrelevant once the node has crashed.
             Some(Role::Datagrams(socket)) => {
-                drop(socket.with(|socket, _| socket.options = options))
+                drop(socket.with(|socket, _| socket.options = options));
             }
             None => {}
         }
