@@ -10,10 +10,12 @@
     expect(dead_code, reason = "calls are intercepted only with glibc")
 )]
 
+use std::backtrace::Backtrace;
 use std::cell::RefCell;
 use std::io;
 use std::ops::Deref;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -22,7 +24,9 @@ use nix::sys::stat::fstat;
 use slab::Slab;
 use steadfast::__private::collections::SortedMap;
 
-use super::real_io::warn_once;
+use super::real_io::{unmonitored, warn_once};
+use crate::record::Outcome;
+use crate::run::call_site::program_frames;
 use crate::run::runtime::SimRuntime;
 use crate::sockets::socket::{Protocol, Socket};
 
@@ -68,7 +72,25 @@ pub(super) fn find(descriptor: RawFd) -> Option<Arc<Socket>> {
 pub(super) fn close(descriptor: RawFd) {
     let key = (descriptor - FIRST) as usize;
     // Closing the socket calls wakers, so the table must not be borrowed then.
-    drop(OPEN.try_with(|open| open.borrow_mut().try_remove(key)));
+    let closed = OPEN.try_with(|open| open.borrow_mut().try_remove(key));
+    if matches!(closed, Ok(None)) {
+        fail_run(
+            "a socket's descriptor was closed twice: borrow it with `SockRef` instead of `from_raw_fd`",
+        );
+    }
+}
+
+/// Ends the run for a mistake that would abort or hang a real program.
+fn fail_run(text: &str) {
+    if let Some(runtime) = SimRuntime::current() {
+        let frames = unmonitored(|| program_frames(&Backtrace::force_capture().to_string()));
+        let text = format!("{text}\n{frames}");
+        runtime
+            .0
+            .shared
+            .lock()
+            .end(Outcome::Panicked { text, place: None });
+    }
 }
 
 fn inode(descriptor: RawFd) -> Option<ino_t> {
@@ -139,7 +161,9 @@ fn replace(
     let backlog = twin.as_ref().map_or(inherited, |twin| twin.backlog);
     let new = || Arc::new(Socket::new(runtime, protocol, local.is_ipv6()));
     let socket = twin.map_or_else(new, |twin| twin.socket);
-    socket.settings.lock().is_blocking = !flags.contains(OFlag::O_NONBLOCK);
+    socket
+        .is_blocking
+        .store(!flags.contains(OFlag::O_NONBLOCK), Relaxed);
     if local.port() != 0 {
         warn_once("from_std", || {
             format!(
@@ -206,10 +230,11 @@ impl OwnedSocket {
         Ok(self.descriptor.take().unwrap_or_else(|| self.open()))
     }
 
-    /// Returns whether calls on the descriptor are meant to block.
-    #[must_use]
-    pub fn is_blocking(&self) -> bool {
-        self.settings.lock().is_blocking
+    /// Fails the run if the socket is in blocking mode, in which it would stall a thread of tokio.
+    pub fn expect_nonblocking(&self) {
+        if self.is_blocking.load(Relaxed) {
+            fail_run("tokio uses a socket in blocking mode: call `set_nonblocking(true)` on it");
+        }
     }
 
     fn open(&self) -> OwnedFd {

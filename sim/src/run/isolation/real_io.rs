@@ -234,6 +234,10 @@ pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
         .unwrap_or(true)
 }
 
+pub(super) fn denies_real_io() -> bool {
+    with_monitor(|monitor| monitor.policy == RealIo::Deny) == Some(true)
+}
+
 /// Returns `true` on a node, unless the test allows real I/O. An error number cannot carry the call
 /// site or the remedy, so a warning has them.
 pub(super) fn refuses_unix_socket() -> bool {

@@ -59,6 +59,11 @@ impl Sockets {
             .map(NodeId)
             .filter(|node| self.has_node(*node));
         let Some(host) = self.names.get(name).copied().or(numbered) else {
+            // Names ignore case, and a final dot marks one as complete.
+            let normalized = name.trim_end_matches('.').to_ascii_lowercase();
+            if normalized != name && self.behaviors.has_full_sockets {
+                return self.lookup(&normalized);
+            }
             let names = self.host_names().join(", ");
             let text = format!("no simulated host is named {name}; the names are {names}");
             return Err(io::Error::new(io::ErrorKind::NotFound, text));

@@ -242,6 +242,9 @@ impl Kernel<'_> {
             Some(to) => (self.sockets.route(host, bound, to)?, to),
             None => socket.peer.ok_or(Errno::EDESTADDRREQ)?,
         };
+        if to.port() == 0 && self.sockets.behaviors.has_full_sockets {
+            return Err(Errno::EINVAL.into());
+        }
         if bytes.len() > LEN_MAX {
             return Err(Errno::EMSGSIZE.into());
         }

@@ -115,13 +115,13 @@ impl Examiner<'_> {
             return Ok(result);
         };
         calm.episodes.clear();
-        let first = self.take_census(&calm.clone());
+        let first = self.take_census(&calm);
         let excess = self.seeds_with_excess()?.into_iter();
         let excess = excess.map(|(seed, host)| without_restarts(plan(seed), host));
         let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
         let others = plans
             .filter(|it| *it != calm)
-            .map(|it| self.take_census(&it));
+            .map(|plan| self.take_census(&plan));
         let mut gaps = SortedMap::new();
         for census in [first].into_iter().chain(others) {
             match census? {

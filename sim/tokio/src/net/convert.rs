@@ -11,11 +11,7 @@ use super::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
 fn adopt(runtime: &SimRuntime, descriptor: OwnedFd, protocol: Protocol) -> io::Result<OwnedSocket> {
     let socket = OwnedSocket::from_descriptor(runtime, descriptor, protocol)?;
-    if socket.is_blocking() {
-        // tokio would panic in a debug build, and block its thread in a release build.
-        let text = "`from_std` needs a non-blocking socket; call `set_nonblocking(true)` first";
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
-    }
+    socket.expect_nonblocking();
     // The socket may be passed to a library that needs a tokio runtime.
     #[cfg(feature = "libraries")]
     runtime.start_tokio();

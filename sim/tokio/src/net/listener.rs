@@ -72,6 +72,7 @@ impl TcpListener {
                 accepted.map(|(stream, peer)| (TcpStream(System(stream)), peer))
             }
             Simulated(listener) => {
+                listener.expect_nonblocking();
                 let accepted = ready!(listener.poll_accept(cx));
                 accepted.map(|(stream, peer)| (TcpStream(Simulated(stream.into())), peer))
             }

@@ -24,6 +24,8 @@
 //!
 //! - `TCP_NODELAY`, `TCP_QUICKACK`, the type of service, a unicast TTL and a linger duration other
 //!   than zero are stored, but have no effect.
+//! - Readiness is exact, whereas tokio's can be out of date. A program that does not expect
+//!   `WouldBlock` after `readable` therefore passes.
 //! - `bind_device` fails with `Unsupported`.
 //! - With `SO_REUSEADDR`, a socket can bind the port of any connection, even one without the option.
 

@@ -221,7 +221,10 @@ impl TcpStream {
     ) -> Poll<io::Result<()>> {
         let stream = match &self.0 {
             System(stream) => stream,
-            Simulated(socket) => return socket.poll_read(cx, buf).map_ok(drop),
+            Simulated(socket) => {
+                socket.expect_nonblocking();
+                return socket.poll_read(cx, buf).map_ok(drop);
+            }
         };
         loop {
             ready!(stream.poll_read_ready(cx))?;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::BufMut;
-use steadfast_sim::__private::{Protocol, Socket};
+use steadfast_sim::__private::{OwnedSocket, Protocol, Socket};
 use steadfast_sim::SimRuntime;
 use tokio::io::ReadBuf;
 
@@ -338,11 +338,12 @@ impl UdpSocket {
 
 /// Receives a datagram into the buffer's next chunk. It stays queued if `keep` is set.
 fn append(
-    socket: &Socket,
+    socket: &OwnedSocket,
     context: &mut Context<'_>,
     mut buf: impl BufMut,
     keep: bool,
 ) -> Poll<io::Result<(usize, SocketAddr)>> {
+    socket.expect_nonblocking();
     let max = buf.chunk_mut().len();
     let socket = socket.datagrams()?;
     socket.poll_receive(context, max, keep, |bytes| buf.put_slice(bytes))

@@ -250,6 +250,11 @@ async fn misuse_is_rejected() -> io::Result<()> {
         Some(InvalidInput)
     );
 
+    assert_eq!(
+        kind(local.send_to(&[], "LOCALHOST:0").await),
+        Some(InvalidInput)
+    );
+
     let new = || Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None);
     let (never_listens, connecting) = (new()?, new()?);
     never_listens.bind(&closed.into())?;

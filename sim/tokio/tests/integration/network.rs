@@ -14,6 +14,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::hosts::failure;
+
 const SECOND: Duration = Duration::from_secs(1);
 
 fn test() -> Test {
@@ -42,8 +44,9 @@ async fn silent_server() -> io::Result<()> {
 #[test]
 fn socket_of_a_library_resolves_a_host_and_keeps_its_keepalive() {
     let client = async || {
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        let socket = Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None)?;
         socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(SECOND).with_interval(SECOND))?;
+        assert!("unknown:80".to_socket_addrs().is_err());
         let address = "server:80".to_socket_addrs()?.next().unwrap();
         let mut stream = TcpSocket::from_std_stream(socket.into())
             .connect(address)
@@ -141,4 +144,16 @@ fn datagram_for_a_group_reaches_each_member_over_its_own_link() {
         .host("outsider", || responder(false))
         .client("client", client)
         .run_programs();
+}
+
+#[test]
+fn blocking_socket_in_tokio_fails_the_run() {
+    let client = async || {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        let listener = TcpSocket::from_std_stream(socket.into()).listen(1)?;
+        assert!(timeout(SECOND, listener.accept()).await.is_err());
+        io::Result::Ok(())
+    };
+    let report = failure(|| test().client("client", client).run_programs());
+    assert!(report.contains("`set_nonblocking(true)`"), "{report}");
 }

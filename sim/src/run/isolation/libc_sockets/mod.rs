@@ -15,7 +15,7 @@ use std::ffi::{c_int, c_ulong, c_void};
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicPtr;
+use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 
 use nix::errno::Errno;
@@ -57,7 +57,7 @@ fn code(error: &io::Error) -> c_int {
 
 /// Fails if a call that cannot complete yet would block the thread, on which all nodes run.
 fn refuse_to_block(socket: &Socket, flags: c_int) -> io::Result<()> {
-    if !socket.settings.lock().is_blocking || flags & libc::MSG_DONTWAIT != 0 {
+    if !socket.is_blocking.load(Relaxed) || flags & libc::MSG_DONTWAIT != 0 {
         return Ok(());
     }
     Err(would_block().into())
@@ -150,7 +150,9 @@ fn create(family: c_int, kind: c_int, real: impl FnOnce() -> c_int) -> c_int {
 }
 
 fn open(socket: Socket, flags: c_int) -> c_int {
-    socket.settings.lock().is_blocking = flags & libc::SOCK_NONBLOCK == 0;
+    socket
+        .is_blocking
+        .store(flags & libc::SOCK_NONBLOCK == 0, Relaxed);
     descriptors::open(Arc::new(socket))
 }
 
@@ -165,13 +167,14 @@ fn start_connecting(socket: &Socket, to: SocketAddr) -> io::Result<c_int> {
 }
 
 fn control(socket: &Arc<Socket>, command: c_int, argument: c_int) -> io::Result<c_int> {
-    let is_blocking = &mut socket.settings.lock().is_blocking;
     match command {
         libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => Ok(descriptors::open(socket.clone())),
-        libc::F_GETFL if *is_blocking => Ok(libc::O_RDWR),
+        libc::F_GETFL if socket.is_blocking.load(Relaxed) => Ok(libc::O_RDWR),
         libc::F_GETFL => Ok(libc::O_RDWR | libc::O_NONBLOCK),
         libc::F_SETFL => {
-            *is_blocking = argument & libc::O_NONBLOCK == 0;
+            socket
+                .is_blocking
+                .store(argument & libc::O_NONBLOCK == 0, Relaxed);
             Ok(0)
         }
         libc::F_SETFD => Ok(0),
@@ -216,7 +219,7 @@ define!(fcntl(fd: c_int, command: c_int, argument: usize) -> c_int, -1, |real| {
 define!(ioctl(fd: c_int, request: c_ulong, value: *mut c_int) -> c_int, -1, |real| {
     serve(fd, real, |socket| {
         match request {
-            libc::FIONBIO => socket.settings.lock().is_blocking = *value == 0,
+            libc::FIONBIO => socket.is_blocking.store(*value == 0, Relaxed),
             libc::FIONREAD => *value = socket.readiness().available as c_int,
             _ => return Err(Errno::ENOTTY.into()),
         }

@@ -9,7 +9,7 @@ use nix::libc::{self, addrinfo};
 
 use super::{is_denied, next, simulated_node};
 use crate::run::isolation::libc_io::Text;
-use crate::run::isolation::real_io::Access;
+use crate::run::isolation::real_io::{Access, denies_real_io};
 use crate::sockets::lookup;
 
 /// The signature of `getaddrinfo`.
@@ -32,11 +32,11 @@ fn simulated_addresses(name: &CStr, flags: c_int) -> Option<Vec<IpAddr>> {
     if flags & libc::AI_NUMERICHOST != 0 {
         return Some(name.parse().into_iter().collect());
     }
-    // Names ignore case, and a final dot marks one as complete.
-    let normalized = name.trim_end_matches('.').to_ascii_lowercase();
-    let found = lookup(&runtime, &name).or_else(|_| lookup(&runtime, &normalized));
     // A real socket may need the name of a real host.
-    found.ok().or_else(|| simulates_std.then(Vec::new))
+    let is_isolated = simulates_std || denies_real_io();
+    lookup(&runtime, &name)
+        .ok()
+        .or_else(|| is_isolated.then(Vec::new))
 }
 
 /// # Safety

@@ -5,7 +5,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -46,11 +46,10 @@ enum Role {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Settings {
+struct Settings {
     options: Options,
     /// Keeps an explicitly bound TCP port reserved.
     reservation: Option<PortReservation>,
-    pub(crate) is_blocking: bool,
 }
 
 /// A simulated socket.
@@ -60,7 +59,8 @@ pub struct Socket {
     pub(crate) protocol: Protocol,
     pub(crate) is_ipv6: bool,
     role: OnceLock<Role>,
-    pub(crate) settings: Mutex<Settings>,
+    settings: Mutex<Settings>,
+    pub(crate) is_blocking: AtomicBool,
     /// The numbers of arrivals before which it is not ready; see [`Self::clear_ready`].
     readable_from: AtomicU64,
     writable_from: AtomicU64,
@@ -76,6 +76,7 @@ impl Socket {
             is_ipv6,
             role: OnceLock::new(),
             settings: Mutex::default(),
+            is_blocking: AtomicBool::new(false),
             readable_from: AtomicU64::new(0),
             writable_from: AtomicU64::new(0),
         }
