@@ -215,7 +215,7 @@ fn clock_reads_of_a_logger_do_not_affect_a_spin() {
             spins.push(spin(lines).await);
         }
         assert_eq!(spins[1], spins[2]);
-        assert!(spins[0].0 < 5_000, "the first spin took {spins:?}");
+        assert!(spins[0].0 < 20_000, "the first spin took {spins:?}");
     };
     let test = test("logger").seeds(0..1).watchdog(MILLISECOND * 5_000);
     test.client("client", client).run_programs();

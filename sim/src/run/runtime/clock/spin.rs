@@ -19,9 +19,10 @@ const READS_EARLY: u32 = 2_048;
 /// The reads per step at a site that has spun before.
 const READS_PER_STEP: u32 = 32;
 
-/// The bounds of a step, in nanoseconds.
+/// The bounds of a step, in nanoseconds. A read then takes about as long as a real one, so a loop
+/// that only takes timestamps expires no timeout.
 const STEP_MIN: u64 = 1_000;
-const STEP_MAX: u64 = 100_000;
+const STEP_MAX: u64 = 4_000;
 
 /// A step is the time that the poll has spun, divided by this.
 const STEP_DIVISOR: u64 = 4;
