@@ -218,7 +218,9 @@ pub mod fault {
     //! - [`repair`], [`release`], [`restart`] and [`resume`] end only the faults of calls. A fault
     //!   that no call ends is [permanent](Episode::duration).
     //! - Calls do not nest. One that changes nothing, such as a second `partition`, leaves a note in
-    //!   the trace. So does one that would start a fault after [`settle`](crate::Test::settle).
+    //!   the trace.
+    //! - After [`settle`](crate::Test::settle), calls start faults only while hosts recover, for at
+    //!   most 10 s. A host can still crash itself later, and the run then stops waiting for it.
     //! - `settle` must end the faults that start during it, and wait for the nodes to converge.
     //! - A call in a destructor takes effect, even if its host has crashed.
     //!

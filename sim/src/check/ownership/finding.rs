@@ -57,6 +57,8 @@ pub(crate) enum Problem {
     ExitError,
     /// A count has grown, and the census run could not examine it.
     UnexaminedGrowth,
+    /// A program was down with an error when a call crashed or restarted its host.
+    ErrorBeforeRestart,
 }
 
 impl Problem {
@@ -135,6 +137,9 @@ impl Finding {
                 "{function} failed during a disk error: it has found a bug, or must handle the response"
             ),
             Problem::UnexaminedTasks => format!("the tasks of {function} were not checked"),
+            Problem::ErrorBeforeRestart => {
+                format!("`{place}` returned an error before a call crashed or restarted it")
+            }
             Problem::ExitError => format!("`{place}` returned an error after the final signal"),
             Problem::SwallowedPanic => format!("swallowed error: {tasks} panicked"),
             Problem::OrphanedTask => format!("orphan: {tasks} never finished"),

@@ -210,6 +210,8 @@ impl Director<'_> {
     async fn run_workload_again(&self) -> Result<(), Aborted> {
         let now = self.shared.now();
         *self.shared.census.client_tasks.lock() = Some(Vec::new());
+        // A host may have crashed itself since the last repetition.
+        self.end_calls();
         self.shared.lock().injector.accepts_calls = true;
         // The clients' assertions need not hold for the state that their first run has left.
         let workload = self.start_workload(|world| -> BoxFuture<'static, _> {
@@ -232,12 +234,7 @@ impl Director<'_> {
         self.wait_until(deadline, |state| state.progress.workload.is_some())
             .await?;
         workload.abort();
-        self.apply(|state, now, commands| {
-            state.injector.accepts_calls = false;
-            if state.injector.has_active_call() {
-                heal_all(state, now, commands);
-            }
-        });
+        self.end_calls();
         let result = self.shared.lock().progress.workload.take();
         let timeout = self
             .scenario

@@ -50,6 +50,9 @@ const STALLED_MAX: usize = 100;
 /// The interval at which the director checks the recovering programs, in simulated time.
 const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The first part of the recovery check, in which calls start faults. A host may call them forever.
+const RECOVERY_CALLS_MAX: Duration = Duration::from_secs(10);
+
 /// The advice in the violation for a program that did not recover.
 const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
                       with `.allow_failure(…)`";
@@ -153,8 +156,8 @@ impl<'a> Director<'a> {
         self.boot().await?;
         self.safety().await?;
         self.liveness().await?;
-        self.shared.lock().injector.accepts_calls = false;
         self.recovery().await?;
+        self.shared.lock().injector.accepts_calls = false;
         let Some(policy) = &self.shared.policy else {
             return self.stop().await;
         };
@@ -287,11 +290,20 @@ impl<'a> Director<'a> {
             return Ok(());
         }
         let mut deadline = None;
+        let calls_end = self.after(RECOVERY_CALLS_MAX).as_nanos();
+        let mut refused_since = u64::MAX;
         loop {
             self.check_systems();
             self.check_programs()?;
             let now = self.shared.now();
-            let Some(node) = recovering(&self.shared.lock(), now) else {
+            if now >= calls_end {
+                self.end_calls();
+                refused_since = refused_since.min(now + 1);
+            }
+            // A host that still crashes itself would never complete its probation.
+            let exempt = self.shared.lock().injector.crashed_by_calls(refused_since);
+            let Some(node) = recovering(&self.shared.lock(), now).find(|id| !exempt.contains(id))
+            else {
                 return Ok(());
             };
             let deadline = *deadline.get_or_insert_with(|| {
@@ -306,6 +318,16 @@ impl<'a> Director<'a> {
             }
             self.sleep(RECOVERY_POLL_INTERVAL).await?;
         }
+    }
+
+    /// Heals the faults of calls, and lets no further ones start.
+    pub(super) fn end_calls(&self) {
+        self.apply(|state, now, commands| {
+            state.injector.accepts_calls = false;
+            if state.injector.has_active_call() {
+                heal_all(state, now, commands);
+            }
+        });
     }
 
     /// Ends the run if a program is down with an error and will not start again.
@@ -620,13 +642,17 @@ async fn stop_node(
     let known = state.node(instance.node).tasks.len()
         + usize::from(state.node(instance.node).booting)
         + usize::from(instance.tokio.get().is_some());
-    state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
+    if !instance.has_crashed_itself() {
+        state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
+    }
     let had_detached = end_detached(&mut state, now, instance.node);
     let event = TraceEvent::Node(NodeEvent::Stopped {
         incarnation: instance.incarnation,
         orderly,
     });
-    state.record(now, Some(instance.node), event);
+    if !instance.has_crashed_itself() {
+        state.record(now, Some(instance.node), event);
+    }
     if had_detached {
         // Detached tasks are dropped later, and have no effect until then.
         instance.die();

@@ -129,7 +129,7 @@ pub(crate) struct Injector {
     planned: usize,
     /// The active episodes of calls, which spares a scan of those that have ended.
     active_calls: Vec<u32>,
-    /// Whether a call can start an episode. The checks at the end of a run assume that none starts.
+    /// Whether a call can start an episode. A host's crash of itself always can.
     pub(crate) accepts_calls: bool,
     /// The event kinds that any episode is waiting for.
     awaited: KindSet,

@@ -4,6 +4,7 @@
 //! scheduling a task. Everything else, including anything that calls into madsim, is
 //! dispatched by the pump, a task of the world.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
@@ -131,8 +132,13 @@ impl Wakeups {
     pub(crate) fn wake(&mut self) {
         for (mut runtime, waker) in self.all.drain(..) {
             swap_current(&mut runtime);
-            waker.wake();
+            let woken = catch_unwind(AssertUnwindSafe(|| waker.wake()));
             swap_current(&mut runtime);
+            if let Err(payload) = woken
+                && !runtime.is_some_and(|host| host.0.has_crashed_itself())
+            {
+                resume_unwind(payload);
+            }
         }
     }
 }

@@ -171,7 +171,8 @@ pub(crate) fn first_findings(
 /// Returns the warnings of a test's runs.
 pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let warning = |(seed, finding): (u64, Finding)| {
-        let (start, end) = if finding.problem == Problem::ExitError {
+        let (start, end) = if let Problem::ExitError | Problem::ErrorBeforeRestart = finding.problem
+        {
             ("`.allow_failure(", ")`")
         } else {
             policy.syntax.allow_site()

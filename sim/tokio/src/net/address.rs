@@ -120,6 +120,9 @@ pub(super) fn resolve<T: ToSocketAddrs>(
         // The socket may be passed to a library that needs a tokio runtime.
         #[cfg(feature = "libraries")]
         crate::libraries::prepare().await;
+        if let Some(runtime) = SimRuntime::current() {
+            std::future::poll_fn(|_| steadfast_sim::__private::poll_host(&runtime)).await;
+        }
         let (name, port) = match target? {
             Target::Addresses(addresses) => return Ok(addresses),
             Target::Name(name, port) => (name, port),

@@ -76,7 +76,7 @@ impl UdpSocket {
     pub async fn send(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
             System(socket) => socket.send(buf).await,
-            Simulated(socket) => socket.datagrams()?.send(buf, None),
+            Simulated(_) => poll_fn(|context| self.poll_send(context, buf)).await,
         }
     }
 
@@ -88,7 +88,7 @@ impl UdpSocket {
     pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(socket) => socket.poll_send(cx, buf),
-            Simulated(socket) => Poll::Ready(socket.datagrams()?.send(buf, None)),
+            Simulated(socket) => socket.poll_send(buf, None),
         }
     }
 
@@ -135,7 +135,7 @@ impl UdpSocket {
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(socket) => socket.poll_send_to(cx, buf, target),
-            Simulated(socket) => Poll::Ready(socket.datagrams()?.send(buf, Some(target))),
+            Simulated(socket) => socket.poll_send(buf, Some(target)),
         }
     }
 

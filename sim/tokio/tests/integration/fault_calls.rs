@@ -3,7 +3,9 @@
 use std::future::pending;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::task::{Context, Wake};
 use std::time::Duration;
 
 use steadfast_sim::fault::{self, FaultKind, Swarm};
@@ -11,7 +13,7 @@ use steadfast_sim::sockets::address;
 use steadfast_sim::{NodeId, Test, TestError, this_test};
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
-use tokio::task::yield_now;
+use tokio::task::{LocalSet, yield_now};
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::failure;
@@ -123,11 +125,19 @@ fn host_can_pause_and_restart_itself() {
         add(RESTART).await;
         assert_eq!(add(0).await, Some(0));
     });
-    // Its second call must not fail the check that crashed hosts recover.
+    // Its endless calls must not fail the check that crashed hosts recover.
     let fragile = || async {
         sleep(TICK).await;
         fault::crash("fragile");
+        Err::<(), _>(TestError::from("the crash has returned"))
     };
+    async fn nemesis() {
+        loop {
+            sleep(15 * TICK).await;
+            fault::restart("server");
+        }
+    }
+    let test = test.host("nemesis", nemesis);
     test.host("fragile", fragile).run_programs();
 }
 
@@ -275,4 +285,45 @@ fn ineffective_calls_and_unchecked_leaks_get_warnings() {
     let text = stderr_of("client_may_rely_on_a_restart");
     assert!(text.contains("no hold from a call had any"), "{text}");
     assert!(text.contains("avoids crashes of n1"), "{text}");
+    let text = stderr_of("called_fault_excuses_the_error_of_a_host_until_its_restart");
+    assert!(text.contains("`peer` returned an error before"), "{text}");
+    let text = stderr_of("own_crash_ends_sibling_tasks_and_wakers");
+    assert!(!text.contains("no pause from a call"), "{text}");
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a library would do so")]
+fn own_crash_ends_sibling_tasks_and_wakers() {
+    struct Crash;
+    impl Wake for Crash {
+        fn wake(self: Arc<Self>) {
+            fault::crash("waker");
+        }
+    }
+    let test = with_client(|| async {
+        sleep(TICK / 2).await;
+        fault::pause("library");
+        sleep(TICK).await;
+        fault::resume("library");
+    });
+    let test = test.host("library", || async {
+        let socket = UdpSocket::bind("0.0.0.0:7").await.unwrap();
+        real_tokio::spawn(real_tokio::time::sleep(TICK)).await?;
+        let crash = real_tokio::spawn(async { fault::crash("library") });
+        real_tokio::spawn(async move { while socket.recv(&mut [0]).await.is_err() {} });
+        real_tokio::spawn(async { while server().await.is_err() {} });
+        real_tokio::spawn(async { crash.await.unwrap() }).await
+    });
+    let test = test.host("local", || async {
+        let set = LocalSet::new();
+        set.spawn_local(async { fault::crash("local") });
+        set.spawn_local(async { fault::crash("unreachable") });
+        set.await;
+    });
+    let test = test.host("waker", || async {
+        let (mut timer, waker) = (Box::pin(sleep(TICK)), Arc::new(Crash).into());
+        let _ = timer.as_mut().poll(&mut Context::from_waker(&waker));
+        pending::<()>().await;
+    });
+    test.run_programs();
 }

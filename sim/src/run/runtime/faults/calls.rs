@@ -13,6 +13,7 @@ use crate::fault::{Fault, Target};
 use crate::record::Outcome;
 use crate::run::call_site::portable_path;
 use crate::run::panic::latest_panic;
+use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{QueuedEvent, Shared, SimRuntime, State};
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -69,6 +70,8 @@ pub fn hold(one: impl Display, other: impl Display) {
 }
 
 /// Ends a [`hold`], and delivers its messages in the order in which each host has sent them.
+///
+/// Held datagrams arrive at once, and can overflow a receive buffer.
 #[track_caller]
 pub fn release(one: impl Display, other: impl Display) {
     let scope = Scope::Both(&one, &other);
@@ -79,7 +82,8 @@ pub fn release(one: impl Display, other: impl Display) {
 ///
 /// If a host crashes itself, the call does not return. The task unwinds, which does not fail the
 /// run, but poisons any `std::sync::Mutex` that it holds. If the task is already panicking, that
-/// panic fails the run.
+/// panic fails the run. Other ready tasks on the host's real tokio run until they wait, but their
+/// I/O never completes and their panics are ignored.
 #[track_caller]
 pub fn crash(host: impl Display) {
     call("crash", Scope::Host(&host), &[Step::Begin(CRASH)]);
@@ -170,11 +174,11 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     for command in commands {
         execute(&shared, now, command);
     }
-    if caller.is_none_or(|caller| caller.0.is_alive()) {
+    let Some(crashed) = caller.filter(|caller| !caller.0.is_alive()) else {
         return;
-    }
+    };
+    crashed.0.note_own_crash();
     if !std::thread::panicking() {
-        // The sockets of a dead host fail at once, so a loop that retries would never yield.
         std::panic::resume_unwind(Box::new("the host has crashed itself"));
     }
     // The panics of a dead host are ignored, but this one has started before the crash.
@@ -253,14 +257,20 @@ fn apply(
     commands: &mut Vec<NodeCommand>,
 ) -> Result<(), &'static str> {
     let mut result = Err("no call has started such a fault, or it has ended");
-    // A host that crashes itself cannot be protected, because its call must not return.
+    // A host that crashes itself cannot be protected or ignored, because its call must not return.
     let protected = (state.injector.protected)
         .filter(|host| state.journal.ownership.is_repeating() && Some(*host) != own_host)
         .filter(|host| state.node(*host).instance.is_some())
         .map(Target::Node);
     for target in targets {
+        let is_own = own_host.map(Target::Node).as_ref() == Some(target);
         for step in steps {
             match *step {
+                Step::Begin(fault)
+                    if !(state.injector.accepts_calls || is_own && fault == CRASH) =>
+                {
+                    result = Err("the test has ended");
+                }
                 // A paused host is unresponsive too, but keeps the tasks that a census counts.
                 Step::Begin(fault) if fault == CRASH && protected.as_ref() == Some(target) => {
                     result = result.or(begin(state, now, Fault::Pause, target, commands));
@@ -287,11 +297,13 @@ fn begin(
     target: &Target,
     commands: &mut Vec<NodeCommand>,
 ) -> Result<(), &'static str> {
-    if !state.injector.accepts_calls {
-        return Err("the test has ended");
-    }
     let begun = state.injector.begin_call(now, fault, target);
     let (index, episode) = begun.ok_or("the fault is already active")?;
+    if fault == CRASH
+        && let Target::Node(host) = *target
+    {
+        report_hidden_error(state, host);
+    }
     apply_episode(state, now, index, &episode, commands);
     if fault == Fault::Hold {
         let covers = state.injector.traffic.links_of(target);
@@ -299,8 +311,25 @@ fn begin(
     } else if fault == CRASH {
         // On a host that is down, it delays or repeats the start of the program.
         state.injector.mark_effective_untraced(index);
+    } else if let (Fault::Pause, Target::Node(host)) = (fault, target)
+        && let Some(instance) = &state.node(*host).instance
+        && instance.tokio.get().is_some_and(|tokio| tokio.is_used(now))
+    {
+        // tokio does not expose whether a library's timer becomes due during the pause.
+        state.injector.mark_effective_untraced(index);
     }
     Ok(())
+}
+
+/// Warns if the host is down with an error, which the recovery check misses after a restart.
+fn report_hidden_error(state: &mut State, host: NodeId) {
+    let program = &state.node(host).program;
+    if program.has_failed
+        && let Some(error) = program.last_error.clone()
+    {
+        let site = Site::named(state.program_name(host));
+        report(state, Problem::ErrorBeforeRestart, &site, host, &error);
+    }
 }
 
 /// Executes a command in the caller's task, because the node could run before the director does.

@@ -38,6 +38,7 @@ pub(crate) struct NodeInstance {
     /// started.
     pub(crate) tokio: OnceLock<Arc<TokioRuntime>>,
     alive: AtomicBool,
+    crashed_itself: AtomicBool,
     /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
     /// Valid while `has_clock_offset` is set.
     clock_offset: AtomicU64,
@@ -65,10 +66,17 @@ const _: () = {
             polled,
             tokio,
             alive,
+            crashed_itself,
             clock_offset,
             has_clock_offset,
         } = instance;
-        let atomics = (polled, alive, clock_offset, has_clock_offset);
+        let atomics = (
+            polled,
+            alive,
+            crashed_itself,
+            clock_offset,
+            has_clock_offset,
+        );
         (node, incarnation, shared, handle, tokio, atomics)
     }
 };
@@ -91,6 +99,7 @@ impl NodeInstance {
             polled: AtomicU64::new(0),
             tokio: OnceLock::new(),
             alive: AtomicBool::new(true),
+            crashed_itself: AtomicBool::new(false),
             clock_offset: AtomicU64::new(0),
             has_clock_offset: AtomicBool::new(false),
         }
@@ -121,6 +130,15 @@ impl NodeInstance {
     pub(crate) fn is_alive(&self) -> bool {
         // A run is single-threaded, so relaxed ordering suffices.
         self.alive.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_own_crash(&self) {
+        self.crashed_itself.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether its own call has crashed it. The rest of that poll may still run its code.
+    pub(crate) fn has_crashed_itself(&self) -> bool {
+        self.crashed_itself.load(Ordering::Relaxed)
     }
 
     pub(crate) fn die(&self) {

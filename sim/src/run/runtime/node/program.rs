@@ -62,7 +62,7 @@ pub(crate) struct Program {
     /// The time at which it is to be started again.
     pub(crate) restart_at: Option<u64>,
     /// Whether it has exited with an error that fails the test, and will not be restarted.
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
     /// The number of restarts since the node last crashed.
     pub(crate) restarts: u32,
     /// The most recent error since the node last crashed.

@@ -135,9 +135,11 @@ pub(super) fn restart_or_fail(state: &mut State, now: u64, node: NodeId, error: 
     false
 }
 
-/// Returns the first node whose program has yet to recover from a crash or an error.
-pub(crate) fn recovering(state: &State, now: u64) -> Option<NodeId> {
-    state.ids().find(|id| is_recovering(state.node(*id), now))
+/// Returns the nodes whose programs have yet to recover from a crash or an error.
+pub(crate) fn recovering(state: &State, now: u64) -> impl Iterator<Item = NodeId> {
+    state
+        .ids()
+        .filter(move |id| is_recovering(state.node(*id), now))
 }
 
 fn is_recovering(node: &NodeState, now: u64) -> bool {

@@ -129,6 +129,7 @@ pub(crate) const fn checked_invariant(problem: Problem) -> Option<&'static str> 
         | Problem::FailedProcess
         | Problem::SystemError
         | Problem::ExitError
+        | Problem::ErrorBeforeRestart
         | Problem::UnexaminedGrowth => None,
     }
 }

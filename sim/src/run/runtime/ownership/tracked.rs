@@ -264,6 +264,11 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
         let Some(running) = this.running else {
             return this.future.poll(context);
         };
+        // A `LocalSet` continues with its other tasks after one has crashed the host.
+        let instance = running.instance.as_deref();
+        if instance.is_some_and(NodeInstance::has_crashed_itself) {
+            return Poll::Pending;
+        }
         let mut polled = Poll::Pending;
         running.poll_catching(context.waker(), &mut |waker| {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));

@@ -19,6 +19,7 @@ use crate::run::net::connection::ReadMode;
 use crate::run::net::options::{Interface, Options, SocketOption};
 use crate::run::net::readiness::Readiness;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::task::poll_host;
 use crate::sync::Mutex;
 
 /// The protocol of a socket.
@@ -212,6 +213,11 @@ impl Socket {
         }
     }
 
+    /// Sends a datagram, which waits only on a host that has crashed itself.
+    pub fn poll_send(&self, bytes: &[u8], to: Option<SocketAddr>) -> Poll<io::Result<usize>> {
+        poll_host(&self.runtime).map(|()| self.datagrams()?.send(bytes, to))
+    }
+
     /// Reads from the stream, without the copy that a caller's own callback needs.
     pub fn poll_read(
         &self,
@@ -282,6 +288,7 @@ impl Socket {
 
     /// Polls for write readiness.
     pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(poll_host(&self.runtime));
         if self.is_cleared(&self.writable_from, context) {
             return Poll::Pending;
         }

@@ -19,7 +19,7 @@ use crate::run::net::readiness::Readiness;
 use crate::run::net::tables::Endpoint;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::current_task;
-use crate::run::runtime::task::on_unwind;
+use crate::run::runtime::task::{on_unwind, poll_host};
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
 /// sockets cannot bind the address until the reservation is dropped.
@@ -126,6 +126,7 @@ impl TcpListener {
         &self,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+        ready!(poll_host(&self.runtime));
         let host = self.runtime.node();
         let accepted = with_state(&self.runtime, |state, now, wakers| {
             let task = state.polled_task(host);
@@ -236,6 +237,7 @@ impl TcpStream {
     ///
     /// Returns an error if the connection is refused, or times out after two minutes.
     pub fn poll_connected(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(poll_host(&self.runtime));
         let connected = with_kernel(&self.runtime, |kernel| {
             let Some(end) = kernel.sockets.end(self.end) else {
                 return Some(Err(crashed()));
@@ -309,6 +311,7 @@ impl TcpStream {
         mode: ReadMode,
         take: impl FnMut(&[u8]),
     ) -> Poll<io::Result<usize>> {
+        ready!(poll_host(&self.runtime));
         let read = with_state(&self.runtime, |state, now, wakers| {
             let Some(end) = state.sockets.end(self.end) else {
                 return Some(Err(crashed()));
@@ -340,6 +343,7 @@ impl TcpStream {
         context: &mut Context<'_>,
         parts: &[&[u8]],
     ) -> Poll<io::Result<usize>> {
+        ready!(poll_host(&self.runtime));
         let written = with_state(&self.runtime, |state, now, wakers| {
             let Some(end) = state.sockets.end(self.end) else {
                 return Some(Err(crashed()));
@@ -414,6 +418,7 @@ impl TcpStream {
         &self,
         is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
     ) -> Poll<()> {
+        ready!(poll_host(&self.runtime));
         let is_ready = with_state(&self.runtime, |state, now, wakers| {
             on_use(state, now, self.end);
             let end = state.sockets.end(self.end);

@@ -1,7 +1,7 @@
 //! UDP sockets. Datagrams may be lost, duplicated or reordered.
 
 use std::net::SocketAddr;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::{fmt, io};
 
 use nix::errno::Errno;
@@ -13,6 +13,7 @@ use crate::run::net::kernel::crashed;
 use crate::run::net::options::Options;
 use crate::run::net::readiness::Readiness;
 use crate::run::net::udp::{self, BoundUdp};
+use crate::run::runtime::task::poll_host;
 use crate::run::runtime::{SimRuntime, annotate_node};
 use crate::trace::annotation::{BRIEF_BYTES_MAX, ProgramEvent};
 
@@ -93,6 +94,7 @@ impl UdpSocket {
         keep: bool,
         take: impl FnOnce(&[u8]),
     ) -> Poll<io::Result<(usize, SocketAddr)>> {
+        ready!(poll_host(&self.runtime));
         let received = self.with(|socket, wakers| {
             let received = socket.read(keep);
             if matches!(received, Ok(None)) {
@@ -116,6 +118,7 @@ impl UdpSocket {
 
     /// Polls for read readiness.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        ready!(poll_host(&self.runtime));
         let is_readable = self.with(|socket, wakers| {
             let is_readable = socket.readiness().readable || socket.error.is_some();
             if !is_readable {

@@ -73,6 +73,10 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
 }
 
 fn on_panic(caught: &Caught) {
+    // tokio continues with its other tasks after one has crashed the host.
+    if super::current().is_some_and(|runtime| !runtime.0.is_alive()) {
+        return;
+    }
     POLL.with_borrow_mut(|poll| {
         if let Some(poll) = poll {
             poll.alive_at_panic = Some(poll.metrics.num_alive_tasks());
@@ -87,9 +91,7 @@ fn on_panic(caught: &Caught) {
 
 /// Notes that a panic is dropping a connection.
 pub(crate) fn on_unwind() {
-    // A host that has crashed itself unwinds without a panic, so the latest one is unrelated.
-    let is_dead = super::current().is_some_and(|runtime| !runtime.0.is_alive());
-    if !is_dead && let Some(caught) = latest_panic() {
+    if let Some(caught) = latest_panic() {
         on_panic(&caught);
     }
 }

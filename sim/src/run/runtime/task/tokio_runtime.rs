@@ -96,7 +96,7 @@ impl TokioRuntime {
     }
 
     /// Returns whether the runtime has tasks or has recently had timers.
-    fn is_used(&self, now: u64) -> bool {
+    pub(crate) fn is_used(&self, now: u64) -> bool {
         now < self.used_until.load(Ordering::Relaxed) || self.metrics.num_alive_tasks() > 0
     }
 

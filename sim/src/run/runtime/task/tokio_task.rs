@@ -75,6 +75,15 @@ pub fn panic_is_seen(id: Id) {
     SEEN_PANICS.with_borrow_mut(|seen| seen.push(id));
 }
 
+/// Stays pending on a host that has crashed itself, where a retry of an error would never yield.
+#[inline]
+pub fn poll_host(runtime: &SimRuntime) -> Poll<()> {
+    if runtime.0.has_crashed_itself() {
+        return Poll::Pending;
+    }
+    Poll::Ready(())
+}
+
 /// Returns the model that the node runs under.
 #[must_use]
 pub fn model(runtime: &SimRuntime) -> SimulationModel {
