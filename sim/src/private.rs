@@ -36,7 +36,6 @@ pub use crate::run::isolation::descriptors::OwnedSocket;
 pub use crate::run::net::options::SocketOption;
 pub use crate::run::runtime::sockets::socket::{InterfaceId, Protocol, Socket};
 pub use crate::run::runtime::tokio_support as tokio;
-pub use crate::run::runtime::tokio_support::poll_host;
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.
 // `steadfast-cli` also uses `host`, `isolation` and `selected`, for test files and sweeps, and the

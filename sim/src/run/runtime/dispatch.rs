@@ -4,7 +4,6 @@
 //! scheduling a task. Everything else, including anything that calls into madsim, is
 //! dispatched by the pump, a task of the world.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
@@ -23,7 +22,7 @@ use super::faults::{
 use super::node::{SimRuntime, terminate_program};
 use super::shared::Shared;
 use super::state::{NodeState, State, nanoseconds};
-use super::task::swap_current;
+use super::task::wake_on;
 use crate::plan::Key;
 use crate::run::net::kernel::Exit;
 
@@ -130,15 +129,8 @@ impl Wakeups {
 
     /// Calls each waker as code of its host, so that it can read the clock or spawn a task.
     pub(crate) fn wake(&mut self) {
-        for (mut runtime, waker) in self.all.drain(..) {
-            swap_current(&mut runtime);
-            let woken = catch_unwind(AssertUnwindSafe(|| waker.wake()));
-            swap_current(&mut runtime);
-            if let Err(payload) = woken
-                && !runtime.is_some_and(|host| host.0.has_crashed_itself())
-            {
-                resume_unwind(payload);
-            }
+        for (runtime, waker) in self.all.drain(..) {
+            wake_on(runtime, waker);
         }
     }
 }

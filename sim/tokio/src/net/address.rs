@@ -1,9 +1,10 @@
 //! Name resolution for simulated and real hosts.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
+use steadfast_sim::__private::tokio::poll_host;
 use steadfast_sim::{SimRuntime, sockets};
 
 /// A value that can be resolved to socket addresses, like tokio's trait of the same name.
@@ -121,7 +122,7 @@ pub(super) fn resolve<T: ToSocketAddrs>(
         #[cfg(feature = "libraries")]
         crate::libraries::prepare().await;
         if let Some(runtime) = SimRuntime::current() {
-            std::future::poll_fn(|_| steadfast_sim::__private::poll_host(&runtime)).await;
+            poll_fn(|_| poll_host(&runtime)).await;
         }
         let (name, port) = match target? {
             Target::Addresses(addresses) => return Ok(addresses),

@@ -250,8 +250,9 @@ async fn misuse_is_rejected() -> io::Result<()> {
         Some(InvalidInput)
     );
 
+    assert!(tokio::net::lookup_host("LOCALHOST:0").await.is_ok());
     assert_eq!(
-        kind(local.send_to(&[], "LOCALHOST:0").await),
+        kind(local.send_to(&[], "127.0.0.1:0").await),
         Some(InvalidInput)
     );
 

@@ -17,7 +17,7 @@ use crate::run::net::kernel::Exit;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::ownership::{on_host_error, source, track_program};
 use crate::run::runtime::state::DeadIncarnation;
-use crate::run::runtime::task::{Interest, spawn};
+use crate::run::runtime::task::{Interest, spawn, wake_on};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
 use crate::trace::{NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
@@ -207,7 +207,7 @@ pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) 
         return true;
     }
     for waker in signal_waiters {
-        waker.wake();
+        wake_on(Some(SimRuntime(instance.clone())), waker);
     }
     let limit = nanoseconds(limit);
     let deadline = shared.now().saturating_add(limit);

@@ -1,7 +1,9 @@
 //! Tracks which node's code is currently running.
 
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
+use std::task::Waker;
 
 use super::tokio_runtime::within;
 use crate::run::runtime::{NodeInstance, SimRuntime};
@@ -29,6 +31,18 @@ pub(crate) fn swap_current(runtime: &mut Option<SimRuntime>) {
     // Tasks may be dropped during thread teardown, when the value is not needed.
     let exchanged = CURRENT.try_with(|current| *runtime = current.replace(runtime.take()));
     exchanged.unwrap_or_default();
+}
+
+/// Calls a waker as code of a host, which it may crash.
+pub(crate) fn wake_on(mut runtime: Option<SimRuntime>, waker: Waker) {
+    swap_current(&mut runtime);
+    let woken = catch_unwind(AssertUnwindSafe(|| waker.wake()));
+    swap_current(&mut runtime);
+    if let Err(payload) = woken
+        && !runtime.is_some_and(|host| host.0.has_crashed_itself())
+    {
+        resume_unwind(payload);
+    }
 }
 
 /// Runs `work` as code of an incarnation. `work` must not panic.

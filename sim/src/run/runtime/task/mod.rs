@@ -31,7 +31,7 @@ use crate::record::TaskLine;
 use crate::run::call_site::portable_path;
 use crate::trace::TaskEvent;
 
-pub(crate) use current::{current, run_on, swap_current};
+pub(crate) use current::{current, run_on, swap_current, wake_on};
 pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
