@@ -117,7 +117,7 @@ impl<'a> Director<'a> {
                 let must_poll_phases = {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
-                    dispatch_due(&mut state, now, &mut wakeups, &mut commands);
+                    state = dispatch_due(&self.shared, state, now, &mut wakeups, &mut commands);
                     must_check_systems = std::mem::take(&mut state.progress.must_check_systems);
                     std::mem::take(&mut state.progress.must_poll_phases)
                 };

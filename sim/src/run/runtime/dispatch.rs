@@ -4,7 +4,7 @@
 //! scheduling a task. Everything else, including anything that calls into madsim, is
 //! dispatched by the pump, a task of the world.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
 
@@ -28,35 +28,36 @@ use crate::run::net::kernel::Exit;
 
 /// Dispatches all due events. The caller must process `wakeups` and `commands` outside the
 /// world's lock.
-pub(crate) fn dispatch_due(
-    state: &mut State,
+pub(crate) fn dispatch_due<'a>(
+    world: &'a Shared,
+    mut state: MutexGuard<'a, State>,
     now: u64,
     wakeups: &mut Wakeups,
     commands: &mut Vec<NodeCommand>,
-) {
-    reseed_at(state, now);
+) -> MutexGuard<'a, State> {
+    reseed_at(&mut state, now);
     while let Some(entry) = state.event_queue.pop_due(now) {
         match entry.event {
             QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_) => {
-                dispatch_to_host(state, now, &entry, wakeups);
+                state = dispatch_to_host(world, state, now, &entry, wakeups);
             }
-            QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
-            QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),
-            QueuedEvent::HealAll => heal_all(state, now, commands),
+            QueuedEvent::EpisodeStart(episode) => begin_episode(&mut state, now, episode, commands),
+            QueuedEvent::EpisodeEnd(episode) => end_episode(&mut state, now, episode, commands),
+            QueuedEvent::HealAll => heal_all(&mut state, now, commands),
             QueuedEvent::Restart(node) => {
-                restart(state, now, node, commands);
+                restart(&mut state, now, node, commands);
             }
             QueuedEvent::PollPhases => {
                 state.progress.must_poll_phases = true;
                 for node in state.ids() {
-                    restart_if_due(state, now, node, commands);
+                    restart_if_due(&mut state, now, node, commands);
                 }
             }
             QueuedEvent::ProgramExit(node) => {
-                if let Some(dead) = terminate_program(state, now, node, Exit::Orderly) {
+                if let Some(dead) = terminate_program(&mut state, now, node, Exit::Orderly) {
                     let dead = Box::new(dead);
                     commands.push(NodeCommand::Kill { node, dead });
-                    restart_if_due(state, now, node, commands);
+                    restart_if_due(&mut state, now, node, commands);
                 }
             }
         }
@@ -64,27 +65,38 @@ pub(crate) fn dispatch_due(
     let released = state.event_queue.released.drain(..);
     wakeups.all.extend(released.map(|waker| (None, waker)));
     state.event_queue.rearm(now);
-    wakeups.prepend_immediate(state);
+    state
 }
 
 /// Dispatches the due events that need no call into madsim, and leaves the rest to the
 /// pump. madsim's timers are locked here, so no alarm can be registered.
-fn dispatch_in_alarm(state: &mut State, now: u64, wakeups: &mut Wakeups) {
-    reseed_at(state, now);
+fn dispatch_in_alarm<'a>(
+    world: &'a Shared,
+    mut state: MutexGuard<'a, State>,
+    now: u64,
+    wakeups: &mut Wakeups,
+) -> MutexGuard<'a, State> {
+    reseed_at(&mut state, now);
     while let Some(QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_)) =
         state.event_queue.peek_due(now)
         && let Some(entry) = state.event_queue.pop_due(now)
     {
-        dispatch_to_host(state, now, &entry, wakeups);
+        state = dispatch_to_host(world, state, now, &entry, wakeups);
     }
     if state.event_queue.peek_due(now).is_some() || !state.event_queue.is_armed() {
         state.event_queue.wake_pump();
     }
-    wakeups.prepend_immediate(state);
+    state
 }
 
 /// Dispatches a timer, a message or the timer of a connection, unless its entry is stale.
-fn dispatch_to_host(state: &mut State, now: u64, entry: &Entry, wakeups: &mut Wakeups) {
+fn dispatch_to_host<'a>(
+    world: &'a Shared,
+    mut state: MutexGuard<'a, State>,
+    now: u64,
+    entry: &Entry,
+    wakeups: &mut Wakeups,
+) -> MutexGuard<'a, State> {
     let wakers = &mut wakeups.of_event;
     let host = if let QueuedEvent::Timer(slot) = entry.event
         && let Some((node, waker)) = state.event_queue.fire_timer(slot, entry)
@@ -95,7 +107,16 @@ fn dispatch_to_host(state: &mut State, now: u64, entry: &Entry, wakeups: &mut Wa
         && let Some(message) = state.links.take_arrival(slot, entry.sequence)
     {
         let receiver = message.id.to;
-        state.deliver(now, message, wakers);
+        if let Some(enqueued) = state.deliver(now, message, wakers) {
+            // The waker may empty the inbox, so it must run before the next message arrives.
+            if let Some(waker) = enqueued.receiver {
+                let runtime = runtime_of(&state.nodes, Some(receiver));
+                drop(state);
+                world.no_earlier_than(now, || wake_on(runtime, waker));
+                state = world.lock();
+            }
+            state.record_delivery(now, enqueued.id, enqueued.copy);
+        }
         Some(receiver)
     } else if let QueuedEvent::Socket(slot) = entry.event {
         state.with_kernel(now, wakers, |kernel| kernel.tick(slot, entry.sequence))
@@ -105,6 +126,7 @@ fn dispatch_to_host(state: &mut State, now: u64, entry: &Entry, wakeups: &mut Wa
     for waker in wakers.drain(..) {
         wakeups.all.push((runtime_of(&state.nodes, host), waker));
     }
+    state
 }
 
 fn runtime_of(nodes: &[NodeState], host: Option<NodeId>) -> Option<SimRuntime> {
@@ -119,14 +141,6 @@ pub(crate) struct Wakeups {
 }
 
 impl Wakeups {
-    fn prepend_immediate(&mut self, state: &mut State) {
-        let immediate = &mut state.event_queue.immediate;
-        if !immediate.is_empty() {
-            let with_runtime = |(host, waker)| (runtime_of(&state.nodes, host), waker);
-            self.all.splice(..0, immediate.drain(..).map(with_runtime));
-        }
-    }
-
     /// Calls each waker as code of its host, so that it can read the clock or spawn a task.
     pub(crate) fn wake(&mut self) {
         for (runtime, waker) in self.all.drain(..) {
@@ -167,7 +181,7 @@ impl Wake for Alarm {
         // madsim fires its timers before it advances the readable time.
         let now = world.after_spin(state.event_queue.pop_alarm());
         state.event_queue.set_firing(true);
-        dispatch_in_alarm(&mut state, now, &mut wakeups);
+        state = dispatch_in_alarm(world, state, now, &mut wakeups);
         if !wakeups.all.is_empty() {
             drop(state);
             // A waker can do anything, such as close a socket or set a timer.

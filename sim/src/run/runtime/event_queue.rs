@@ -147,9 +147,6 @@ pub(crate) struct EventQueue {
     /// Whether an alarm is firing. madsim's timers are then locked, so no alarm can be
     /// registered.
     is_firing: bool,
-    /// The wakers of the inboxes that have received a message in this dispatch, and that of the pump
-    /// if it was woken after one of them. They precede those of timers and sockets.
-    pub(super) immediate: Vec<(Option<NodeId>, Waker)>,
     /// The wakers that the pump wakes after its next dispatch.
     pub(crate) released: Vec<Waker>,
 }
@@ -183,7 +180,6 @@ impl EventQueue {
             alarms: BinaryHeap::new(),
             last_alarms: [0; 2],
             is_firing: false,
-            immediate: Vec::new(),
             released: Vec::new(),
         }
     }
@@ -200,14 +196,9 @@ impl EventQueue {
         }
     }
 
-    /// Wakes the pump. The schedule depends on the order of wakeups, so it waits for its turn behind
-    /// those in `immediate`.
-    pub(crate) fn wake_pump(&mut self) {
-        if self.immediate.is_empty() {
-            self.pump.wake_by_ref();
-        } else {
-            self.immediate.push((None, self.pump.clone()));
-        }
+    /// Wakes the pump immediately.
+    pub(crate) fn wake_pump(&self) {
+        self.pump.wake_by_ref();
     }
 
     /// Returns the number of entries that were ever added.

@@ -2,12 +2,12 @@
 
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
-use steadfast::runtime::{Clock, Identity, Network, Port};
-use steadfast_sim::{SimRuntime, Test, this_test};
+use steadfast::runtime::{Clock, Identity, Inbox, Network, NodeId, Port};
+use steadfast_sim::{SimRuntime, Test, fault, this_test};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
@@ -78,4 +78,36 @@ fn waker_of_a_signal_is_dropped_with_its_incarnation() {
         .host("host", host)
         .crash("host", SECOND..2 * SECOND)
         .run_programs();
+}
+
+struct Drain(Mutex<Inbox>);
+
+impl Wake for Drain {
+    fn wake(self: Arc<Self>) {
+        self.0.lock().unwrap().try_receive();
+    }
+}
+
+#[test]
+fn waker_of_an_inbox_makes_room_for_a_simultaneous_message() {
+    let receiver = async || {
+        let inbox = SimRuntime::current().unwrap().bind(Port(1), 1).unwrap();
+        let drain = Arc::new(Drain(Mutex::new(inbox)));
+        let waker = Waker::from(drain.clone());
+        let inbox = || drain.0.lock().unwrap();
+        let polled = pin!(inbox().receive()).poll(&mut Context::from_waker(&waker));
+        assert!(polled.is_pending());
+        tokio::time::sleep(2 * SECOND).await;
+        assert_eq!(inbox().try_receive().unwrap().payload, [2]);
+    };
+    let sender = async || {
+        tokio::time::sleep(SECOND).await;
+        let node = SimRuntime::current().unwrap();
+        fault::hold("n1", "n2");
+        node.send(NodeId(1), Port(1), vec![1]).unwrap();
+        node.send(NodeId(1), Port(1), vec![2]).unwrap();
+        fault::release("n1", "n2");
+    };
+    let test = test().host("receiver", receiver).host("sender", sender);
+    test.run_programs();
 }

@@ -90,6 +90,13 @@ pub(super) fn send(
     state.send(now, instance.node, to, port, payload)
 }
 
+/// A message that an inbox has taken.
+pub(super) struct Enqueued {
+    pub(super) id: MessageId,
+    pub(super) copy: u8,
+    pub(super) receiver: Option<Waker>,
+}
+
 impl State {
     /// Sends a message from a live node.
     fn send(
@@ -268,8 +275,14 @@ impl State {
         if is_traced { packet.content() } else { None }
     }
 
-    /// Delivers a message that has arrived.
-    pub(super) fn deliver(&mut self, now: u64, message: InFlight, wakers: &mut Vec<Waker>) {
+    /// Delivers a message that has arrived. If an inbox takes it, the caller wakes the receiver,
+    /// and then calls [`record_delivery`](Self::record_delivery).
+    pub(super) fn deliver(
+        &mut self,
+        now: u64,
+        message: InFlight,
+        wakers: &mut Vec<Waker>,
+    ) -> Option<Enqueued> {
         let InFlight {
             id, copy, packet, ..
         } = message;
@@ -280,34 +293,34 @@ impl State {
         };
         if receiver.instance.is_none() && !os_responds() {
             self.record_lost(now, id.to, id, &packet, DropCause::NodeDown);
-            return;
+            return None;
         }
         let (port, payload) = match packet {
             Packet::Message { port, payload } => (port, payload),
             Packet::Socket(packet) => {
                 self.deliver_to_socket(now, id, copy, *packet, wakers);
-                return;
+                return None;
             }
         };
         let Some(inbox) = receiver.ports.get(&port) else {
             self.drop_message(now, id.to, id, DropCause::PortClosed);
-            return;
+            return None;
         };
         let from = id.from;
         let (offer, receiver) = enqueue(inbox, Message { from, payload });
-        if let Some(receiver) = receiver {
-            self.event_queue.immediate.push((Some(id.to), receiver));
-        }
-        match offer {
-            Offer::Taken => {
-                self.links.delivered += 1;
-                let event = NetEvent::Delivered { message: id, copy };
-                self.record_message(now, id.to, event);
-                self.note_runnable(now, id.to);
-            }
-            Offer::Full => self.drop_message(now, id.to, id, DropCause::InboxFull),
-            Offer::Closed => self.drop_message(now, id.to, id, DropCause::PortClosed),
-        }
+        let cause = match offer {
+            Offer::Taken => return Some(Enqueued { id, copy, receiver }),
+            Offer::Full => DropCause::InboxFull,
+            Offer::Closed => DropCause::PortClosed,
+        };
+        self.drop_message(now, id.to, id, cause);
+        None
+    }
+
+    pub(super) fn record_delivery(&mut self, now: u64, message: MessageId, copy: u8) {
+        self.links.delivered += 1;
+        self.record_message(now, message.to, NetEvent::Delivered { message, copy });
+        self.note_runnable(now, message.to);
     }
 
     fn deliver_to_socket(
