@@ -111,6 +111,8 @@ async fn converted_stream_stays_open_until_its_last_descriptor_closes() -> io::R
     drop(standard);
     assert_eq!(server.read_u16().await?, 0x0102);
     assert_eq!(server.read(&mut [0]).await?, 0);
+    // tokio updates the readiness only when its runtime waits.
+    tokio::time::sleep(QUIET).await;
     assert!(server.ready(Interest::READABLE).await?.is_read_closed());
     Ok(())
 }
