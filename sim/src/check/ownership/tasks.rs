@@ -212,6 +212,8 @@ pub(crate) struct Tasks {
     children: SortedSet<(u64, u64, u64)>,
     pub(super) sites: SortedMap<Group, SiteHistory>,
     pub(super) ran_at: SortedMap<(NodeId, Code), u64>,
+    /// The host and the time of the latest entry for a library's use of a connection.
+    last_library_use: Option<(NodeId, u64)>,
     /// The number of reported polls, and that at which a step of a wait ends.
     pub(crate) polls: u64,
     pub(crate) polls_max: Option<u64>,
@@ -250,7 +252,10 @@ impl Tasks {
     /// Records that a task, or else a library, has used a connection.
     pub(crate) fn used(&mut self, now: u64, host: NodeId, number: Option<u64>, link: Link) {
         let Some(task) = number.and_then(|number| self.running.get_mut(&number)) else {
-            self.ran_at.insert((host, Code::Libraries), now);
+            // Code often uses a connection several times in one poll.
+            if self.last_library_use.replace((host, now)) != Some((host, now)) {
+                self.ran_at.insert((host, Code::Libraries), now);
+            }
             if link.is_accepted {
                 self.library_links.insert(host, link);
             }

@@ -618,6 +618,7 @@ impl Connection {
     }
 
     /// Returns the next segment to send. Call repeatedly until it returns `None`.
+    #[inline]
     pub(crate) fn next_segment(&mut self, now: u64) -> Option<Segment> {
         let first = match self.status {
             Status::Connecting => SegmentKind::Syn,
@@ -636,6 +637,7 @@ impl Connection {
         Some(self.segment(now, first))
     }
 
+    #[inline]
     fn next_data(&mut self, now: u64) -> Option<Segment> {
         let must_resend = std::mem::take(&mut self.resend);
         if must_resend && self.acknowledged < self.sent {
@@ -661,6 +663,7 @@ impl Connection {
     }
 
     /// Builds a data segment that starts at `offset`.
+    #[inline]
     fn data(&mut self, now: u64, offset: u64, until: u64) -> Segment {
         if self.retransmit_at.is_none() {
             if self.acknowledged == self.sent {
@@ -695,6 +698,7 @@ impl Connection {
     }
 
     /// Builds an empty segment that acknowledges the data received.
+    #[inline]
     fn segment(&mut self, now: u64, kind: SegmentKind) -> Segment {
         self.acknowledge_at = None;
         self.arrived = 0;

@@ -90,6 +90,7 @@ fn dispatch_in_alarm<'a>(
 }
 
 /// Dispatches a timer, a message or the timer of a connection, unless its entry is stale.
+#[inline]
 fn dispatch_to_host<'a>(
     world: &'a Shared,
     mut state: MutexGuard<'a, State>,

@@ -215,6 +215,7 @@ impl EventQueue {
     }
 
     /// Removes and returns the next due entry, if any. It may belong to a cancelled timer.
+    #[inline]
     pub(crate) fn pop_due(&mut self, now: u64) -> Option<Entry> {
         if self.heap.peek()?.due > now {
             return None;

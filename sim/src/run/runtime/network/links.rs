@@ -142,6 +142,7 @@ impl Links {
 
     /// Assigns the next message id on a link and returns the link's state. Both nodes must
     /// exist.
+    #[inline]
     pub(crate) fn next(&mut self, from: NodeId, to: NodeId, injector: &Injector) -> Submission<'_> {
         let delay_min = self.delay_min;
         let delay_span = self.delay_span;
@@ -172,6 +173,7 @@ impl Links {
     /// Puts a message in flight and returns its slot. Unless the message is held, the
     /// caller must add an event queue entry and register it with
     /// [`set_arrival`](Self::set_arrival).
+    #[inline]
     pub(crate) fn put(&mut self, message: InFlight) -> u32 {
         self.link(message.id.from, message.id.to).in_flight += 1;
         slot_of(self.messages.insert(message))
@@ -202,6 +204,7 @@ impl Links {
     }
 
     /// Removes and returns the message for this arrival entry, or `None` if it is gone.
+    #[inline]
     pub(crate) fn take_arrival(&mut self, slot: u32, sequence: u64) -> Option<InFlight> {
         if self.messages.get(slot as usize)?.sequence != sequence {
             return None;
@@ -210,6 +213,7 @@ impl Links {
     }
 
     /// Removes a message from its link.
+    #[inline]
     pub(crate) fn take(&mut self, slot: u32) -> Option<InFlight> {
         let message = self.messages.try_remove(slot as usize)?;
         self.link(message.id.from, message.id.to).in_flight -= 1;

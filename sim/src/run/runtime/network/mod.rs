@@ -219,6 +219,7 @@ impl State {
     }
 
     /// Scales a send delay by the node's slowdown factor.
+    #[inline]
     fn slowed(&mut self, now: u64, from: NodeId, delay: u64) -> u64 {
         // The factor is in thousandths.
         let slow = self.node(from).clock.slow();
@@ -298,7 +299,7 @@ impl State {
         let (port, payload) = match packet {
             Packet::Message { port, payload } => (port, payload),
             Packet::Socket(packet) => {
-                self.deliver_to_socket(now, id, copy, *packet, wakers);
+                self.deliver_to_socket(now, id, copy, packet, wakers);
                 return None;
             }
         };
@@ -328,7 +329,7 @@ impl State {
         now: u64,
         message: MessageId,
         copy: u8,
-        packet: SocketPacket,
+        mut packet: Box<SocketPacket>,
         wakers: &mut Vec<Waker>,
     ) {
         let MessageId { from, to, .. } = message;
@@ -337,8 +338,8 @@ impl State {
         let is_counted = from != to && packet.content().is_some();
         let delivered = NetEvent::Delivered { message, copy };
         let woken = wakers.len();
-        match packet {
-            SocketPacket::Tcp(mut segment) => {
+        match *packet {
+            SocketPacket::Tcp(ref mut segment) => {
                 if is_counted
                     && let Some(episode) = resetting(
                         self.seed,
@@ -348,14 +349,14 @@ impl State {
                 {
                     // The endpoint then discards the segment.
                     self.with_kernel(now, wakers, |kernel| {
-                        kernel.reset_receiver(episode, &segment);
+                        kernel.reset_receiver(episode, segment);
                     });
                 }
                 self.links.delivered += u64::from(is_counted);
                 if is_traced {
                     self.record_message(now, to, delivered);
                 }
-                self.with_kernel(now, wakers, |kernel| kernel.receive(from, to, &mut segment));
+                self.with_kernel(now, wakers, |kernel| kernel.receive(from, to, segment));
             }
             SocketPacket::Udp(datagram) => {
                 let taken = self.with_kernel(now, wakers, |kernel| {
@@ -435,6 +436,7 @@ impl State {
         }
     }
 
+    #[inline]
     fn dispatch(&mut self, now: u64, due: u64, message: InFlight, is_throttled: bool) {
         let is_held = message.held.is_some();
         let slot = self.links.put(message);
