@@ -83,11 +83,13 @@ fn run_under(
     files: &[(char, usize)],
     program: &[Op],
 ) -> FileTree {
-    let mut tree = FileTree::new(model.into());
+    // This model has no journal, so the files leave nothing to commit.
+    let mut tree = FileTree::new(SimulationModel::V1.into());
     tree.file_system = file_system;
     for (name, len) in files {
         tree.install(&path(*name), Some(&vec![b'o'; *len])).unwrap();
     }
+    tree.behaviors = model.into();
     let mut now = 0;
     let mut open = Arc::new(());
     for op in program {
