@@ -300,6 +300,9 @@ impl<'a> Director<'a> {
                 self.end_calls();
                 refused_since = refused_since.min(now + 1);
             }
+            if deadline.is_some() {
+                self.prolong_probation(now);
+            }
             // A host that still crashes itself would never complete its probation.
             let exempt = self.shared.lock().injector.crashed_by_calls(refused_since);
             let Some(node) = recovering(&self.shared.lock(), now).find(|id| !exempt.contains(id))
@@ -317,6 +320,16 @@ impl<'a> Director<'a> {
                 return Err(Aborted);
             }
             self.sleep(RECOVERY_POLL_INTERVAL).await?;
+        }
+    }
+
+    /// Restarts every probation while a call's fault is active, because a host may be waiting for it.
+    fn prolong_probation(&self, now: u64) {
+        let mut state = self.shared.lock();
+        if state.injector.has_active_call() {
+            for node in &mut state.nodes {
+                node.program.undisturbed_since = now;
+            }
         }
     }
 
