@@ -48,6 +48,7 @@ impl TcpStream {
     }
 
     pub(super) async fn connect_simulated(socket: OwnedSocket, to: SocketAddr) -> io::Result<Self> {
+        socket.expect_nonblocking();
         socket.connect(to)?;
         poll_fn(|context| socket.poll_connected(context)).await?;
         Ok(Self(Simulated(socket)))
@@ -118,7 +119,7 @@ impl TcpStream {
                         (current, part) = (tail, &part[len..]);
                     }
                 };
-                at_once(|context| socket.stream()?.poll_read(context, max, &mut fill))
+                at_once(|context| nonblocking(socket)?.poll_read(context, max, &mut fill))
             }
         }
     }
@@ -136,9 +137,7 @@ impl TcpStream {
                 // As in tokio, read at most one chunk into a growable buffer.
                 let max = buf.chunk_mut().len();
                 at_once(|context| {
-                    socket
-                        .stream()?
-                        .poll_read(context, max, |part| buf.put_slice(part))
+                    nonblocking(socket)?.poll_read(context, max, |part| buf.put_slice(part))
                 })
             }
         }
@@ -153,7 +152,9 @@ impl TcpStream {
     pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
             System(stream) => stream.try_write(buf),
-            Simulated(socket) => at_once(|context| socket.stream()?.poll_write(context, &[buf])),
+            Simulated(socket) => {
+                at_once(|context| nonblocking(socket)?.poll_write(context, &[buf]))
+            }
         }
     }
 
@@ -195,9 +196,9 @@ impl TcpStream {
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(stream) => stream.poll_peek(cx, buf),
-            Simulated(socket) => socket
-                .stream()?
-                .poll_peek(cx, buf.remaining(), |part| buf.put_slice(part)),
+            Simulated(socket) => {
+                nonblocking(socket)?.poll_peek(cx, buf.remaining(), |part| buf.put_slice(part))
+            }
         }
     }
 
@@ -248,10 +249,10 @@ impl TcpStream {
             System(stream) => stream,
             Simulated(socket) => {
                 return match bufs {
-                    [buf] => socket.stream()?.poll_write(cx, &[&**buf]),
+                    [buf] => nonblocking(socket)?.poll_write(cx, &[&**buf]),
                     bufs => {
                         let parts: Vec<&[u8]> = bufs.iter().map(|buf| &**buf).collect();
-                        socket.stream()?.poll_write(cx, &parts)
+                        nonblocking(socket)?.poll_write(cx, &parts)
                     }
                 };
             }
@@ -282,6 +283,11 @@ impl TcpStream {
             Simulated(socket) => socket.stream()?.shutdown(),
         }
     }
+}
+
+fn nonblocking(socket: &OwnedSocket) -> io::Result<&steadfast_sim::sockets::TcpStream> {
+    socket.expect_nonblocking();
+    socket.stream()
 }
 
 impl AsRef<Self> for TcpStream {
