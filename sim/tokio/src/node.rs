@@ -3,6 +3,7 @@
 use std::io;
 use std::panic::Location;
 
+use steadfast_sim::__private::host::hint;
 use steadfast_sim::__private::tokio::{behaviors, portable_path};
 use steadfast_sim::SimRuntime;
 
@@ -17,7 +18,6 @@ pub(crate) fn follows_tokio() -> bool {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnsupportedCall<'a> {
     operation: &'a str,
-    /// The cause and the remedy.
     reason: &'a str,
     caller: &'static Location<'static>,
 }
@@ -33,18 +33,26 @@ impl<'a> UnsupportedCall<'a> {
     }
 
     pub(crate) fn error(self) -> io::Error {
-        let (file, line) = (portable_path(self.caller.file()), self.caller.line());
         let text = format!(
-            "`{}` is not supported on a simulated node: {} (called at {file}:{line})",
+            "`{}` is not supported on a simulated node: {}",
             self.operation, self.reason
         );
-        io::Error::new(io::ErrorKind::Unsupported, text)
+        located(text, self.caller)
     }
 
     /// Fails on a simulated node.
     pub(crate) fn refuse(self) -> io::Result<()> {
         SimRuntime::current().map_or(Ok(()), |_| Err(self.error()))
     }
+}
+
+/// Returns an `Unsupported` error, and adds its caller to the report in case the run fails. Snapshots
+/// may contain the text, so that must not change with the release or the caller's line.
+pub(crate) fn located(text: String, caller: &Location<'_>) -> io::Error {
+    let place = format!("{}:{}", portable_path(caller.file()), caller.line());
+    let sentence = "an unsupported call failed at {}: avoid it in the test, or use a process host (`steadfast-host`)";
+    hint(sentence, &[place]);
+    io::Error::new(io::ErrorKind::Unsupported, text)
 }
 
 /// Returns the error of an operation that the simulator does not implement.

@@ -10,7 +10,7 @@ pub use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
 
 use crate::node::refuse;
 
-const NO_PROCESSES: &str = "it cannot run operating-system processes; run the program as a `host`";
+const NO_PROCESSES: &str = "it cannot run operating-system processes";
 
 /// A process builder; see [`tokio::process::Command`].
 #[derive(Debug)]

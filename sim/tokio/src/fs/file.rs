@@ -13,12 +13,10 @@ use std::task::{Context, Poll, ready};
 use steadfast_sim::files::SimFile;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use super::metadata::NOT_STORED;
 use super::{CHUNK, FileTimes, Metadata, OpenOptions};
 use crate::node::{UnsupportedCall, follows_tokio, refuse, unsupported};
 
-const NO_DESCRIPTOR: &str =
-    "its files have no file descriptors; use a process host (`steadfast-host`)";
+const NO_DESCRIPTOR: &str = "its files have no file descriptors";
 
 /// tokio's default for [`File::max_buf_size`].
 const DEFAULT_MAX_BUF_SIZE: usize = 2 << 20;
@@ -138,7 +136,7 @@ impl File {
     /// See [`tokio::fs::File::set_times`]. Always fails for a simulated file.
     #[track_caller]
     pub fn set_times(&self, times: FileTimes) -> impl Future<Output = io::Result<()>> {
-        let file = self.as_real("File::set_times", NOT_STORED);
+        let file = self.as_real("File::set_times", "its disk does not store timestamps");
         async { file?.set_times(times).await }
     }
 

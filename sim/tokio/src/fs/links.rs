@@ -8,7 +8,7 @@ use steadfast_sim::SimRuntime;
 use super::{Metadata, metadata};
 use crate::node::UnsupportedCall;
 
-const NO_LINKS: &str = "its disk has no links; copy or rename the file, or use a process host";
+const NO_LINKS: &str = "its disk has no links";
 
 /// Returns the absolute form of an existing path, with links, `.` and `..` resolved.
 ///

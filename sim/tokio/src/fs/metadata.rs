@@ -12,10 +12,7 @@ use std::time::SystemTime;
 
 use steadfast_sim::files::FileStatus;
 
-use crate::node::unsupported;
-
-pub(super) const NOT_STORED: &str =
-    "its disk does not store this attribute; use a process host (`steadfast-host`)";
+use crate::node::located;
 
 /// Metadata of a file; see [`std::fs::Metadata`].
 #[derive(Debug, Clone)]
@@ -96,7 +93,7 @@ impl Metadata {
     /// Always fails on a simulated node, whose disk stores no timestamps.
     #[track_caller]
     pub fn modified(&self) -> io::Result<SystemTime> {
-        self.as_real("Metadata::modified")?.modified()
+        self.as_real("modified", "timestamps")?.modified()
     }
 
     /// Returns the last access time.
@@ -106,7 +103,7 @@ impl Metadata {
     /// See [`modified`](Self::modified).
     #[track_caller]
     pub fn accessed(&self) -> io::Result<SystemTime> {
-        self.as_real("Metadata::accessed")?.accessed()
+        self.as_real("accessed", "timestamps")?.accessed()
     }
 
     /// Returns the creation time.
@@ -116,14 +113,17 @@ impl Metadata {
     /// See [`modified`](Self::modified).
     #[track_caller]
     pub fn created(&self) -> io::Result<SystemTime> {
-        self.as_real("Metadata::created")?.created()
+        self.as_real("created", "timestamps")?.created()
     }
 
     #[track_caller]
-    fn as_real(&self, method: &str) -> io::Result<&std::fs::Metadata> {
+    fn as_real(&self, method: &str, missing: &str) -> io::Result<&std::fs::Metadata> {
         match &self.0 {
             Known::Real(metadata) => Ok(metadata),
-            Known::Simulated(_) => Err(unsupported(method, NOT_STORED)),
+            Known::Simulated(_) => {
+                let text = format!("Metadata::{method}: simulated disks do not store {missing}");
+                Err(located(text, std::panic::Location::caller()))
+            }
         }
     }
 }
@@ -133,7 +133,7 @@ macro_rules! real_attributes {
     ($type:ty: $($name:ident)+) => {$(
         #[track_caller]
         fn $name(&self) -> $type {
-            match self.as_real(concat!("Metadata::", stringify!($name))) {
+            match self.as_real(stringify!($name), "this attribute") {
                 Ok(metadata) => metadata.$name(),
                 Err(error) => panic!("{error}"),
             }

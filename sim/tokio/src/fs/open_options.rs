@@ -87,7 +87,7 @@ impl OpenOptions {
     /// See [`tokio::fs::OpenOptions::open`].
     #[track_caller]
     pub fn open(&self, path: impl AsRef<Path>) -> impl Future<Output = io::Result<File>> {
-        let reason = "its disk does not implement flags such as `O_SYNC`; call `sync_all` instead";
+        let reason = "its disk does not implement flags such as `O_SYNC`";
         let custom_flags = UnsupportedCall::new("OpenOptions::custom_flags", reason);
         let reason = "the options of `std::fs` cannot be read; use `tokio::fs::OpenOptions::new`";
         let conversion = UnsupportedCall::new("OpenOptions::from", reason);

@@ -1,13 +1,15 @@
 //! Runtime configuration.
 
+use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use steadfast_sim::__private::tokio::RuntimeTasks;
+use steadfast_sim::SimRuntime;
 
 use super::{LocalOptions, LocalRuntime, Runtime};
-use crate::node::refuse;
+use crate::node::located;
 
 /// Builds a tokio runtime.
 pub struct Builder(tokio::runtime::Builder, Option<ParkCallback>);
@@ -131,9 +133,12 @@ impl Builder {
     /// Returns tokio's builder, without the warning of [`build`](Self::build); see `build.rs`.
     #[track_caller]
     pub(super) fn prepare(&mut self) -> io::Result<&mut tokio::runtime::Builder> {
-        let reason = "it cannot build a runtime (also with `Runtime::new` or `#[tokio::main]`), \
-                      because it already has one; call the async function directly instead";
-        refuse("Builder::build", reason)?;
+        if SimRuntime::current().is_some() {
+            let text = "cannot build a runtime on a simulated node, which already has one (with \
+                        `Builder::build`, `Runtime::new` or `#[tokio::main]`): call the async \
+                        function directly instead";
+            return Err(located(text.to_owned(), Location::caller()));
+        }
         // tokio has no stable hook for the tasks of libraries, so a process host gets only their number.
         let (tasks, callback) = (RuntimeTasks::default(), self.1.clone());
         self.0.on_thread_park(move || {

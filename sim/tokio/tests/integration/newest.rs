@@ -91,27 +91,24 @@ async fn converted_open_options_apply_until_overridden() {
 }
 
 #[track_caller]
-fn assert_refused_here<T: std::fmt::Debug>(result: io::Result<T>) {
-    let error = result.unwrap_err();
-    assert_eq!(error.kind(), ErrorKind::Unsupported);
-    let place = format!("newest.rs:{})", std::panic::Location::caller().line());
-    assert!(error.to_string().ends_with(&place), "{error}");
+fn assert_refused<T>(result: io::Result<T>) {
+    assert_eq!(result.map(drop).unwrap_err().kind(), ErrorKind::Unsupported);
 }
 
 #[test]
-fn unsupported_call_returns_an_error_with_its_line() {
+fn unsupported_call_returns_an_error() {
     let client = || async {
         let file = File::create("a").await.unwrap();
-        assert_refused_here(file.try_clone().await);
-        assert_refused_here(file.set_times(FileTimes::new()).await);
-        assert_refused_here(file.metadata().await.unwrap().modified());
-        assert_refused_here(fs::hard_link("a", "b").await);
-        assert_refused_here(File::options().custom_flags(1).open("a").await);
-        assert_refused_here(OpenOptions::from(std::fs::File::options()).open("a").await);
-        assert_refused_here(Command::new("true").status().await);
-        assert_refused_here(LocalRuntime::new());
-        assert_refused_here(pipe::pipe());
-        assert_refused_here(pipe::OpenOptions::new().open_receiver("a"));
+        assert_refused(file.try_clone().await);
+        assert_refused(file.set_times(FileTimes::new()).await);
+        assert_refused(file.metadata().await.unwrap().modified());
+        assert_refused(fs::hard_link("a", "b").await);
+        assert_refused(File::options().custom_flags(1).open("a").await);
+        assert_refused(OpenOptions::from(std::fs::File::options()).open("a").await);
+        assert_refused(Command::new("true").status().await);
+        assert_refused(LocalRuntime::new());
+        assert_refused(pipe::pipe());
+        assert_refused(pipe::OpenOptions::new().open_receiver("a"));
     };
     let test = test("unsupported").seeds(0..1).client("client", client);
     test.run_programs();

@@ -296,6 +296,9 @@ fn failure_on_a_limit_reports_the_line_of_the_program_and_the_remedy() {
     assert_located(line!() + 1, "use a task instead", || {
         thread::Builder::new().spawn(|| ()).map(drop)
     });
+    assert_located(line!() + 1, "an unsupported call failed at", || {
+        tokio::process::Command::new("true").spawn().map(drop)
+    });
     assert_located(line!() + 1, "`libraries`", || {
         drop([SECOND].map(real_tokio::time::sleep));
         Ok(())
