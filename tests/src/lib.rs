@@ -83,6 +83,10 @@ struct Tokio;
 struct SimulatedDisk;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/simulated-network.md")]
+struct SimulatedNetwork;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/monitoring.md")]
 struct Monitoring;
 
