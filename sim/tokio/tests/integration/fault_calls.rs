@@ -330,21 +330,18 @@ fn own_crash_ends_sibling_tasks_and_wakers() {
 
 #[test]
 fn recovery_outlasts_a_partition_that_starts_during_it() {
-    let host = async || -> std::io::Result<()> {
+    let host = async || -> io::Result<()> {
         sleep(Duration::from_secs(1)).await;
         fault::partition("host", "workload");
         sleep(Duration::from_secs(3)).await;
-        Err(std::io::Error::other("no peer"))
+        Err(io::Error::other("no peer"))
     };
     let client = async || {
         sleep(Duration::from_millis(1)).await;
         fault::restart("host");
     };
-    let report = crate::hosts::failure(|| {
-        let test = steadfast_sim::this_test()
-            .seeds(0..1)
-            .no_census()
-            .end_early();
+    let report = failure(|| {
+        let test = this_test().seeds(0..1).no_census().end_early();
         test.host("host", host)
             .client("client", client)
             .run_programs();
