@@ -45,8 +45,7 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm
-      # The tests of real sockets write to `/proc/sys` in a network namespace of their own.
-      options: --security-opt seccomp=unconfined --security-opt systempaths=unconfined --security-opt apparmor=unconfined --cap-add SYS_ADMIN --init
+      options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
