@@ -54,7 +54,7 @@ where
 /// Panics if called inside a [`LocalSet`](super::LocalSet) or on a current-thread runtime. A
 /// simulated node counts as a multi-thread runtime.
 #[track_caller]
-pub fn block_in_place<F: FnOnce() -> T, T>(work: F) -> T {
+pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     if SimRuntime::current().is_some() {
         check_block_in_place();
         work()

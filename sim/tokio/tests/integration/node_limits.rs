@@ -50,7 +50,7 @@ async fn use_local_sets() {
 
     let entered = set.enter();
     let local = spawn_local(async { spawn_local(async {}).await });
-    block_in_place(|| {});
+    block_in_place::<()>(|| {});
     let other = tokio::spawn(async { drop(spawn_local(async {})) }).await;
     assert!(other.unwrap_err().is_panic());
     drop(entered);
