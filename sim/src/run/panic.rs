@@ -177,11 +177,14 @@ pub(crate) fn latest_panic() -> Option<Caught> {
     RECENT_PANICS.with_borrow(|recent| recent.back().cloned())
 }
 
+/// Formats a location as the report of a panic shows it.
+pub(crate) fn panic_location(location: &std::panic::Location<'_>) -> String {
+    let file = portable_path(location.file());
+    format!("{file}:{}:{}", location.line(), location.column())
+}
+
 fn record_panic(info: &PanicHookInfo<'_>) {
-    let place = info.location().map(|place| {
-        let file = portable_path(place.file());
-        format!("{file}:{}:{}", place.line(), place.column())
-    });
+    let place = info.location().map(panic_location);
     let text = payload_text(info.payload());
     record_panic_message(&match &place {
         Some(place) => format!("{text} at {place}"),

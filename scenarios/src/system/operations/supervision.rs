@@ -236,7 +236,7 @@ async fn terminate_all(caller: &mut Caller, own: &DynamicSupervisorRef) -> Outco
         if is_removed {
             child.process.inspect(|it| ensure_exited(caller, *it));
             let listed = unless!(DynamicSupervisorRef::which_children(own).await, Gone);
-            let is_valid = listed.iter().all(|it| it.id != child.id);
+            let is_valid = listed.iter().all(|other| other.id != child.id);
             caller.ensure(is_valid, CHANGE_IN_EFFECT, child);
         }
     }

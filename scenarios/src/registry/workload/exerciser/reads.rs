@@ -177,7 +177,7 @@ impl Exerciser {
             .dispatch_with(&key.scope, &key.name, Clone::clone)
             .unwrap_or_default();
         let local = members.iter().filter(|it| self.is_local(it.process));
-        let is_valid = called.iter().flat_map(|it| &it.done).eq(local);
+        let is_valid = called.iter().flat_map(|call| &call.done).eq(local);
         self.ensure(is_valid, DISPATCH_ONCE, &called);
     }
 

@@ -1,4 +1,4 @@
-//! Detects loops that spin on a clock, which otherwise stands still during a poll.
+//! Detects loops that spin on a clock, which otherwise does not advance during a poll.
 //!
 //! A *site* spins if it reads the same time too often. Sites are distinguished by their stack depth,
 //! which keeps a loop's count apart from the reads of loggers and allocators: the seed does not

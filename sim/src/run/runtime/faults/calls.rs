@@ -11,8 +11,7 @@ use steadfast::runtime::NodeId;
 use super::{NodeCommand, apply_episode, kill_tasks, on_healed};
 use crate::fault::{Fault, Target};
 use crate::record::Outcome;
-use crate::run::call_site::portable_path;
-use crate::run::panic::latest_panic;
+use crate::run::panic::{latest_panic, panic_location};
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{QueuedEvent, Shared, SimRuntime, State};
 use crate::trace::{RunEvent, TraceEvent};
@@ -190,11 +189,9 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
 /// Fails the run because of an invalid call, even if the caller catches the panic.
 #[track_caller]
 fn reject(shared: &Shared, text: &str) {
-    let caller = Location::caller();
-    let file = portable_path(caller.file());
     shared.lock().end(Outcome::Panicked {
         text: text.to_owned(),
-        place: Some(format!("{file}:{}:{}", caller.line(), caller.column())),
+        place: Some(panic_location(Location::caller())),
     });
     // A second panic would abort the process.
     assert!(std::thread::panicking(), "{text}");

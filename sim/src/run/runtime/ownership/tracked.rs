@@ -194,7 +194,8 @@ impl Running {
     /// Like [`poll`](Self::poll), and records a panic as the task's error.
     fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
-            let counts = |it| with_state(it, |state, _| state.panics.are_ignored) == Some(false);
+            let counts =
+                |node| with_state(node, |state, _| state.panics.are_ignored) == Some(false);
             if self.instance.as_deref().is_none_or(counts) {
                 self.end = TaskChange::Panicked(payload_text(&*payload));
             }

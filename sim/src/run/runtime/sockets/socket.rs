@@ -88,13 +88,13 @@ impl Socket {
         self.settings.lock().options.clone()
     }
 
-    fn is_full(&self) -> bool {
+    fn has_full_sockets(&self) -> bool {
         self.runtime.0.shared.behaviors.has_full_sockets
     }
 
     /// Fails an operation under the earlier models, whose runs may have taken a fallback.
     pub(crate) fn require_full(&self) -> io::Result<()> {
-        if self.is_full() {
+        if self.has_full_sockets() {
             return Ok(());
         }
         let text = "this operation on a socket needs `SimulationModel::V5`; for a snapshot, add `.sockets(SocketSettings::default())` to the test";
@@ -103,8 +103,8 @@ impl Socket {
 
     fn check_family(&self, address: SocketAddr) -> Result<(), Errno> {
         match (self.is_ipv6, address.is_ipv6()) {
-            (false, true) if self.is_full() => Err(Errno::EAFNOSUPPORT),
-            (true, false) if self.is_full() => Err(Errno::EINVAL),
+            (false, true) if self.has_full_sockets() => Err(Errno::EAFNOSUPPORT),
+            (true, false) if self.has_full_sockets() => Err(Errno::EINVAL),
             _ => Ok(()),
         }
     }
@@ -121,7 +121,7 @@ impl Socket {
     /// Binds the socket. Port 0 selects a free port.
     pub fn bind(&self, address: SocketAddr) -> io::Result<()> {
         self.check_family(address)?;
-        if self.role.get().is_some() || self.reserved().is_some() && self.is_full() {
+        if self.role.get().is_some() || self.reserved().is_some() && self.has_full_sockets() {
             return Err(Errno::EINVAL.into());
         }
         if self.protocol == Protocol::Udp {
@@ -159,7 +159,7 @@ impl Socket {
         };
         let (stream, peer) = ready!(listener.poll_accept(context))?;
         let mut options = self.options();
-        if !self.is_full() {
+        if !self.has_full_sockets() {
             let inherited = SocketOption::KeepAlive;
             options = Options::with(inherited, options.is_on(inherited));
         }
@@ -306,7 +306,7 @@ impl Socket {
     ) -> Poll<io::Result<Ready>> {
         let is_readable = interest.is_readable() && self.poll_readable(context)?.is_ready();
         let is_writable = interest.is_writable() && self.poll_writable(context)?.is_ready();
-        let details = if !self.is_full() {
+        let details = if !self.has_full_sockets() {
             Readiness::default()
         } else if interest.is_error() {
             self.watch(context)
@@ -400,7 +400,7 @@ impl Socket {
             option,
             SocketOption::SendBuffer | SocketOption::ReceiveBuffer | SocketOption::Ttl
         );
-        if self.is_full() || !was_stored {
+        if self.has_full_sockets() || !was_stored {
             value = option.accept(value)?;
         }
         if option == SocketOption::OnlyV6 && self.local_addr()?.port() != 0 {
@@ -418,7 +418,7 @@ impl Socket {
 
     /// Sets `SO_LINGER`, in whole seconds. A close cannot block, so only zero has an effect.
     pub fn set_linger(&self, mut linger: Option<Duration>) {
-        if self.is_full() {
+        if self.has_full_sockets() {
             linger = linger.map(|time| Duration::from_secs(time.as_secs()));
         }
         self.update(|options| options.linger = linger);
