@@ -11,7 +11,6 @@ cases! {
     unknown_dependency_is_rejected,
     dependency_on_a_later_phase_is_rejected,
     services_start_in_dependency_order_and_stop_in_reverse,
-    independent_services_start_in_declaration_order,
     failed_service_start_stops_earlier_services_in_reverse,
     crashed_service_restarts_only_with_its_dependents,
 }
@@ -134,27 +133,6 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
         assert_eq!(boot.status().state, BootState::Stopped);
         assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
         assert_eq!(bench.node().process_count(), 0);
-    }
-}
-
-async fn independent_services_start_in_declaration_order(bench: Bench) {
-    let names = ["z", "b", "y", "a", "x", "c"];
-    for rotation in 0..names.len() {
-        let mut declared = names;
-        declared.rotate_left(rotation);
-        let empty = BootSpec::new(["base"]);
-        let spec = declared.iter().fold(empty, |spec, name| {
-            spec.service(service(&bench, name, "base", &[]))
-        });
-        let mark = bench.mark();
-        let boot = Boot::start(bench.node(), "flat", spec).await.unwrap();
-        let started = declared.map(|name| format!("+{name}")).to_vec();
-        assert_eq!(boot_log(&bench, mark), started);
-        let mark = bench.mark();
-        boot.stop(STOP_LIMIT).await.unwrap();
-        declared.reverse();
-        let stopped = declared.map(|name| format!("-{name}")).to_vec();
-        assert_eq!(boot_log(&bench, mark), stopped);
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::fixture::with_control;
 use super::fixture::*;
-use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, SpecError, StartError, Strategy,
@@ -125,20 +124,5 @@ fn invalid_dynamic_spec_is_rejected() {
             rejected.unwrap_err(),
             StartError::Invalid(SpecError::ZeroPeriod)
         );
-    });
-}
-
-#[test]
-fn crash_and_failed_restart_are_warnings() {
-    with_control(|node, control| async move {
-        let spec = empty()
-            .intensity(5, seconds(5))
-            .child(control.scripted("a"));
-        let _supervisor = start(&node, spec).await;
-        control.plan("a", &[Start::Fail]);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
-        let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
-        assert_eq!(severities.collect::<Vec<_>>(), [Severity::Warning; 2]);
     });
 }

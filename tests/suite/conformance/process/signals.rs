@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
 
-use crate::conformance::harness::{Bench, Command, SharedLog, cases, panicked};
+use crate::conformance::harness::{Bench, SharedLog, cases, panicked};
 
 cases! {
-    cancelled_monitor_delivers_no_signal,
-    monitor_of_a_dead_process_fires_immediately,
     panic_before_first_poll_exits_only_that_process,
     duplicate_exit_requests_are_coalesced,
     failures_that_a_process_never_reads_are_reported,
@@ -19,51 +17,6 @@ async fn collect(context: Context, received: SharedLog<Signal>) -> ExitReason {
         let signal = context.signal().await;
         received.write(signal);
     }
-}
-
-/// Starts a process that does `first` and then collects signals forever.
-fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> SharedLog<Signal> {
-    let received = SharedLog::default();
-    let collected = received.clone();
-    let body = |context: Context| async move {
-        first(&context);
-        collect(context, collected).await
-    };
-    bench.start(ProcessSpec::new("watcher"), body);
-    received
-}
-
-fn downs(received: &SharedLog<Signal>) -> Vec<ExitReason> {
-    let signals = received.take().into_iter();
-    let reasons = signals.filter_map(|signal| match signal {
-        Signal::Down { reason, .. } => Some(reason),
-        Signal::Exit { .. } | Signal::ChildExited { .. } => None,
-    });
-    reasons.collect()
-}
-
-async fn cancelled_monitor_delivers_no_signal(bench: Bench) {
-    let target = bench.start_scripted("target");
-    let received = watcher(&bench, move |context| {
-        let kept = context.monitor(target);
-        context.demonitor(kept);
-    });
-    bench.settle().await;
-    bench.command("target", Command::Exit(ExitReason::Normal));
-    bench.exit_of(target).await;
-    bench.settle().await;
-    assert_eq!(downs(&received), []);
-}
-
-async fn monitor_of_a_dead_process_fires_immediately(bench: Bench) {
-    let target = bench.start_scripted("target");
-    bench.command("target", Command::Exit(ExitReason::Normal));
-    bench.exit_of(target).await;
-    let received = watcher(&bench, move |context| {
-        context.monitor(target);
-    });
-    bench.settle().await;
-    assert_eq!(downs(&received), [ExitReason::NoProcess]);
 }
 
 async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {

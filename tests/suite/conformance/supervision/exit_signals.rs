@@ -89,7 +89,7 @@ async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
     bench.assert_log(top.id(), mark, &expected).await;
     let process = bench.spawned(mark, "top/a").await;
     assert_eq!(bench.observed_exits(process), once);
-    assert_eq!(bench.incidents(mark).len(), 1);
+    assert_eq!(bench.severities(mark), [Severity::Warning]);
 }
 
 async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
@@ -266,6 +266,8 @@ async fn each_monitor_delivers_its_own_signal(bench: Bench) {
     bench
         .run_process(move |context| async move {
             let mut monitors = vec![context.monitor(target), context.monitor(target)];
+            // A cancelled monitor delivers none.
+            context.demonitor(context.monitor(target));
             control.command("a", Command::Panic("boom"));
             control.exit_of(target).await;
             control.settle().await;

@@ -5,13 +5,10 @@ use std::time::Duration;
 use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::ExitReason;
-use steadfast::supervision::{
-    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
-};
+use steadfast::supervision::{ChildSpec, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec};
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STRATEGIES, cases, one_for_one,
-    process_of,
+    Bench, Command, Mark, OnStart, SECOND, STRATEGIES, cases, one_for_one, process_of,
 };
 
 cases! {
@@ -23,7 +20,6 @@ cases! {
     intensity_window_is_sliding,
     failed_restart_attempts_count_toward_intensity,
     failed_dynamic_restart_attempts_count_toward_intensity,
-    restarting_child_is_counted_but_not_active,
 }
 
 fn two_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
@@ -243,23 +239,4 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     let reason = top.ended().await.to_string();
     assert!(reason.ends_with("failed to start: error: no"), "{reason}");
-}
-
-async fn restarting_child_is_counted_but_not_active(bench: Bench) {
-    let spec = one_for_one()
-        .backoff(LONG_BACKOFF)
-        .child(bench.worker("a"))
-        .child(bench.worker("b"));
-    let top = bench.supervise(spec).await;
-    bench.crash_and_settle("a").await;
-    let info = top.which_child("a").await.unwrap();
-    assert_eq!(info.status, ChildStatus::Restarting);
-    assert_eq!(info.process, None);
-    let count = top.count_children().await.unwrap();
-    assert_eq!((count.specs, count.active), (2, 1));
-    assert_eq!((count.workers, count.supervisors), (2, 0));
-
-    bench.sleep(LONG).await;
-    let count = top.count_children().await.unwrap();
-    assert_eq!((count.specs, count.active), (2, 2));
 }

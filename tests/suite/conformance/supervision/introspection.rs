@@ -26,7 +26,7 @@ cases! {
     which_child_returns_the_new_process_after_a_restart,
     restarted_nested_supervisor_has_a_new_handle,
     task_supervisor_handle_follows_restarts,
-    child_in_backoff_cannot_be_started_again,
+    child_in_backoff_is_inactive_and_cannot_be_started_again,
     child_in_a_failing_restart_loop_cannot_be_started_again,
 }
 
@@ -247,16 +247,23 @@ async fn task_supervisor_handle_follows_restarts(bench: Bench) {
     }
 }
 
-async fn child_in_backoff_cannot_be_started_again(bench: Bench) {
+async fn child_in_backoff_is_inactive_and_cannot_be_started_again(bench: Bench) {
     let spec = one_for_one().backoff(LONG_BACKOFF).child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise(spec.child(bench.worker("b"))).await;
     let mark = bench.assert_crash(&top, "a", &[]).await;
+    let info = top.which_child("a").await.unwrap();
+    assert_eq!((info.status, info.process), (ChildStatus::Restarting, None));
+    let count = top.count_children().await.unwrap();
+    assert_eq!((count.specs, count.active), (2, 1));
+    assert_eq!((count.workers, count.supervisors), (2, 0));
     assert_restarting(&bench, &top).await;
     // None of these calls affected it.
     bench.sleep(LONG).await;
     bench
         .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
+    let count = top.count_children().await.unwrap();
+    assert_eq!((count.specs, count.active), (2, 2));
 }
 
 async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
