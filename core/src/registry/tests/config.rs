@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, for_all_backends};
+use super::fixture::{Fixture, LIMIT, for_all_backends};
 use crate::membership::{self, MembershipConfig};
 use crate::registry::consistent::ConsistentConfig;
 use crate::registry::data::{Keys, Metadata, Query, Registration, RegistryError, Removal};
@@ -12,6 +12,7 @@ use crate::registry::{
     StartRegistryError,
 };
 use crate::runtime::{NodeId, Port};
+use crate::testing::TestRuntime;
 
 fn assert_json_round_trip(config: &RegistryConfig) {
     let json = serde_json::to_string(config).unwrap();
@@ -134,34 +135,38 @@ fn invalid_replicated_config_names_the_field() {
     assert!(matches!(same, Err(RegistryConfigError::SamePort { port, .. }) if port == lan().port));
 }
 
+/// Asserts that the scope `agents` accepts two names, which only their holder can unregister.
+async fn assert_limit_and_owners(fixture: &Fixture, registry: &Registry<TestRuntime>) {
+    let process = fixture.idle_process();
+    let other = fixture.idle_process();
+    for name in ["a", "b", "a"] {
+        let registration = Registration::new("agents", name, process);
+        let registration = registration.metadata(Metadata::new().with("role", name));
+        registry.register(registration).await.unwrap();
+    }
+    let query = Query::all().is("role", "b");
+    assert_eq!(registry.count("agents", &query), Ok(1));
+    let found = registry.select("agents", &query).unwrap();
+    let names = found.iter().map(|entry| entry.key.name.clone());
+    assert_eq!(names.collect::<Vec<_>>(), ["b"]);
+    let full = registry
+        .register(Registration::new("agents", "c", process))
+        .await;
+    assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
+    let removal = Removal::new("agents", "a").by(Some(other));
+    let rejected = registry.unregister(removal).await;
+    assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
+    assert!(registry.audit().is_empty());
+    assert_eq!(registry.health().entries, 2);
+}
+
 #[test]
 fn replicated_registry_follows_its_config() {
     for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(SHARED).unwrap();
         let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "replicated");
-        let process = fixture.idle_process();
-        let other = fixture.idle_process();
-        for name in ["a", "b", "a"] {
-            let registration = Registration::new("agents", name, process);
-            let registration = registration.metadata(Metadata::new().with("role", name));
-            registry.register(registration).await.unwrap();
-        }
-        let found = registry.select("agents", &Query::all().is("role", "b"));
-        let found = found
-            .unwrap()
-            .into_iter()
-            .map(|entry| entry.key.name.clone());
-        assert_eq!(found.collect::<Vec<_>>(), ["b"]);
-        let full = registry
-            .register(Registration::new("agents", "c", process))
-            .await;
-        assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
-        let removal = Removal::new("agents", "a").by(Some(other));
-        let rejected = registry.unregister(removal).await;
-        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
-        assert!(registry.audit().is_empty());
-        assert_eq!(registry.health().entries, 2);
+        assert_limit_and_owners(&fixture, &registry).await;
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
@@ -171,7 +176,7 @@ fn consistent_registry_follows_its_config() {
     let text = r#"
 owner_only = true
 scopes = { agents = "unique" }
-entries_max = 1
+entries_max = 2
 
 [backend]
 kind = "consistent"
@@ -187,16 +192,7 @@ session = { ttl_ms = 3000, on_loss = "tell" }
         assert_eq!(wrong.validate(), Err(RegistryConfigError::Zero { field }));
         let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "consistent");
-        let process = fixture.idle_process();
-        let other = fixture.idle_process();
-        let registration = |name| Registration::new("agents", name, process);
-        registry.register(registration("a")).await.unwrap();
-        let full = registry.register(registration("b")).await;
-        assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
-        let removal = Removal::new("agents", "a").by(Some(other));
-        let rejected = registry.unregister(removal).await;
-        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
-        assert!(registry.audit().is_empty());
+        assert_limit_and_owners(&fixture, &registry).await;
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
@@ -285,24 +281,7 @@ fn local_registry_follows_its_config() {
             ("workers".into(), Keys::Duplicate),
         ];
         assert_eq!(registry.scopes(), scopes);
-        let process = fixture.idle_process();
-        let other = fixture.idle_process();
-        for name in ["a", "b"] {
-            let registration = Registration::new("agents", name, process);
-            let registration = registration.metadata(Metadata::new().with("role", name));
-            registry.register(registration).await.unwrap();
-        }
-        assert_eq!(
-            registry.count("agents", &Query::all().is("role", "b")),
-            Ok(1)
-        );
-        let full = registry
-            .register(Registration::new("agents", "c", process))
-            .await;
-        assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
-        let removal = Removal::new("agents", "a").by(Some(other));
-        let rejected = registry.unregister(removal).await;
-        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
+        assert_limit_and_owners(&fixture, &registry).await;
         let wrong = RegistryConfig::new().deadline_ms(0);
         let rejected = Registry::start(&fixture.node, "wrong", wrong)
             .await

@@ -56,6 +56,12 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
     assert!(both.contains(&winner));
+    // A node that has reconnected is not its own peer.
+    for node in fixture.up() {
+        let peers = fixture.handles(node).backend.peers();
+        let is_own_peer = peers.iter().any(|peer| peer.member.node.0 == node);
+        assert!(!is_own_peer, "{peers:?}");
+    }
     let loser = both.into_iter().find(|process| *process != winner).unwrap();
     let gone = fixture.node(loser.node.0).exited(loser).await;
     let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));

@@ -20,7 +20,6 @@ cluster_cases! {
     name_removed_during_a_partial_partition_stays_removed: overlapping(),
     returning_node_does_not_resurrect_deleted_entries: third_isolated(),
     empty_group_is_removed_on_all_nodes: nodes(3).lossy(),
-    reconnected_node_is_not_its_own_peer: nodes(2).split(&[1], &[2], 15),
     names_follow_their_member_through_leave_and_rejoin: nodes(3).lossy(),
     drained_node_sees_the_new_holders_after_rejoining: nodes(3).lossy(),
 }
@@ -181,21 +180,6 @@ async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
         stats.scopes.iter().all(|scope| scope.names == 0),
         "{stats:?}"
     );
-}
-
-async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
-    fixture.world.note("split");
-    fixture.sleep_secs(8).await;
-    let process = fixture.register(1, "k").await.unwrap();
-    fixture.sleep_secs(10).await;
-    fixture.converge_on("k", Some(process)).await;
-    for node in 1..=2 {
-        let peers = fixture.handles(node).backend.peers();
-        assert!(
-            peers.iter().all(|peer| peer.member.node.0 != node),
-            "{peers:?}"
-        );
-    }
 }
 
 async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {

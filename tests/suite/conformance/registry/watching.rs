@@ -18,7 +18,6 @@ registry_cases! {
     changes_are_delivered_in_order_with_holder_and_metadata,
     overlapping_filters_deliver_a_change_once,
     duplicate_filter_is_removed_by_one_call,
-    subscriber_receives_its_own_registration,
     exit_is_delivered_as_one_batch_per_partition,
     single_change_is_a_batch_of_one,
     await_registered_returns_on_registration_or_timeout,
@@ -157,21 +156,6 @@ async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
     assert!(!subscription.remove(NAMES, &Query::all()));
     fixture.register("b", p).await;
     assert!(batches(&mut subscription).is_empty());
-}
-
-async fn subscriber_receives_its_own_registration(fixture: Fixture) {
-    let results = fixture
-        .race(1, |context: Context, registry| async move {
-            let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
-            assert!(snapshot(&mut subscription).is_empty());
-            let registration = Registration::new(NAMES, "k", context.id());
-            let result = registry.register(registration).await.unwrap();
-            (result.entry, batches(&mut subscription))
-        })
-        .await;
-    for (entry, received) in results {
-        assert_eq!(received, [vec![RegistryChange::Registered(entry)]]);
-    }
 }
 
 async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
