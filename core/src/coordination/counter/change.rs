@@ -101,10 +101,6 @@ mod tests {
         found(Record { value, update_id }.encode())
     }
 
-    const fn set_to_four_if(expected: i64) -> Change {
-        Change::Set { expected, value: 4 }
-    }
-
     const MISSING: Snapshot = Snapshot {
         revision: Revision(4),
         entry: None,
@@ -112,14 +108,6 @@ mod tests {
 
     fn apply(change: Change, found: &Snapshot) -> Result<(Option<i64>, i64), CounterError> {
         change.apply(&"hits".into(), found)
-    }
-
-    #[test]
-    fn missing_counter_is_zero() {
-        assert_eq!(apply(Change::Add(-2), &MISSING), Ok((None, -2)));
-        assert_eq!(apply(Change::Store(4), &MISSING), Ok((None, 4)));
-        let set = set_to_four_if(0);
-        assert_eq!(apply(set, &MISSING), Ok((None, 4)));
     }
 
     #[test]

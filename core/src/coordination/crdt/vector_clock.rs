@@ -189,21 +189,6 @@ mod tests {
 
     proptest! {
         #[test]
-        fn compare_is_a_partial_order(a in clock(), b in clock(), c in clock()) {
-            prop_assert_eq!(a.compare(&a), Causality::Equal);
-            let reversed = match b.compare(&a) {
-                Causality::Before => Causality::After,
-                Causality::After => Causality::Before,
-                same @ (Causality::Equal | Causality::Concurrent) => same,
-            };
-            prop_assert_eq!(a.compare(&b), reversed);
-            prop_assert_eq!(a.compare(&b) == Causality::Equal, a == b);
-            if is_at_most(&a, &b) && is_at_most(&b, &c) {
-                prop_assert!(is_at_most(&a, &c));
-            }
-        }
-
-        #[test]
         fn compare_agrees_with_the_individual_counts(a in clock(), b in clock()) {
             let mut orders = (0..4).map(|participant| a.get(&participant).cmp(&b.get(&participant)));
             let less = orders.clone().any(Ordering::is_lt);
@@ -215,6 +200,7 @@ mod tests {
                 (true, true) => Causality::Concurrent,
             };
             prop_assert_eq!(a.compare(&b), expected);
+            prop_assert_eq!(a == b, expected == Causality::Equal);
         }
 
         #[test]

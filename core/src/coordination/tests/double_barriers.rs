@@ -62,36 +62,6 @@ fn unrelated_writes_do_not_release_waiters() {
 }
 
 #[test]
-fn timed_out_participant_is_removed_before_enter_returns() {
-    for_all_seeds(async |fixture| {
-        let late = fixture.session().await;
-        let within = Duration::from_secs(1);
-        let incomplete = |arrived| {
-            Some(BarrierError::Incomplete {
-                barrier: "x".into(),
-                within,
-                arrived,
-                expected: 3,
-            })
-        };
-        let barrier = DoubleBarrier::new(&late, "x", 3);
-        assert_eq!(barrier.enter(within).await.err(), incomplete(0));
-        fixture.assert_no_keys().await;
-        let waiting = spawn_enter(&fixture, 3).await;
-        assert_eq!(barrier.enter(within).await.err(), incomplete(1));
-        // Check immediately, before any background task can run.
-        assert_eq!(participant_keys(&fixture).await, 1);
-        let third = spawn_enter(&fixture, 3).await;
-        fixture.sleep(TTL).await;
-        assert!(!waiting.is_done() && !third.is_done());
-        assert!(barrier.enter(LONG).await.is_ok());
-        fixture.settle().await;
-        assert!(waiting.is_done() && third.is_done());
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn arrival_at_the_deadline_admits_both_participants_or_neither() {
     for_all_seeds(async |fixture| {
         let within = Duration::from_secs(1);

@@ -192,25 +192,27 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
 
 async fn timed_out_participant_is_not_counted(fixture: Fixture) {
     let timing_out = DoubleBarrier::new(&fixture.session().await, "x", 3);
-    let waiting = spawn_enter(&fixture, 3).await;
-    fixture.settle().await;
     let within = Duration::from_millis(100);
-    let timed_out = timing_out.enter(within).await;
-    // It does not count itself.
-    let arrived = 1;
-    let expected = 3;
-    let incomplete = BarrierError::Incomplete {
+    let incomplete = |arrived| BarrierError::Incomplete {
         barrier: "x".into(),
         within,
         arrived,
-        expected,
+        expected: 3,
     };
-    assert_eq!(timed_out.err(), Some(incomplete));
+    // It does not count itself.
+    assert_eq!(timing_out.enter(within).await.err(), Some(incomplete(0)));
+    assert_eq!(fixture.keys().await, Vec::<String>::new());
+    let waiting = spawn_enter(&fixture, 3).await;
+    fixture.settle().await;
+    let keys = fixture.keys().await;
+    assert_eq!(timing_out.enter(within).await.err(), Some(incomplete(1)));
+    // Its key is removed before `enter` returns.
+    assert_eq!(fixture.keys().await, keys);
     let third = spawn_enter(&fixture, 3).await;
     fixture.sleep(TTL).await;
     assert!(!waiting.is_done() && !third.is_done());
-    let fourth = spawn_enter(&fixture, 3).await;
-    let entered = fixture.join_all([waiting, third, fourth]).await;
+    let again = fixture.spawn(async move { timing_out.enter(LONG).await });
+    let entered = fixture.join_all([waiting, third, again]).await;
     assert!(entered.iter().all(Result::is_ok));
 }
 
