@@ -120,13 +120,7 @@ mod tests {
         renewal.renewed(TTL, at(3));
         assert_eq!(renewal.until(), at(12));
         assert_eq!(renewal.step(at(4)), Step::WaitUntil(at(6)));
-    }
-
-    #[test]
-    fn validity_counts_from_when_the_renewal_was_sent() {
-        let mut renewal = Renewal::new(TTL, at(0));
-        // Sent at 3, acknowledged at 5.
-        renewal.renewed(TTL, at(3));
+        // The validity counts from when the renewal was sent.
         assert_eq!(renewal.step(at(12)), Step::Lapsed);
     }
 
