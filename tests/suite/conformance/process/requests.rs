@@ -84,5 +84,6 @@ async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {
     let result = requester.request(id, REQUESTS, Vec::new(), LONG).await;
     let expected = RequestError::NoConnection { peer: id };
     assert_eq!(result, Err(expected));
+    assert_eq!(requester.in_flight(), 0);
     assert!(bench.now().since(started_at) < STEP);
 }

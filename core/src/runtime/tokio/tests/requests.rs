@@ -101,19 +101,6 @@ fn concurrent_requests_receive_their_own_responses() {
 }
 
 #[test]
-fn request_to_an_unknown_peer_fails_immediately() {
-    with_nodes(async |nodes| {
-        let requester = nodes.requester();
-        let result = requester
-            .request(NodeId(9), SERVER_PORT, vec![1], LONG)
-            .await;
-        let rejected = RequestError::NoConnection { peer: NodeId(9) };
-        assert_eq!(result, Err(rejected));
-        assert_eq!(requester.in_flight(), 0);
-    });
-}
-
-#[test]
 fn unpolled_request_does_not_block_others() {
     with_nodes(async |nodes| {
         let _echo = nodes.echo();

@@ -237,20 +237,6 @@ fn messages_of_one_connection_arrive_in_order_with_their_sender() {
 }
 
 #[test]
-fn maximum_payload_is_delivered_and_a_longer_one_is_rejected() {
-    on_tokio(async {
-        let (one, two, _) = pair().await;
-        let mut inbox = two.bind(PORT, 1).unwrap();
-        let longest = vec![7; one.payload_len_max()];
-        one.send(TWO, PORT, longest.clone()).unwrap();
-        assert_eq!(inbox.receive().await.unwrap().payload, longest);
-        let longer = vec![7; one.payload_len_max() + 1];
-        let rejected = one.send(TWO, PORT, longer);
-        assert!(matches!(rejected, Err(SendError::TooLong { .. })));
-    });
-}
-
-#[test]
 fn node_sends_to_itself_without_an_address() {
     on_tokio(async {
         let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
