@@ -204,10 +204,8 @@ mod tests {
         let layout = KeyLayout::new(&"r".into());
         let key = Key::new("s/x", "a/b*");
         let registration = |keys| Some(DecodedKey::Registration(key.clone(), keys));
-        assert_eq!(
-            layout.decode(&layout.name(&key)),
-            registration(Keys::Unique)
-        );
+        let name = layout.name(&key);
+        assert_eq!(layout.decode(&name), registration(Keys::Unique));
         let member = layout.member(&key, NodeId(1), Incarnation(2), 3, 4);
         assert_eq!(layout.decode(&member), registration(Keys::Duplicate));
         let field = layout.decode(&layout.field("f"));

@@ -284,14 +284,10 @@ mod tests {
                 _ => HealthStatus::Unhealthy,
             };
             let before = tracker.status();
-            let transition = tracker.update(Observation {
-                status,
-                detail: "".into(),
-            });
-            assert_eq!(
-                transition.map_or(before, |transition| transition.to),
-                tracker.status()
-            );
+            let detail = "".into();
+            let transition = tracker.update(Observation { status, detail });
+            let after = transition.map_or(before, |transition| transition.to);
+            assert_eq!(after, tracker.status());
             match tracker.status() {
                 HealthStatus::Healthy => 'H',
                 HealthStatus::Degraded => 'D',
@@ -334,21 +330,16 @@ mod tests {
         assert_eq!(status(Healthy, window(10, 0, 1)), Healthy);
         assert_eq!(status(Healthy, window(10, 5, 1)), Degraded);
         assert_eq!(status(Healthy, window(10, 6, 1)), Unhealthy);
-        let short = Window {
-            short_timeouts: 2,
-            ..window(10, 6, 1)
-        };
+        let mut short = window(10, 6, 1);
+        short.short_timeouts = 2;
         assert_eq!(status(Healthy, short), Degraded);
         assert_eq!(status(Healthy, window(10, 0, 51)), Degraded);
         assert_eq!(status(Unhealthy, window(10, 0, 1)), Unhealthy);
         assert_eq!(status(Healthy, Window::default()), Healthy);
         let slow = observe(&reported(Healthy), window(10, 0, 51), limit);
         assert!(slow.detail.contains("update takes 51ms"), "{}", slow.detail);
-        let check_duration = Duration::from_millis(51);
-        let slow = Window {
-            check_duration,
-            ..window(10, 0, 1)
-        };
+        let mut slow = window(10, 0, 1);
+        slow.check_duration = Duration::from_millis(51);
         assert_eq!(status(Healthy, slow), Degraded);
     }
 

@@ -146,32 +146,19 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::runtime::{Incarnation, NodeId};
+    use crate::registry::tests::mock_host::process_on;
 
     fn claim(node: u32, priority: i32, clock: u64) -> Claim {
-        let process = ProcessId {
-            node: NodeId(node),
-            incarnation: Incarnation(1),
-            local: 1,
-        };
         let alone = false;
-        Claim::new(
-            Key::new("s", "k"),
-            process,
-            priority,
-            Stamp { alone, clock },
-        )
+        let stamp = Stamp { alone, clock };
+        Claim::new(Key::new("s", "k"), process_on(node, 1), priority, stamp)
     }
 
     fn winner(claims: [&Claim; 2], resolver: Option<&Resolver>) -> (u32, Rule) {
         let [one, other] = claims.map(|claim| RankedClaim::new(claim, resolver));
         let Decision { order, rule } = decide(one, other);
-        let winner = if order.is_lt() {
-            one.claim
-        } else {
-            other.claim
-        };
-        (winner.process.node.0, rule)
+        let winner = if order.is_lt() { one } else { other };
+        (winner.claim.process.node.0, rule)
     }
 
     #[test]
@@ -181,10 +168,8 @@ mod tests {
         assert_eq!(winner([&plain, &claim(1, 0, 6)], None), (2, Rule::Earlier));
         assert_eq!(winner([&plain, &claim(3, 1, 9)], None), (3, Rule::Priority));
         let last = Resolver::new(|claim| u64::from(claim.process.node.0));
-        assert_eq!(
-            winner([&plain, &claim(1, 9, 1)], Some(&last)),
-            (2, Rule::Resolver)
-        );
+        let strong = claim(1, 9, 1);
+        assert_eq!(winner([&plain, &strong], Some(&last)), (2, Rule::Resolver));
     }
 
     #[test]

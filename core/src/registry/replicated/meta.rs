@@ -106,16 +106,19 @@ mod tests {
 
     use super::*;
 
+    fn written(alone: bool, clock: u64, origin: Origin, value: Option<i64>) -> Written {
+        Written {
+            stamp: Stamp { alone, clock },
+            origin,
+            value: value.map(Value::Int),
+        }
+    }
+
     fn writes() -> impl Strategy<Value = Vec<(Label, Written)>> {
         let writer = (1..4_u32, 0..2_u64);
         let write = (0..3_u8, 0..5_u64, writer, prop::option::of(0..3_i64));
         let write = write.prop_map(|(field, clock, (node, life), value)| {
-            let alone = false;
-            let written = Written {
-                stamp: Stamp { alone, clock },
-                origin: Origin::from_parts(node, 1, life),
-                value: value.map(Value::Int),
-            };
+            let written = written(false, clock, Origin::from_parts(node, 1, life), value);
             (Label::from(format!("f{field}")), written)
         });
         // A real clock never yields the same stamp twice.
@@ -154,15 +157,8 @@ mod tests {
 
     #[test]
     fn tombstone_wins_over_an_earlier_write() {
-        let written = |clock, value| Written {
-            stamp: Stamp {
-                alone: false,
-                clock,
-            },
-            origin: Origin::from_parts(1, 1, 0),
-            value,
-        };
-        let put = written(1, Some(Value::Int(7)));
+        let written = |clock, value| written(false, clock, Origin::from_parts(1, 1, 0), value);
+        let put = written(1, Some(7));
         let mut meta = merged([("f".into(), put.clone())]);
         assert_eq!(meta.get("f"), Some(&Value::Int(7)));
         assert!(meta.merge("f".into(), written(2, None)));
@@ -171,14 +167,7 @@ mod tests {
     }
     #[test]
     fn equal_stamps_are_ordered_by_origin() {
-        let written = |life| Written {
-            stamp: Stamp {
-                alone: true,
-                clock: 1,
-            },
-            origin: Origin::from_parts(2, 1, life),
-            value: Some(Value::Int(life as i64)),
-        };
+        let written = |life| written(true, 1, Origin::from_parts(2, 1, life), Some(life as i64));
         let write = |life| (Label::from("f"), written(life));
         let [one, other] = [[write(0), write(1)], [write(1), write(0)]].map(merged);
         assert_eq!(one.get("f"), Some(&Value::Int(1)));

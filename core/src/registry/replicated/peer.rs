@@ -269,10 +269,9 @@ mod tests {
     }
 
     fn steps(count: u64) -> Vec<Step> {
-        let cause = Cause::Exited;
         let step = |row| Step::Removed {
             row,
-            cause: cause.clone(),
+            cause: Cause::Exited,
         };
         (0..count).map(step).collect()
     }
@@ -327,10 +326,7 @@ mod tests {
         let mut applied = 3;
         while peer.next_step().is_some() {
             applied += 1;
-            peer.holdings = Some(Holdings {
-                sequence: applied,
-                ..Holdings::default()
-            });
+            peer.holdings.as_mut().unwrap().sequence = applied;
         }
         assert_eq!((applied, peer.head), (7, 7));
         assert!(!peer.discard_applied(), "nothing is missing");

@@ -260,20 +260,16 @@ mod tests {
     #[test]
     fn parts_are_filled_up_to_the_limit() {
         let parts = split(&mut SnapshotCache::default(), 1, 1);
-        assert_eq!(
-            parts,
-            [vec!["a", "bb"], vec!["ccccc"], vec!["dddddddd"], vec!["e"]]
-        );
+        let expected = [vec!["a", "bb"], vec!["ccccc"], vec!["dddddddd"], vec!["e"]];
+        assert_eq!(parts, expected);
     }
 
     #[test]
     fn empty_snapshot_has_one_empty_part() {
         let mut cache = SnapshotCache::default();
         let snapshot = split_at_once(&mut cache, 0, Vec::new(), |_| 1, Timestamp(0));
-        assert_eq!(
-            (snapshot.parts(), snapshot.part(0).map(<[_]>::len)),
-            (1, Some(0))
-        );
+        assert_eq!(snapshot.parts(), 1);
+        assert_eq!(snapshot.part(0).map(<[_]>::len), Some(0));
     }
 
     #[test]
@@ -286,10 +282,8 @@ mod tests {
         assert!(oldest.is_some());
         split(&mut cache, 50, 101);
         let mut has = |requested| {
-            let found = cache.newest(ORIGIN, Timestamp(102), |snapshot| {
-                snapshot.sequence == requested
-            });
-            found.is_some()
+            let matches = |snapshot: &Snapshot| snapshot.sequence == requested;
+            cache.newest(ORIGIN, Timestamp(102), matches).is_some()
         };
         assert_eq!([has(0), has(1), has(2), has(50)], [true, false, true, true]);
         cache.evict_before(Timestamp(103));
@@ -302,10 +296,8 @@ mod tests {
         assert!(reassembly.insert(2, vec![record("c")]));
         assert!(!reassembly.insert(2, vec![record("x")]));
         assert!(!reassembly.insert(3, vec![record("x")]));
-        assert_eq!(
-            (reassembly.is_complete(), reassembly.request_missing(8)),
-            (false, vec![0, 1])
-        );
+        assert!(!reassembly.is_complete());
+        assert_eq!(reassembly.request_missing(8), [0, 1]);
         assert_eq!(reassembly.request_missing(1), [0]);
         assert!(reassembly.insert(0, vec![record("a")]));
         assert!(reassembly.insert(1, Vec::new()));

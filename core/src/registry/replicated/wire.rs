@@ -141,11 +141,10 @@ mod tests {
     #[test]
     fn packet_round_trips() {
         let codec = Codec::new("names");
-        let decoded = codec
-            .decode(&codec.encode(&delta()))
-            .expect("the packet is valid");
+        let bytes = codec.encode(&delta());
+        let decoded = codec.decode(&bytes).expect("the packet is valid");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
-        let foreign = Codec::new("other").decode(&codec.encode(&delta()));
+        let foreign = Codec::new("other").decode(&bytes);
         assert_eq!(foreign.err(), Some(OpenError::OtherGroup));
     }
 

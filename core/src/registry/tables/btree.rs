@@ -237,11 +237,8 @@ mod tests {
             return 1;
         }
         assert_eq!(node.children.len(), node.items.len() + 1);
-        let heights: BTreeSet<usize> = node
-            .children
-            .iter()
-            .map(|child| height(child, false))
-            .collect();
+        let heights = node.children.iter().map(|child| height(child, false));
+        let heights: BTreeSet<usize> = heights.collect();
         assert_eq!(heights.len(), 1, "all leaves have the same depth");
         heights.first().map_or(0, |height| height + 1)
     }
@@ -249,10 +246,8 @@ mod tests {
     fn check(tree: &Tree<u16>, model: &BTreeSet<u16>, from: u16) {
         assert!(tree.iter().eq(model));
         assert!(tree.from(|item| item.cmp(&from)).eq(model.range(from..)));
-        assert_eq!(
-            (tree.len(), tree.is_empty()),
-            (model.len(), model.is_empty())
-        );
+        assert_eq!(tree.len(), model.len());
+        assert_eq!(tree.is_empty(), model.is_empty());
         if let Some(root) = &tree.root {
             height(root, true);
         }

@@ -57,14 +57,8 @@ mod tests {
     #[test]
     fn short_key_is_stored_inline() {
         let longest = "x".repeat(TEXT_MAX);
-        let halves = longest.split_at(TEXT_MAX / 3);
-        for (scope, name) in [
-            ("", ""),
-            ("s", "n"),
-            ("", &*longest),
-            (&*longest, ""),
-            halves,
-        ] {
+        let (longest, halves) = (&*longest, longest.split_at(TEXT_MAX / 3));
+        for (scope, name) in [("", ""), ("s", "n"), ("", longest), (longest, ""), halves] {
             assert_eq!(text(scope, name), Some((scope.into(), name.into())));
         }
     }
@@ -73,13 +67,9 @@ mod tests {
     fn long_key_is_not_stored_inline() {
         let longest = "x".repeat(TEXT_MAX);
         let long = longest.repeat(20);
-        for (scope, name) in [
-            ("s", &*longest),
-            (&*longest, "n"),
-            (&*long, "n"),
-            ("s", &*long),
-        ] {
-            assert_eq!(text(scope, name), None);
+        for part in [&longest, &long] {
+            assert_eq!(text("s", part), None);
+            assert_eq!(text(part, "n"), None);
         }
     }
 }

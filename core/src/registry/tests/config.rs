@@ -14,10 +14,18 @@ use crate::registry::{
 use crate::runtime::{NodeId, Port};
 use crate::testing::TestRuntime;
 
-fn assert_json_round_trip(config: &RegistryConfig) {
+/// Asserts that `config` is valid, equals the TOML `text` and survives a JSON round trip.
+fn assert_equivalent(text: &str, config: &RegistryConfig) {
+    assert_eq!(toml::from_str::<RegistryConfig>(text).unwrap(), *config);
+    assert_eq!(config.validate(), Ok(()));
     let json = serde_json::to_string(config).unwrap();
     let read: RegistryConfig = serde_json::from_str(&json).unwrap();
     assert_eq!(read, *config);
+}
+
+fn zero(field: &str) -> RegistryConfigError {
+    let field = field.into();
+    RegistryConfigError::Zero { field }
 }
 
 const TEXT: &str = r#"
@@ -36,7 +44,7 @@ fail_over = { to = { kind = "memory" } }
 
 #[test]
 fn toml_and_builder_configs_are_equal() {
-    let read: RegistryConfig = toml::from_str(TEXT).unwrap();
+    let fail_over = FailOver::to(BackendConfig::memory());
     let built = RegistryConfig::new()
         .backend(BackendConfig::partitioned(4))
         .owner_only()
@@ -46,14 +54,8 @@ fn toml_and_builder_configs_are_equal() {
         .entries_max(2)
         .watch_capacity(16)
         .deadline_ms(2_000)
-        .monitor(
-            MonitorConfig::new()
-                .interval_ms(500)
-                .fail_over(FailOver::to(BackendConfig::memory())),
-        );
-    assert_eq!(read, built);
-    assert_eq!(built.validate(), Ok(()));
-    assert_json_round_trip(&built);
+        .monitor(MonitorConfig::new().interval_ms(500).fail_over(fail_over));
+    assert_equivalent(TEXT, &built);
     let nothing: RegistryConfig = toml::from_str("").unwrap();
     assert_eq!(nothing, RegistryConfig::new());
 }
@@ -82,7 +84,6 @@ on_conflict = "tell"
 
 #[test]
 fn replicated_toml_and_builder_configs_are_equal() {
-    let read: RegistryConfig = toml::from_str(SHARED).unwrap();
     let membership = MembershipConfig::lan("shop")
         .port(Port(1))
         .seeds([NodeId(1), NodeId(2)])
@@ -95,9 +96,7 @@ fn replicated_toml_and_builder_configs_are_equal() {
         .index("role")
         .scope("agents", Keys::Unique)
         .entries_max(2);
-    assert_eq!(read, built);
-    assert_eq!(built.validate(), Ok(()));
-    assert_json_round_trip(&built);
+    assert_equivalent(SHARED, &built);
     let text = "[backend]\nkind = 'replicated'\nmembership = { cluster = 'shop' }";
     let least: RegistryConfig = toml::from_str(text).unwrap();
     let backend =
@@ -116,27 +115,23 @@ fn invalid_replicated_config_names_the_field() {
         pulls_max: 0,
         ..ReplicatedConfig::default()
     };
-    assert_eq!(
-        validate(lan(), none),
-        Err(RegistryConfigError::Zero {
-            field: "backend.replication.pulls_max".into()
-        })
-    );
+    let field = "backend.replication.pulls_max";
+    assert_eq!(validate(lan(), none), Err(zero(field)));
     let nameless: RegistryConfig =
         toml::from_str("[backend]\nkind = 'replicated'\nmembership = {}").unwrap();
-    assert_eq!(
-        nameless.validate(),
-        Err(RegistryConfigError::Membership {
-            field: "backend.membership".into(),
-            source: membership::MembershipConfigError::NamelessCluster
-        })
-    );
+    let field = "backend.membership".into();
+    let source = membership::MembershipConfigError::NamelessCluster;
+    let expected = RegistryConfigError::Membership { field, source };
+    assert_eq!(nameless.validate(), Err(expected));
     let same = validate(lan(), ReplicatedConfig::on(lan().port));
     assert!(matches!(same, Err(RegistryConfigError::SamePort { port, .. }) if port == lan().port));
 }
 
-/// Asserts that the scope `agents` accepts two names, which only their holder can unregister.
-async fn assert_limit_and_owners(fixture: &Fixture, registry: &Registry<TestRuntime>) {
+/// Starts a registry from `text`, and asserts that it has a backend of this `kind` and that the
+/// scope `agents` accepts two names, which only their holder can unregister.
+async fn start_and_check(fixture: &Fixture, text: &str, kind: &str) -> Registry<TestRuntime> {
+    let registry = fixture.start(toml::from_str(text).unwrap()).await;
+    assert_eq!(registry.backend_kind(), kind);
     let process = fixture.idle_process();
     let other = fixture.idle_process();
     for name in ["a", "b", "a"] {
@@ -149,24 +144,21 @@ async fn assert_limit_and_owners(fixture: &Fixture, registry: &Registry<TestRunt
     let found = registry.select("agents", &query).unwrap();
     let names = found.iter().map(|entry| entry.key.name.clone());
     assert_eq!(names.collect::<Vec<_>>(), ["b"]);
-    let full = registry
-        .register(Registration::new("agents", "c", process))
-        .await;
+    let third = Registration::new("agents", "c", process);
+    let full = registry.register(third).await;
     assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
     let removal = Removal::new("agents", "a").by(Some(other));
     let rejected = registry.unregister(removal).await;
     assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
     assert!(registry.audit().is_empty());
     assert_eq!(registry.health().entries, 2);
+    registry
 }
 
 #[test]
 fn replicated_registry_follows_its_config() {
-    for_all_backends(|fixture| async move {
-        let config: RegistryConfig = toml::from_str(SHARED).unwrap();
-        let registry = fixture.start(config).await;
-        assert_eq!(registry.backend_kind(), "replicated");
-        assert_limit_and_owners(&fixture, &registry).await;
+    for_all_backends(async |fixture| {
+        let _registry = start_and_check(&fixture, SHARED, "replicated").await;
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
@@ -183,16 +175,8 @@ kind = "consistent"
 store = { engine = "local" }
 session = { ttl_ms = 3000, on_loss = "tell" }
 "#;
-    for_all_backends(|fixture| async move {
-        let config: RegistryConfig = toml::from_str(text).unwrap();
-        let wrong = RegistryConfig::new().backend(BackendConfig::consistent(
-            ConsistentConfig::default().ttl(Duration::ZERO),
-        ));
-        let field = "backend.session.ttl_ms".into();
-        assert_eq!(wrong.validate(), Err(RegistryConfigError::Zero { field }));
-        let registry = fixture.start(config).await;
-        assert_eq!(registry.backend_kind(), "consistent");
-        assert_limit_and_owners(&fixture, &registry).await;
+    for_all_backends(async |fixture| {
+        let _registry = start_and_check(&fixture, text, "consistent").await;
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
@@ -219,73 +203,52 @@ fn unknown_config_field_is_rejected_by_name() {
         ),
         ("backend = { kind = 'replicated' }", "membership"),
     ] {
-        let error = toml::from_str::<RegistryConfig>(text)
-            .unwrap_err()
-            .to_string();
-        assert!(error.contains(unknown), "{text}: {error}");
+        let error = toml::from_str::<RegistryConfig>(text).unwrap_err();
+        assert!(error.to_string().contains(unknown), "{text}: {error}");
     }
 }
 
 #[test]
 fn invalid_config_names_the_field() {
     let config = RegistryConfig::new;
-    let zero = |field: &str| RegistryConfigError::Zero {
-        field: field.into(),
-    };
+    let monitored = |monitor| config().monitor(monitor);
+    let partitioned = |count| config().backend(BackendConfig::partitioned(count));
     let monitor = MonitorConfig::new;
-    let cases = [
-        (
-            config().backend(BackendConfig::partitioned(0)),
-            zero("backend.partitions"),
-        ),
-        (config().entries_max(0), zero("entries_max")),
-        (config().watch_capacity(0), zero("watch_capacity")),
-        (config().deadline_ms(0), zero("deadline_ms")),
-        (
-            config().monitor(monitor().interval_ms(0)),
-            zero("monitor.interval_ms"),
-        ),
-        (
-            config().monitor(monitor().threshold(0)),
-            zero("monitor.threshold"),
-        ),
-        (config().index(""), RegistryConfigError::EmptyIndex),
-        (
-            config().index("a").index("a"),
-            RegistryConfigError::DuplicateIndex { field: "a".into() },
-        ),
-        (
-            config().backend(BackendConfig::partitioned(1_000)),
-            RegistryConfigError::TooLarge {
-                field: "backend.partitions".into(),
-                value: 1_000,
-                most: crate::registry::Local::PARTITIONS_MAX,
-            },
-        ),
-    ];
-    for (config, expected) in cases {
-        assert_eq!(config.validate(), Err(expected));
+    let no_ttl = BackendConfig::consistent(ConsistentConfig::default().ttl(Duration::ZERO));
+    for (config, field) in [
+        (partitioned(0), "backend.partitions"),
+        (config().backend(no_ttl), "backend.session.ttl_ms"),
+        (config().entries_max(0), "entries_max"),
+        (config().watch_capacity(0), "watch_capacity"),
+        (config().deadline_ms(0), "deadline_ms"),
+        (monitored(monitor().interval_ms(0)), "monitor.interval_ms"),
+        (monitored(monitor().threshold(0)), "monitor.threshold"),
+    ] {
+        assert_eq!(config.validate(), Err(zero(field)));
     }
+    let empty = RegistryConfigError::EmptyIndex;
+    assert_eq!(config().index("").validate(), Err(empty));
+    let duplicate = RegistryConfigError::DuplicateIndex { field: "a".into() };
+    assert_eq!(config().index("a").index("a").validate(), Err(duplicate));
+    let too_large = RegistryConfigError::TooLarge {
+        field: "backend.partitions".into(),
+        value: 1_000,
+        most: crate::registry::Local::PARTITIONS_MAX,
+    };
+    assert_eq!(partitioned(1_000).validate(), Err(too_large));
     let unnamed = config().scope("", Keys::Unique).validate();
     assert!(matches!(unnamed, Err(RegistryConfigError::Scope { .. })));
 }
 
 #[test]
 fn local_registry_follows_its_config() {
-    for_all_backends(|fixture| async move {
-        let config: RegistryConfig = toml::from_str(TEXT).unwrap();
-        let registry = fixture.start(config).await;
-        assert_eq!(registry.backend_kind(), "partitioned");
-        let scopes = [
-            ("agents".into(), Keys::Unique),
-            ("workers".into(), Keys::Duplicate),
-        ];
-        assert_eq!(registry.scopes(), scopes);
-        assert_limit_and_owners(&fixture, &registry).await;
+    for_all_backends(async |fixture| {
+        let registry = start_and_check(&fixture, TEXT, "partitioned").await;
+        let agents = ("agents".into(), Keys::Unique);
+        let workers = ("workers".into(), Keys::Duplicate);
+        assert_eq!(registry.scopes(), [agents, workers]);
         let wrong = RegistryConfig::new().deadline_ms(0);
-        let rejected = Registry::start(&fixture.node, "wrong", wrong)
-            .await
-            .map(drop);
+        let rejected = Registry::start(&fixture.node, "wrong", wrong).await;
         assert!(matches!(rejected, Err(StartRegistryError::Config(_))));
         assert!(fixture.node.stop(LIMIT).await);
     });

@@ -4,17 +4,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use super::faulty_backend::FaultyBackend;
-use super::fixture::{Fixture, Kind, LIMIT, drain, on_faulty_backend};
+use super::fixture::{Fixture, Kind, WITHIN, drain, on_faulty_backend};
+use super::mock_host::process_on;
 use crate::process::ProcessId;
 use crate::registry::data::{Cause, Key, Query, Registration, RegistryChange};
-use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError, SwitchOptions};
-use crate::runtime::{Incarnation, NodeId};
+use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError};
 use crate::supervision::ChildSpec;
 use crate::testing::TestRuntime;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
-const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 
 /// The observed state of a backend's driver.
 #[derive(Default)]
@@ -52,16 +53,15 @@ fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
 /// A registry on a driven backend, below a supervisor.
 async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
     let driver = Arc::new(Driver::default());
-    let registry = fixture
-        .start_on(driven(&driver), RegistryConfig::new())
-        .await;
+    let config = RegistryConfig::new();
+    let registry = fixture.start_on(driven(&driver), config).await;
     fixture.sleep(MILLISECOND).await;
     (driver, registry)
 }
 
 #[test]
 fn switch_stops_the_old_driver_and_starts_the_new_one() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (old, registry) = supervised(&fixture).await;
         let memory = fixture.spec(Kind::Memory);
         registry.switch_to(memory, WITHIN).await.unwrap();
@@ -80,16 +80,13 @@ fn switch_stops_the_old_driver_and_starts_the_new_one() {
 
 #[test]
 fn switch_cancelled_after_commit_still_replaces_the_driver() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (old, registry) = supervised(&fixture).await;
         let new = Arc::new(Driver::default());
         let own = registry.clone();
         let spec = driven(&new);
         let switch = fixture.spawn(async move {
-            let switch = own.switch_to(spec, WITHIN);
-            let mut switch = std::pin::pin!(switch);
-            let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-            assert!(switch.as_mut().poll(&mut context).is_pending());
+            assert_eq!(own.switch_to(spec, WITHIN).now_or_never(), None);
         });
         assert_eq!(switch.result().await, Some(()));
         fixture.sleep(MILLISECOND).await;
@@ -101,7 +98,7 @@ fn switch_cancelled_after_commit_still_replaces_the_driver() {
 
 #[test]
 fn switch_to_a_driven_backend_requires_a_supervisor() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let driver = Arc::new(Driver::default());
         let rejected = fixture.registry.switch_to(driven(&driver), WITHIN).await;
         assert_eq!(rejected, Err(SwitchError::NoSupervisor));
@@ -112,16 +109,12 @@ fn switch_to_a_driven_backend_requires_a_supervisor() {
 
 #[test]
 fn switch_drops_remote_entries_only_if_allowed() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (driver, registry) = supervised(&fixture).await;
         let process = fixture.idle_process();
         let registration = Registration::new("names", "own", process);
         registry.register(registration).await.unwrap();
-        let foreign = ProcessId {
-            node: NodeId(2),
-            incarnation: Incarnation(1),
-            local: 7,
-        };
+        let foreign = process_on(2, 7);
         let backend = driver.backend.lock().unwrap().clone().unwrap();
         backend.insert_remote(Key::new("names", "foreign"), foreign);
         let mut subscription = registry.watch("names", Query::all()).unwrap();

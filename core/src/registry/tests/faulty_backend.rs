@@ -15,8 +15,11 @@ use crate::registry::data::{
 };
 use crate::registry::local::MemoryOptions;
 use crate::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Local, SharedHost,
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendSpec, BackendStats, Local, SharedHost,
 };
+use crate::testing::TestRuntime;
+
+type Response<T> = Answer<Result<T, RegistryError>>;
 
 /// The faults and response timing of a backend.
 #[derive(Default)]
@@ -42,9 +45,7 @@ impl Faults {
     pub(super) fn delay_responses(&self, late: bool) {
         self.late.store(late, Ordering::SeqCst);
         let waiting = std::mem::take(&mut *self.waiting.lock().unwrap());
-        for waker in waiting {
-            waker.wake();
-        }
+        waiting.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn report(&self, health: HealthStatus) {
@@ -88,6 +89,14 @@ impl FaultyBackend {
         }
     }
 
+    /// Returns the spec of a backend called `kind`, and its faults.
+    pub(super) fn spec(kind: &'static str) -> (Arc<Faults>, BackendSpec<TestRuntime>) {
+        let faults = Arc::new(Faults::default());
+        let own = faults.clone();
+        let spec = BackendSpec::new(move |_, host| Self::new(host, own).named(kind));
+        (faults, spec)
+    }
+
     pub(super) fn named(mut self, kind: &'static str) -> Self {
         self.kind = kind;
         self
@@ -108,10 +117,7 @@ impl FaultyBackend {
         self.host.changed(&[RegistryChange::Registered(entry)]);
     }
 
-    fn write<T: Send + 'static>(
-        &self,
-        write: impl FnOnce(&Local) -> Answer<Result<T, RegistryError>>,
-    ) -> Answer<Result<T, RegistryError>> {
+    fn write<T: Send + 'static>(&self, write: impl FnOnce(&Local) -> Response<T>) -> Response<T> {
         match fail_if(&self.faults.no_change, "write rejected") {
             Ok(()) => self.faults.respond(write(&self.inner)),
             Err(error) => Answer::Now(Err(error)),
@@ -131,11 +137,11 @@ impl Backend for FaultyBackend {
         self.kind
     }
 
-    fn open_scope(&self, scope: &Label, keys: Keys) -> Answer<Result<(), RegistryError>> {
+    fn open_scope(&self, scope: &Label, keys: Keys) -> Response<()> {
         self.write(|inner| inner.open_scope(scope, keys))
     }
 
-    fn close_scope(&self, scope: &Label) -> Answer<Result<usize, RegistryError>> {
+    fn close_scope(&self, scope: &Label) -> Response<usize> {
         self.write(|inner| inner.close_scope(scope))
     }
 
@@ -143,7 +149,7 @@ impl Backend for FaultyBackend {
         self.inner.scopes()
     }
 
-    fn register(&self, request: Registration) -> Answer<Result<Registered, RegistryError>> {
+    fn register(&self, request: Registration) -> Response<Registered> {
         self.write(|inner| inner.register(request))
     }
 
@@ -154,7 +160,7 @@ impl Backend for FaultyBackend {
         self.faults.respond(self.inner.register_all(requests))
     }
 
-    fn unregister(&self, removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>> {
+    fn unregister(&self, removal: Removal) -> Response<RegistryEntry> {
         self.write(|inner| inner.unregister(removal))
     }
 
@@ -163,23 +169,20 @@ impl Backend for FaultyBackend {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>> {
+    ) -> Response<Vec<RegistryEntry>> {
         self.write(|inner| inner.unregister_matching(scope, query, owner))
     }
 
-    fn update(&self, update: Update) -> Answer<Result<Updated, RegistryError>> {
+    fn update(&self, update: Update) -> Response<Updated> {
         self.write(|inner| inner.update(update))
     }
 
     fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
         let remote = self.remote.lock().unwrap();
-        let remote = remote
-            .iter()
-            .find(|entry| entry.key == Key::new(scope, name));
-        Ok(self
-            .inner
-            .whereis(scope, name)?
-            .or(remote.map(|entry| entry.process)))
+        let key = Key::new(scope, name);
+        let remote = remote.iter().find(|entry| entry.key == key);
+        let local = self.inner.whereis(scope, name)?;
+        Ok(local.or(remote.map(|entry| entry.process)))
     }
 
     fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
@@ -221,7 +224,7 @@ impl Backend for FaultyBackend {
         self.inner.held_by(process)
     }
 
-    fn put_meta(&self, field: Label, value: Value) -> Answer<Result<Option<Value>, RegistryError>> {
+    fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
         self.write(|inner| inner.put_meta(field, value))
     }
 
@@ -229,11 +232,11 @@ impl Backend for FaultyBackend {
         self.inner.meta(field)
     }
 
-    fn delete_meta(&self, field: &str) -> Answer<Result<Option<Value>, RegistryError>> {
+    fn delete_meta(&self, field: &str) -> Response<Option<Value>> {
         self.write(|inner| inner.delete_meta(field))
     }
 
-    fn hand_over(&self) -> Answer<Result<usize, RegistryError>> {
+    fn hand_over(&self) -> Response<usize> {
         if self.faults.can_drain.load(Ordering::SeqCst) {
             self.write(|_| Answer::Now(Ok(0)))
         } else {
@@ -268,10 +271,8 @@ impl Backend for FaultyBackend {
 
     fn import(&self, mut snapshot: BackendSnapshot) -> Result<(), RegistryError> {
         fail_if(&self.faults.no_import, "import refused")?;
-        assert!(
-            !self.faults.import_panics.load(Ordering::SeqCst),
-            "injected panic"
-        );
+        let panics = self.faults.import_panics.load(Ordering::SeqCst);
+        assert!(!panics, "injected panic");
         let hook = self.faults.during_import.lock().unwrap().take();
         if let Some(hook) = hook {
             hook();

@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
 use crate::event::{Event, RegistryEvent};
+use crate::label::Label;
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
-use crate::registry::data::{Keys, Registration, RegistryChange, RegistryEntry};
+use crate::registry::data::{Keys, Query, Registration, RegistryChange, RegistryEntry, Removal};
 use crate::registry::facade::RegistrySubscription;
 use crate::registry::local::MemoryOptions;
-use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig};
+use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig, SwitchOptions};
 use crate::runtime::Clock;
 use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing::{self, TestRuntime};
 
 pub(super) const SEEDS: u64 = 50;
-pub(super) const LIMIT: Duration = Duration::from_secs(10);
+pub(in crate::registry) const LIMIT: Duration = Duration::from_secs(10);
+pub(in crate::registry) const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 
 /// A node with a registry that has the scopes `names` (unique) and `groups`.
 #[derive(Clone)]
@@ -27,12 +29,12 @@ pub(super) struct Fixture {
 
 /// Runs a test under many seeds, rotating through the local backends, and checks error
 /// accounting afterwards.
-pub(super) fn for_all_backends<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+pub(super) fn for_all_backends(body: impl AsyncFn(Fixture)) {
     for_seeds(SEEDS, body);
 }
 
 /// As [`for_all_backends`], with the given number of seeds.
-pub(super) fn for_seeds<F: Future<Output = ()>>(seeds: u64, body: impl Fn(Fixture) -> F) {
+pub(super) fn for_seeds(seeds: u64, body: impl AsyncFn(Fixture)) {
     run_on(seeds, body, |seed| match seed % 3 {
         0 => Kind::Faulty,
         1 => Kind::Memory,
@@ -41,7 +43,7 @@ pub(super) fn for_seeds<F: Future<Output = ()>>(seeds: u64, body: impl Fn(Fixtur
 }
 
 /// As [`for_all_backends`], on the fault-injecting backend.
-pub(super) fn on_faulty_backend<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+pub(super) fn on_faulty_backend(body: impl AsyncFn(Fixture)) {
     run_on(SEEDS, body, |_| Kind::Faulty);
 }
 
@@ -68,11 +70,7 @@ impl Kind {
     }
 }
 
-fn run_on<F: Future<Output = ()>>(
-    seeds: u64,
-    body: impl Fn(Fixture) -> F,
-    kind: impl Fn(u64) -> Kind,
-) {
+fn run_on(seeds: u64, body: impl AsyncFn(Fixture), kind: impl Fn(u64) -> Kind) {
     for seed in 0..seeds {
         let events = testing::run(seed, |node| async {
             let fixture = Fixture::new(node, kind(seed)).await;
@@ -123,6 +121,22 @@ impl Fixture {
         let process = self.idle_process();
         self.register("names", name, process).await;
         process
+    }
+
+    /// Subscribes to all of the scope `names`.
+    pub(super) fn watch(&self) -> RegistrySubscription {
+        self.registry.watch("names", Query::all()).unwrap()
+    }
+
+    pub(super) async fn unregister(&self, name: &str) {
+        let removal = Removal::new("names", name);
+        self.registry.unregister(removal).await.unwrap();
+    }
+
+    /// Starts a concurrent switch, which yields whether it succeeded.
+    pub(super) fn spawn_switch(&self, kind: Kind) -> JoinHandle<bool> {
+        let (registry, spec) = (self.registry.clone(), self.spec(kind));
+        self.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
     }
 
     /// Returns the spec of a backend that shares this fixture's faults.
@@ -214,6 +228,35 @@ impl<T> JoinHandle<T> {
     }
 }
 
+/// Registers and unregisters names for `process`. Returns the names still held.
+pub(in crate::registry) async fn churn(
+    registry: &Registry<TestRuntime>,
+    scope: &str,
+    process: ProcessId,
+    number: u64,
+    steps: u64,
+) -> Vec<Label> {
+    let mut held: Vec<Label> = Vec::new();
+    for step in 0..steps {
+        let name: Label = format!("{number}/{step}").into();
+        let registration = Registration::new(scope, &name, process);
+        registry.register(registration).await.unwrap();
+        held.push(name);
+        if step % 3 == number % 3 {
+            let removal = Removal::new(scope, held.remove(0)).of(process);
+            registry.unregister(removal).await.unwrap();
+        }
+        // Registered names resolve, whichever backend is active.
+        for name in &held {
+            let holder = registry.whereis(scope, name);
+            assert_eq!(holder, Ok(Some(process)), "{name} was lost");
+        }
+        let pause = Duration::from_micros(step * number % 7);
+        registry.node().runtime().sleep(pause).await;
+    }
+    held
+}
+
 /// Drains the pending notices of a subscription.
 pub(super) fn drain(subscription: &mut RegistrySubscription) -> Vec<Notice> {
     std::iter::from_fn(|| subscription.try_next()).collect()
@@ -228,9 +271,8 @@ pub(super) fn follow(table: &mut Vec<RegistryEntry>, notices: Vec<Notice>) {
             }
             Notice::Changes(changes) => {
                 for change in changes {
-                    let known = table
-                        .iter()
-                        .position(|entry| entry.key == change.entry().key);
+                    let key = &change.entry().key;
+                    let known = table.iter().position(|entry| entry.key == *key);
                     match (change, known) {
                         (RegistryChange::Registered(entry), None) => table.push(entry),
                         (RegistryChange::Updated { entry, .. }, Some(at)) => table[at] = entry,

@@ -24,21 +24,14 @@ fn removed(fixture: &Fixture) -> Vec<(String, Cause)> {
 
 #[test]
 fn dropped_registry_unregisters_every_name() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |mut fixture| {
         let process = fixture.holder_of("a").await;
         fixture.register("groups", "b", process).await;
-        let node = fixture.node.clone();
-        let faults = fixture.faults.clone();
         drop(fixture.registry.clone());
         assert_eq!(removed(&fixture), []);
         drop(fixture.registry);
-        let config = RegistryConfig::new();
-        let registry = Registry::start(&node, "other", config).await.unwrap();
-        let fixture = Fixture {
-            node,
-            registry,
-            faults,
-        };
+        let registry = Registry::start(&fixture.node, "other", RegistryConfig::new());
+        fixture.registry = registry.await.unwrap();
         let closed = |key: &str| (key.to_owned(), Cause::ScopeClosed);
         assert_eq!(removed(&fixture), [closed("groups:b"), closed("names:a")]);
     });
@@ -46,7 +39,7 @@ fn dropped_registry_unregisters_every_name() {
 
 #[test]
 fn supervised_registry_outlives_its_handles() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let config = RegistryConfig::new().scope("names", Keys::Unique);
         let kept = fixture.start(config).await;
         let process = fixture.idle_process();
@@ -61,16 +54,14 @@ fn supervised_registry_outlives_its_handles() {
 
 #[test]
 fn name_resolves_to_the_new_process_after_a_restart() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = fixture.registry.clone();
         let child = ChildSpec::worker("server", move |context| {
             let registry = registry.clone();
             async move {
                 let registration = Registration::new("names", "server", context.id());
-                registry
-                    .register(registration)
-                    .await
-                    .map_err(|error| ExitReason::error(&error))?;
+                let registered = registry.register(registration).await;
+                registered.map_err(|error| ExitReason::error(&error))?;
                 context.ready();
                 std::future::pending::<Result<(), ExitReason>>().await
             }
@@ -80,25 +71,17 @@ fn name_resolves_to_the_new_process_after_a_restart() {
             .child(child.acknowledged(LIMIT));
         let supervisor = Supervisor::start(&fixture.node, "top", spec).await.unwrap();
         let runtime = fixture.node.runtime().clone();
-        let mut held_by = fixture
-            .registry
-            .whereis("names", "server")
-            .unwrap()
-            .unwrap();
+        let whereis = || fixture.registry.whereis("names", "server").unwrap();
+        let mut held_by = whereis().unwrap();
         for _ in 0..10 {
             fixture.node.kill(held_by);
             // At each step the name is free, held by the new process after the restart, or
             // held by the old process, which has not exited yet.
             loop {
-                let events = runtime.events();
-                let mut starts = events.iter().rev().filter_map(started);
-                let restarted = starts.next();
-                let holder = fixture.registry.whereis("names", "server").unwrap();
-                let alive = fixture.node.is_alive(held_by);
-                assert!(
-                    alive || holder != Some(held_by),
-                    "a dead process holds the name"
-                );
+                let restarted = runtime.events().iter().rev().find_map(started);
+                let holder = whereis();
+                let is_stale = !fixture.node.is_alive(held_by) && holder == Some(held_by);
+                assert!(!is_stale, "a dead process holds the name");
                 if restarted != Some(held_by) {
                     assert_eq!(holder, restarted);
                     held_by = restarted.unwrap();
@@ -107,11 +90,8 @@ fn name_resolves_to_the_new_process_after_a_restart() {
                 yield_now().await;
             }
         }
-        let found = fixture
-            .registry
-            .await_registered("names", "server", LIMIT)
-            .await;
-        assert_eq!(found.unwrap().process, held_by);
+        let found = fixture.registry.await_registered("names", "server", LIMIT);
+        assert_eq!(found.await.unwrap().process, held_by);
         supervisor.stop(Duration::from_secs(60)).await.unwrap();
         assert_eq!(fixture.registry.whereis("names", "server"), Ok(None));
         let late = Registration::new("names", "server", held_by);

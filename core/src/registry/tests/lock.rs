@@ -3,6 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use super::fixture::{LIMIT, for_all_backends};
 use crate::registry::data::RegistryError;
 use crate::registry::facade::{KeyLocks, LockRequest};
@@ -12,7 +14,7 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 
 #[test]
 fn name_locks_are_fifo_and_independent() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let order = Arc::new(Mutex::new(Vec::new()));
         let runtime = fixture.node.runtime().clone();
         let started_at = runtime.now();
@@ -48,13 +50,8 @@ fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let [first, second, third] = &claims[..] else {
         panic!("expected three requests");
     };
-    let granted = |claim: &Option<LockRequest>| {
-        let claim = claim.as_ref().unwrap();
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        std::pin::pin!(claim.granted())
-            .poll(&mut context)
-            .is_ready()
-    };
+    let granted =
+        |claim: &Option<LockRequest>| claim.as_ref().unwrap().granted().now_or_never().is_some();
     assert!(granted(first) && !granted(second) && !granted(third));
     let mut claims = claims.into_iter();
     drop(claims.next());
@@ -65,7 +62,7 @@ fn granted_claim_dropped_unpolled_passes_the_lock_on() {
 
 #[test]
 fn lock_wait_is_bounded_in_time_and_waiters() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = &fixture.registry;
         let guard = registry.lock("names", "a", LIMIT).await.unwrap();
         let limit = MILLISECOND;

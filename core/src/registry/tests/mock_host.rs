@@ -91,6 +91,13 @@ impl Host for MockHost {
     }
 }
 
+/// Returns the ID of a process in the first incarnation of a node.
+pub(crate) fn process_on(node: u32, local: u64) -> ProcessId {
+    let mut process = process(local);
+    process.node = NodeId(node);
+    process
+}
+
 /// Returns an entry of process 1 in scope `s`.
 pub(crate) fn entry(name: &str, metadata: Metadata) -> RegistryEntry {
     RegistryEntry::from(EntryParts {
@@ -120,11 +127,9 @@ pub(crate) fn local_backends(options: &MemoryOptions) -> Vec<(Arc<MockHost>, Loc
     let partitioned = Local::partitioned(partitioned_host, &Seeded(2), options.clone(), 8);
     let backends = vec![(memory_mock, memory), (partitioned_mock, partitioned)];
     for (_, backend) in &backends {
-        assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
-        assert_eq!(
-            ready(backend.open_scope(&"g".into(), Keys::Duplicate)),
-            Ok(())
-        );
+        for (scope, keys) in [("s", Keys::Unique), ("g", Keys::Duplicate)] {
+            assert_eq!(ready(backend.open_scope(&scope.into(), keys)), Ok(()));
+        }
     }
     backends
 }

@@ -4,7 +4,7 @@ mod config;
 mod driver;
 mod every_backend;
 mod faulty_backend;
-mod fixture;
+pub(super) mod fixture;
 mod lifetime;
 mod lock;
 pub(super) mod mock_host;

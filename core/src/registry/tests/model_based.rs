@@ -111,27 +111,20 @@ impl Harness {
             }
             Step::Unregister(removal) => {
                 let actual = backend.unregister(removal.clone()).await;
-                let expected = model.unregister(&removal.key, removal.process, removal.by);
+                let expected = model.unregister(removal);
                 assert_eq!(actual.map(|entry| row(&entry)).map_err(normalize), expected);
             }
             Step::UnregisterMatching(scope, filter, owner) => {
                 let label = Label::from(*scope);
                 let owner = process(*owner);
-                let actual = backend
-                    .unregister_matching(&label, &query(filter), owner)
-                    .await;
-                let mine = |holder: Option<_>| holder.is_none_or(|holder| holder == owner);
-                let expected = match mine(filter.holder) {
-                    true => model.select(
-                        &label,
-                        &Filter {
-                            holder: Some(owner),
-                            ..filter.clone()
-                        },
-                    ),
+                let query = query(filter);
+                let actual = backend.unregister_matching(&label, &query, owner).await;
+                let mut own = filter.clone();
+                let expected = match *own.holder.get_or_insert(owner) == owner {
+                    true => model.select(&label, &own),
                     false => model.keys(&label).map(|_| Vec::new()),
                 };
-                assert_eq!(actual.map(|entries| rows(&entries)), expected.clone());
+                assert_eq!(actual.map(|entries| rows(&entries)), expected);
                 model.remove(&expected.unwrap_or_default());
             }
             Step::Replace(target, new) => self.update(target, None, new).await,
@@ -178,10 +171,7 @@ impl Harness {
         };
         let actual = self.backend.update(update).await;
         let actual = actual.map(|updated| updated.before).map_err(normalize);
-        let expected = self
-            .model
-            .update(&target.key, target.process, target.by, old, new);
-        assert_eq!(actual, expected);
+        assert_eq!(actual, self.model.update(target, old, new));
     }
 
     /// Checks that every read method agrees with the model.
@@ -191,36 +181,21 @@ impl Harness {
         assert_eq!(self.backend.scopes(), scopes);
         for (scope, keys) in SCOPES {
             let label = Label::from(scope);
-            let filter = Filter::default();
+            let mut filter = Filter::default();
             let expected = self.model.select(&label, &filter);
-            assert_eq!(
-                self.backend
-                    .select(scope, &Query::all())
-                    .map(|entries| rows(&entries)),
-                expected
-            );
+            let selected = self.backend.select(scope, &Query::all());
+            assert_eq!(selected.map(|entries| rows(&entries)), expected);
             for name in NAMES {
-                let filter = Filter {
-                    name: Some(name),
-                    ..Filter::default()
-                };
+                filter.name = Some(name);
                 let members = self.model.select(&label, &filter);
-                assert_eq!(
-                    self.backend
-                        .members(scope, name)
-                        .map(|entries| rows(&entries)),
-                    members
-                );
+                let actual = self.backend.members(scope, name);
+                assert_eq!(actual.map(|entries| rows(&entries)), members);
                 if keys == Keys::Unique {
                     let one = members.map(|rows| rows.into_iter().next());
                     let holder = one.clone().map(|row| row.map(|row| row.process));
                     assert_eq!(self.backend.whereis(scope, name), holder);
-                    assert_eq!(
-                        self.backend
-                            .lookup(scope, name)
-                            .map(|e| e.as_ref().map(row)),
-                        one
-                    );
+                    let entry = self.backend.lookup(scope, name);
+                    assert_eq!(entry.map(|entry| entry.as_ref().map(row)), one);
                 }
             }
         }
@@ -238,10 +213,10 @@ impl Harness {
 
     /// Checks that the changes reported since the last call produce the current state.
     fn check_changes(&mut self) {
+        let same = |old: &RegistryEntry, new: &RegistryEntry| {
+            old.key == new.key && old.process == new.process
+        };
         for change in self.mock.changes() {
-            let same = |old: &RegistryEntry, new: &RegistryEntry| {
-                old.key == new.key && old.process == new.process
-            };
             match change {
                 RegistryChange::Registered(entry) => {
                     assert!(entry.revision > self.revision, "{entry:?}");

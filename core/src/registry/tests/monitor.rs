@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::join;
 
-use super::faulty_backend::Faults;
-use super::fixture::{Fixture, Kind, on_faulty_backend};
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, on_faulty_backend};
 use crate::event::HealthStatus::{self, Healthy, Unhealthy};
 use crate::event::{Event, ProcessEvent, RegistryEvent};
 use crate::registry::consistent::ConsistentConfig;
@@ -19,26 +19,22 @@ use crate::testing::TestRuntime;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-async fn monitored(
-    fixture: &Fixture,
-    monitor: MonitorConfig,
-) -> (Arc<Faults>, Registry<TestRuntime>) {
-    let faults = Arc::new(Faults::default());
-    let spec = Kind::Faulty.spec(faults.clone());
+type Monitored = (Arc<Faults>, Registry<TestRuntime>);
+
+async fn monitored(fixture: &Fixture, monitor: MonitorConfig) -> Monitored {
+    let (faults, spec) = FaultyBackend::spec("faulty");
     let config = RegistryConfig::new().monitor(monitor);
     (faults, fixture.start_on(spec, config).await)
 }
 
 fn transitions(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
-    let events = fixture.events().into_iter();
-    let transitions = events.filter_map(|event| {
+    let mut transitions = Vec::new();
+    for event in fixture.events() {
         if let RegistryEvent::BackendHealthChanged { from, to, .. } = event {
-            Some((from, to))
-        } else {
-            None
+            transitions.push((from, to));
         }
-    });
-    transitions.collect()
+    }
+    transitions
 }
 
 fn incidents(fixture: &Fixture) -> Vec<String> {
@@ -49,7 +45,7 @@ fn incidents(fixture: &Fixture) -> Vec<String> {
 
 #[test]
 fn health_change_is_emitted_once_after_the_threshold() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
 
         faults.report(Unhealthy);
@@ -59,17 +55,15 @@ fn health_change_is_emitted_once_after_the_threshold() {
         assert_eq!(transitions(&fixture), [(Healthy, Unhealthy)]);
         faults.report(Healthy);
         fixture.sleep(SECOND * 5).await;
-        assert_eq!(
-            transitions(&fixture),
-            [(Healthy, Unhealthy), (Unhealthy, Healthy)]
-        );
+        let expected = [(Healthy, Unhealthy), (Unhealthy, Healthy)];
+        assert_eq!(transitions(&fixture), expected);
         assert_eq!(registry.backend_kind(), "faulty");
     });
 }
 
 #[test]
 fn restarted_monitor_reports_the_recovery() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (faults, _registry) = monitored(&fixture, MonitorConfig::new()).await;
         faults.report(Unhealthy);
         fixture.sleep(SECOND * 5).await;
@@ -89,7 +83,7 @@ fn restarted_monitor_reports_the_recovery() {
 
 #[test]
 fn failing_writes_mark_a_backend_unhealthy() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
         faults.no_change.store(true, Ordering::SeqCst);
         let process = fixture.idle_process();
@@ -104,7 +98,7 @@ fn failing_writes_mark_a_backend_unhealthy() {
 
 #[test]
 fn drain_suspends_the_failover_until_a_switch() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let monitor = MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory()));
         let backend = BackendConfig::consistent(ConsistentConfig::default());
         let config = RegistryConfig::new().monitor(monitor).backend(backend);
@@ -115,8 +109,7 @@ fn drain_suspends_the_failover_until_a_switch() {
         assert_eq!(registry.backend_kind(), "consistent");
         assert_eq!(incidents(&fixture), Vec::<String>::new());
 
-        let faults = Arc::new(Faults::default());
-        let spec = Kind::Faulty.spec(faults.clone());
+        let (faults, spec) = FaultyBackend::spec("faulty");
         let options = SwitchOptions::within(SECOND);
         registry.switch_to(spec, options).await.unwrap();
         faults.report(Unhealthy);
@@ -127,7 +120,7 @@ fn drain_suspends_the_failover_until_a_switch() {
 
 #[test]
 fn failover_that_has_begun_does_not_undo_a_drain() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let monitor = MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory()));
         let (faults, registry) = monitored(&fixture, monitor).await;
         faults.can_drain.store(true, Ordering::SeqCst);
@@ -148,7 +141,7 @@ fn failover_that_has_begun_does_not_undo_a_drain() {
 
 #[test]
 fn lossy_failover_is_rejected_with_an_incident() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let fail_over = FailOver::to(BackendConfig::partitioned(2));
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;

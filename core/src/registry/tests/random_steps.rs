@@ -38,17 +38,14 @@ pub(super) fn scope() -> impl Strategy<Value = &'static str> {
 pub(super) fn metadata() -> impl Strategy<Value = Metadata> {
     let roles = proptest::collection::vec(select(vec!["x", "y"]), 0..3);
     (0..3_i64, roles).prop_map(|(tier, roles)| {
-        let metadata = Metadata::new();
-        let metadata = if tier == 0 {
-            metadata
-        } else {
-            metadata.with("tier", tier)
-        };
-        if roles.is_empty() {
-            metadata
-        } else {
-            metadata.with("roles", roles)
+        let mut metadata = Metadata::new();
+        if tier != 0 {
+            metadata = metadata.with("tier", tier);
         }
+        if !roles.is_empty() {
+            metadata = metadata.with("roles", roles);
+        }
+        metadata
     })
 }
 

@@ -3,7 +3,9 @@
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Caller, Key, Keys, Metadata, Registration, RegistryError, Value};
+use crate::registry::data::{
+    Caller, Key, Keys, Metadata, Registration, RegistryError, Removal, Value,
+};
 
 /// One registration. Rows are kept in registration order.
 #[derive(Debug, Clone, PartialEq)]
@@ -70,30 +72,23 @@ impl Model {
     /// Registers all rows, or returns the error of the first that fails.
     pub(super) fn register_all(&mut self, batch: &[Registration]) -> Result<(), RegistryError> {
         let before = self.rows.clone();
-        for registration in batch {
-            if let Err(error) = self.register(registration) {
-                self.rows = before;
-                return Err(error);
-            }
-        }
-        Ok(())
+        let result = batch
+            .iter()
+            .try_for_each(|row| self.register(row).map(drop));
+        result.inspect_err(|_| self.rows = before)
     }
 
-    pub(super) fn unregister(
-        &mut self,
-        key: &Key,
-        process: Option<ProcessId>,
-        by: Option<ProcessId>,
-    ) -> Result<Row, RegistryError> {
-        let index = match (self.keys(&key.scope)?, process) {
-            (Keys::Unique, process) => self.owned(key, process, by)?,
+    pub(super) fn unregister(&mut self, target: &Removal) -> Result<Row, RegistryError> {
+        let key = &target.key;
+        let index = match (self.keys(&key.scope)?, target.process) {
+            (Keys::Unique, _) => self.owned(target)?,
             (Keys::Duplicate, None) => return Err(unsupported()),
             (Keys::Duplicate, Some(process)) => {
                 let mut rows = self.rows.iter();
                 let found = rows.position(|row| row.key == *key && row.process == process);
                 let key = key.clone();
                 let found = found.ok_or(RegistryError::NotJoined { key, process })?;
-                self.owner(&self.rows[found].key, process, by)?;
+                self.owner(&self.rows[found].key, process, target.by)?;
                 found
             }
         };
@@ -102,16 +97,14 @@ impl Model {
 
     pub(super) fn update(
         &mut self,
-        key: &Key,
-        process: Option<ProcessId>,
-        by: Option<ProcessId>,
+        target: &Removal,
         expected: Option<&Metadata>,
         metadata: &Metadata,
     ) -> Result<Metadata, RegistryError> {
-        if self.keys(&key.scope)? == Keys::Duplicate {
+        if self.keys(&target.key.scope)? == Keys::Duplicate {
             return Err(unsupported());
         }
-        let index = self.owned(key, process, by)?;
+        let index = self.owned(target)?;
         let row = &mut self.rows[index];
         if expected.is_some_and(|expected| *expected != row.metadata) {
             return Err(changed(row));
@@ -134,11 +127,8 @@ impl Model {
 
     pub(super) fn select(&self, scope: &Label, filter: &Filter) -> Result<Vec<Row>, RegistryError> {
         self.keys(scope)?;
-        let rows = self.rows.iter();
-        let mut found: Vec<Row> = rows
-            .filter(|row| matches(row, scope, filter))
-            .cloned()
-            .collect();
+        let mut found = self.rows.clone();
+        found.retain(|row| matches(row, scope, filter));
         // Stable: joins of one process stay in their order.
         found.sort_by(|one, other| (&one.key, one.process).cmp(&(&other.key, other.process)));
         found.truncate(filter.limit.unwrap_or(usize::MAX));
@@ -158,17 +148,13 @@ impl Model {
         keys.ok_or(RegistryError::UnknownScope { scope })
     }
 
-    fn owned(
-        &self,
-        key: &Key,
-        expected: Option<ProcessId>,
-        by: Option<ProcessId>,
-    ) -> Result<usize, RegistryError> {
+    fn owned(&self, target: &Removal) -> Result<usize, RegistryError> {
+        let key = &target.key;
         let index = self.rows.iter().position(|row| row.key == *key);
         let index = index.ok_or_else(|| RegistryError::NotRegistered { key: key.clone() })?;
         let row = &self.rows[index];
-        self.owner(key, row.process, by)?;
-        if expected.is_some_and(|expected| expected != row.process) {
+        self.owner(key, row.process, target.by)?;
+        if target.process.is_some_and(|holder| holder != row.process) {
             return Err(changed(row));
         }
         Ok(index)
@@ -181,12 +167,10 @@ impl Model {
         by: Option<ProcessId>,
     ) -> Result<(), RegistryError> {
         if self.owner_only && by != Some(holder) {
-            let key = key.clone();
-            let asked_by = Caller(by);
             return Err(RegistryError::NotOwner {
-                key,
+                key: key.clone(),
                 holder,
-                asked_by,
+                asked_by: Caller(by),
             });
         }
         Ok(())

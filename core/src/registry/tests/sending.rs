@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fixture::{Fixture, LIMIT, for_all_backends};
 use crate::process::{FullPolicy, ProcessId, Reply, mailbox};
-use crate::registry::data::{Registration, RegistryError, Removal};
+use crate::registry::data::{Registration, RegistryError};
 use crate::registry::{ViaCallError, ViaError};
 
 type Request = (u32, Reply<u32>);
@@ -20,17 +20,14 @@ async fn responder(fixture: &Fixture, name: &'static str) -> ProcessId {
             reply.answer(number + 1);
         }
     });
-    fixture
-        .registry
-        .await_registered("names", name, LIMIT)
-        .await
-        .unwrap();
+    let registered = fixture.registry.await_registered("names", name, LIMIT);
+    registered.await.unwrap();
     worker.process
 }
 
 #[test]
 fn call_by_name_reaches_the_current_holder_or_fails() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let via = fixture.registry.via::<Request>("names", "oracle");
         let unregistered = via.call(LIMIT, |reply| (1, reply)).await;
         assert!(matches!(
@@ -50,7 +47,7 @@ fn call_by_name_reaches_the_current_holder_or_fails() {
 
 #[test]
 fn failed_send_returns_the_message() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let via = fixture.registry.via::<u32>("names", "sink");
         let rejected = via.try_send(7).map_err(ViaError::into_message);
         assert_eq!(rejected, Err(7));
@@ -72,25 +69,21 @@ fn failed_send_returns_the_message() {
 
 #[test]
 fn address_is_returned_only_for_its_message_type() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.idle_process();
         let registry = &fixture.registry;
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
         let registration = Registration::new("names", "a", process).address(&address);
         registry.register(registration).await.unwrap();
         fixture.register("names", "bare", process).await;
-        registry
-            .address::<u32>("names", "a")
-            .unwrap()
-            .try_send(5)
-            .unwrap();
+        let found = registry.address::<u32>("names", "a").unwrap();
+        found.try_send(5).unwrap();
         assert_eq!(mailbox.try_receive(), Some(5));
         let wrong = registry.address::<u64>("names", "a").map(drop);
         assert!(matches!(wrong, Err(RegistryError::NoHandle { .. })));
         let bare = registry.address::<u32>("names", "bare").map(drop);
         assert!(matches!(bare, Err(RegistryError::NoHandle { .. })));
-        let removal = Removal::new("names", "a");
-        registry.unregister(removal).await.unwrap();
+        fixture.unregister("a").await;
         let gone = registry.address::<u32>("names", "a").map(drop);
         assert!(matches!(gone, Err(RegistryError::NotRegistered { .. })));
     });

@@ -5,32 +5,25 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
+use super::faulty_backend::FaultyBackend;
+use super::fixture::{
+    Fixture, Kind, LIMIT, WITHIN, churn, drain, follow, for_all_backends, on_faulty_backend,
+};
 use super::mock_host::{local_backends, named, process, ready};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
-use crate::registry::data::{Keys, Metadata, Query, Registration, RegistryError, Removal, Value};
+use crate::registry::data::{Keys, Metadata, Registration, RegistryError, Removal, Value};
 use crate::registry::facade::ActiveBackend;
 use crate::registry::local::MemoryOptions;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
-use crate::registry::{Backend, BackendSpec, Registry, SwitchError, SwitchOptions};
+use crate::registry::{Backend, Registry, SwitchError, SwitchOptions};
 use crate::runtime::{Clock, timeout};
-use crate::testing::TestRuntime;
-
-const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
-
-fn failing() -> (Arc<Faults>, BackendSpec<TestRuntime>) {
-    let faults = Arc::new(Faults::default());
-    let own = faults.clone();
-    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("failing"));
-    (faults, spec)
-}
+use crate::testing::millis;
 
 #[test]
 fn switch_moves_names_groups_metadata_handles_and_values() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = &fixture.registry;
         let process = fixture.idle_process();
         let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
@@ -64,7 +57,7 @@ fn switch_moves_names_groups_metadata_handles_and_values() {
 
 #[test]
 fn replaced_backend_keeps_no_handle_alive() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let node = &fixture.node;
         let registry = Registry::with_backend(node, "names", |host| {
             Replicated::new(host, node.runtime(), ReplicatedConfig::default()).unwrap()
@@ -87,25 +80,8 @@ fn replaced_backend_keeps_no_handle_alive() {
 /// Registers and unregisters names, then kills the holder if `number` is even. Returns the
 /// names still held.
 async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
-    let mut held: Vec<Label> = Vec::new();
     let process = fixture.idle_process();
-    for step in 0..12_u64 {
-        let name: Label = format!("{number}/{step}").into();
-        let registration = Registration::new("names", &name, process);
-        fixture.registry.register(registration).await.unwrap();
-        held.push(name);
-        if step % 3 == number % 3 {
-            let removal = Removal::new("names", held.remove(0)).of(process);
-            fixture.registry.unregister(removal).await.unwrap();
-        }
-        // Registered names resolve, whichever backend is active.
-        for name in &held {
-            let holder = fixture.registry.whereis("names", name);
-            assert_eq!(holder, Ok(Some(process)), "{name} was lost");
-        }
-        let pause = Duration::from_micros(step * number % 7);
-        fixture.node.runtime().sleep(pause).await;
-    }
+    let mut held = churn(&fixture.registry, "names", process, number, 12).await;
     if number.is_multiple_of(2) {
         fixture.kill(process).await;
         held.clear();
@@ -115,9 +91,9 @@ async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
 
 #[test]
 fn switches_under_load_lose_and_duplicate_nothing() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = fixture.registry.clone();
-        let mut subscription = registry.watch("names", Query::all()).unwrap();
+        let mut subscription = fixture.watch();
         let lives: Vec<_> = (1..5)
             .map(|number| fixture.spawn(live(fixture.clone(), number)))
             .collect();
@@ -149,19 +125,18 @@ fn switches_under_load_lose_and_duplicate_nothing() {
 
 #[test]
 fn failed_import_keeps_the_old_backend() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = &fixture.registry;
         let process = fixture.holder_of("a").await;
         let before = registry.backend_kind();
-        let mut failures = 0;
-        let fault = |faults: &Faults, number| match number {
-            0 => faults.no_import.store(true, Ordering::SeqCst),
-            1 => faults.import_loses.store(true, Ordering::SeqCst),
-            _ => faults.import_panics.store(true, Ordering::SeqCst),
-        };
         for number in 0..3 {
-            let (faults, spec) = failing();
-            fault(&faults, number);
+            let (faults, spec) = FaultyBackend::spec("failing");
+            let flags = [
+                &faults.no_import,
+                &faults.import_loses,
+                &faults.import_panics,
+            ];
+            flags[number].store(true, Ordering::SeqCst);
             let rejected = registry.switch_to(spec, WITHIN).await;
             let as_expected = match number {
                 0 => matches!(rejected, Err(SwitchError::Import(_))),
@@ -171,21 +146,17 @@ fn failed_import_keeps_the_old_backend() {
             assert!(as_expected, "{rejected:?}");
             assert_eq!(registry.backend_kind(), before);
             assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-            failures += 1;
-            let name = failures.to_string();
+            let name = (number + 1).to_string();
             fixture.register("names", &name, process).await;
         }
-        let events = fixture.events().into_iter();
-        let rejected = events.filter_map(|event| {
+        let mut rejected = Vec::new();
+        for event in fixture.events() {
             if let RegistryEvent::SwitchRefused { from, to, .. } = event {
-                Some((from, to))
-            } else {
-                None
+                rejected.push((from, to));
             }
-        });
-        let rejected: Vec<_> = rejected.collect();
+        }
         assert_eq!(rejected, vec![(before.into(), "failing".into()); 3]);
-        let (_, spec) = failing();
+        let (_, spec) = FaultyBackend::spec("failing");
         registry.switch_to(spec, WITHIN).await.unwrap();
         assert_eq!(registry.names("names").unwrap().len(), 4);
     });
@@ -193,7 +164,7 @@ fn failed_import_keeps_the_old_backend() {
 
 #[test]
 fn failed_export_keeps_the_old_backend() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let process = fixture.holder_of("a").await;
         fixture.faults.no_export.store(true, Ordering::SeqCst);
         let spec = fixture.spec(Kind::Memory);
@@ -206,46 +177,37 @@ fn failed_export_keeps_the_old_backend() {
 
 #[test]
 fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let process = fixture.idle_process();
-        let runtime = fixture.node.runtime().clone();
         let register = |name: &'static str| {
             let registry = fixture.registry.clone().with_limit(LIMIT * 10);
             fixture.spawn(async move {
                 let registration = Registration::new("names", name, process);
-                registry
-                    .register(registration)
-                    .await
-                    .map(|registered| registered.fresh)
+                let registered = registry.register(registration).await;
+                registered.map(|registered| registered.fresh)
             })
         };
         fixture.faults.delay_responses(true);
         let early = register("early");
-        runtime.sleep(Duration::from_millis(1)).await;
+        fixture.sleep(millis(1)).await;
         let limit = Duration::from_millis(100);
         let spec = fixture.spec(Kind::Memory);
-        let rejected = fixture
-            .registry
-            .switch_to(spec, SwitchOptions::within(limit))
-            .await;
+        let options = SwitchOptions::within(limit);
+        let rejected = fixture.registry.switch_to(spec, options).await;
         let expected = SwitchError::Underway { changes: 1, limit };
         assert_eq!(rejected, Err(expected));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
 
-        let registry = fixture.registry.clone();
-        let spec = fixture.spec(Kind::Memory);
-        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
-        runtime.sleep(Duration::from_millis(1)).await;
+        let switch = fixture.spawn_switch(Kind::Memory);
+        fixture.sleep(millis(1)).await;
         let gated = register("gated");
         let short = fixture.registry.clone().with_limit(limit);
         let removal = Removal::new("names", "early");
         let timed_out = short.unregister(removal).await;
         assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
         // Reads and process exits do not block.
-        assert_eq!(
-            fixture.registry.whereis("names", "early"),
-            Ok(Some(process))
-        );
+        let holder = fixture.registry.whereis("names", "early");
+        assert_eq!(holder, Ok(Some(process)));
         fixture.kill(fixture.idle_process()).await;
         assert_eq!(fixture.registry.whereis("names", "gated"), Ok(None));
         fixture.faults.delay_responses(false);
@@ -259,20 +221,17 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
 
 #[test]
 fn cancelled_switch_unblocks_writes() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let process = fixture.idle_process();
-        let runtime = fixture.node.runtime().clone();
         fixture.faults.delay_responses(true);
         let registry = fixture.registry.clone();
         let early = fixture.spawn(async move {
             let registration = Registration::new("names", "early", process);
             registry.register(registration).await.is_ok()
         });
-        runtime.sleep(Duration::from_millis(1)).await;
-        let registry = fixture.registry.clone();
-        let spec = fixture.spec(Kind::Memory);
-        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
-        runtime.sleep(Duration::from_millis(1)).await;
+        fixture.sleep(millis(1)).await;
+        let switch = fixture.spawn_switch(Kind::Memory);
+        fixture.sleep(millis(1)).await;
         fixture.kill(switch.process).await;
         fixture.faults.delay_responses(false);
         fixture.register("names", "late", process).await;
@@ -283,16 +242,11 @@ fn cancelled_switch_unblocks_writes() {
 
 #[test]
 fn concurrent_switches_are_serialized() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.holder_of("a").await;
         let first = fixture.registry.backend_kind();
         let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
-        let switches = switches.map(|kind| {
-            let registry = fixture.registry.clone();
-            let spec = fixture.spec(kind);
-            fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
-        });
-        for switch in switches {
+        for switch in switches.map(|kind| fixture.spawn_switch(kind)) {
             assert_eq!(switch.result().await, Some(true));
         }
         let mut active = Label::from(first);

@@ -8,13 +8,13 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
+use super::faulty_backend::FaultyBackend;
+use super::fixture::{Fixture, Kind, WITHIN, drain, follow, for_seeds};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
+use crate::registry::Registry;
 use crate::registry::data::{Query, Registration, RegistryEntry, Removal};
 use crate::registry::facade::RegistrySubscription;
-use crate::registry::{BackendSpec, Registry, SwitchOptions};
 use crate::testing::TestRuntime;
 
 struct Unpark(Thread);
@@ -77,11 +77,8 @@ impl Follower {
 
     fn names(mut self) -> Vec<Label> {
         self.catch_up();
-        let mut names: Vec<_> = self
-            .table
-            .iter()
-            .map(|entry| entry.key.name.clone())
-            .collect();
+        let names = self.table.iter().map(|entry| entry.key.name.clone());
+        let mut names: Vec<_> = names.collect();
         names.sort();
         names
     }
@@ -94,12 +91,8 @@ fn run_concurrently(fixture: &Fixture, switching: bool) {
     let done = &AtomicBool::new(false);
     let constant = Follower::new(registry);
     let held = thread::scope(|scope| {
-        let writers: Vec<_> = (0..3)
-            .map(|writer| {
-                let process = processes[writer];
-                scope.spawn(move || write(registry, writer, process))
-            })
-            .collect();
+        let start = |(writer, process)| scope.spawn(move || write(registry, writer, process));
+        let writers: Vec<_> = processes.into_iter().enumerate().map(start).collect();
         scope.spawn(move || {
             while !done.load(Ordering::SeqCst) {
                 Follower::new(registry).catch_up();
@@ -112,7 +105,7 @@ fn run_concurrently(fixture: &Fixture, switching: bool) {
                     break;
                 }
                 let spec = fixture.spec(kind);
-                block_on(registry.switch_to(spec, SwitchOptions::within(LIMIT))).unwrap();
+                block_on(registry.switch_to(spec, WITHIN)).unwrap();
             }
         });
         let held = writers.into_iter().map(thread::ScopedJoinHandle::join);
@@ -129,29 +122,23 @@ fn run_concurrently(fixture: &Fixture, switching: bool) {
 
 #[test]
 fn watchers_see_no_gap_while_threads_write() {
-    for_seeds(12, |fixture| async move {
-        run_concurrently(&fixture, false);
-    });
+    for_seeds(12, async |fixture| run_concurrently(&fixture, false));
 }
 
 #[test]
 fn switches_lose_nothing_while_threads_write() {
-    for_seeds(12, |fixture| async move {
-        run_concurrently(&fixture, true);
-    });
+    for_seeds(12, async |fixture| run_concurrently(&fixture, true));
 }
 
 #[test]
 fn exit_during_import_reaches_the_new_backend() {
-    for_seeds(3, |fixture| async move {
+    for_seeds(3, async |fixture| {
         let registry = &fixture.registry;
         let ending = fixture.idle_process();
         let living = fixture.idle_process();
         fixture.register("names", "a", ending).await;
         fixture.register("names", "b", living).await;
-        let faults = Arc::new(Faults::default());
-        let own = faults.clone();
-        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("next"));
+        let (faults, spec) = FaultyBackend::spec("next");
         let (go, begin) = sync_channel(1);
         let (exited, exit_signal) = sync_channel(1);
         *faults.during_import.lock().unwrap() = Some(Box::new(move || {
@@ -165,7 +152,7 @@ fn exit_during_import_reaches_the_new_backend() {
                 registry.shared().process_exited(ending);
                 exited.send(()).ok();
             });
-            block_on(registry.switch_to(spec, SwitchOptions::within(LIMIT))).unwrap();
+            block_on(registry.switch_to(spec, WITHIN)).unwrap();
         });
         assert_eq!(registry.backend_kind(), "next");
         assert_eq!(registry.names("names").unwrap(), ["b"]);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LIMIT, drain, for_all_backends, on_faulty_backend};
+use super::fixture::{LIMIT, drain, for_all_backends, on_faulty_backend};
 use crate::event::RegistryEvent;
 use crate::registry::Notice;
 use crate::registry::data::{
-    Key, Keys, Metadata, Query, RegistryChange, RegistryEntry, RegistryError, Removal, Update,
+    Key, Keys, Metadata, Query, RegistryChange, RegistryEntry, RegistryError, Update,
 };
 use crate::registry::facade::RegistrySubscription;
 use crate::runtime::{Clock, timeout};
@@ -15,10 +15,8 @@ use crate::runtime::{Clock, timeout};
 /// `+name`, `~name` and `-name` for changes; a bar follows each notice.
 fn summarize(notices: Vec<Notice>) -> String {
     let names = |sign: char, entries: Vec<RegistryEntry>| -> String {
-        let names = entries
-            .iter()
-            .map(|entry| format!("{sign}{}", entry.key.name));
-        names.collect::<String>()
+        let spell = |entry: RegistryEntry| format!("{sign}{}", entry.key.name);
+        entries.into_iter().map(spell).collect()
     };
     let spelled = notices.into_iter().map(|notice| match notice {
         Notice::Snapshot(snapshot) => names('=', snapshot.entries),
@@ -45,7 +43,7 @@ fn drain_summary(subscription: &mut RegistrySubscription) -> String {
 
 #[test]
 fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.holder_of("a").await;
         let query = Query::all().is("tier", 1);
         let mut subscription = fixture.registry.watch("names", query).unwrap();
@@ -62,9 +60,9 @@ fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
 
 #[test]
 fn lagging_subscriber_resyncs_without_blocking_writers() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.idle_process();
-        let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut slow = fixture.watch();
         slow.add("names", Query::all().name("0")).unwrap();
         for round in 0..3 {
             for name in 0..1_025 {
@@ -72,42 +70,30 @@ fn lagging_subscriber_resyncs_without_blocking_writers() {
                 if round % 2 == 0 {
                     fixture.register("names", &name, process).await;
                 } else {
-                    let removal = Removal::new("names", name);
-                    fixture.registry.unregister(removal).await.unwrap();
+                    fixture.unregister(&name).await;
                 }
             }
         }
-        let notices = drain(&mut slow);
-        let missed: Vec<_> = notices
-            .iter()
-            .map(|notice| match notice {
-                Notice::Resync { snapshot, missed } => (snapshot.entries.len(), *missed),
-                Notice::Snapshot(_) | Notice::Changes(_) => panic!("{notice:?}"),
-            })
-            .collect();
-        assert_eq!(missed, [(1_025, 3 * 1_025), (1, 0)]);
+        let missed = drain(&mut slow).into_iter().map(|notice| match notice {
+            Notice::Resync { snapshot, missed } => (snapshot.entries.len(), missed),
+            Notice::Snapshot(_) | Notice::Changes(_) => panic!("{notice:?}"),
+        });
+        assert_eq!(missed.collect::<Vec<_>>(), [(1_025, 3 * 1_025), (1, 0)]);
         fixture.register("names", "later", process).await;
         assert_eq!(drain_summary(&mut slow), "+later|");
-        let resyncs: Vec<_> = fixture
-            .events()
-            .into_iter()
-            .filter(|event| matches!(event, RegistryEvent::WatcherResynced { .. }))
-            .collect();
-        assert_eq!(
-            resyncs,
-            [RegistryEvent::WatcherResynced {
-                registry: "registry".into(),
-                missed: 3 * 1_025,
-            }]
-        );
+        let mut resyncs = fixture.events();
+        resyncs.retain(|event| matches!(event, RegistryEvent::WatcherResynced { .. }));
+        let (registry, missed) = ("registry".into(), 3 * 1_025);
+        let expected = RegistryEvent::WatcherResynced { registry, missed };
+        assert_eq!(resyncs, [expected]);
     });
 }
 
 #[test]
 fn lagging_filter_resyncs_while_another_stays_busy() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.idle_process();
-        let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut slow = fixture.watch();
         slow.add("groups", Query::all()).unwrap();
         for name in 0..1_025 {
             fixture.register("names", &name.to_string(), process).await;
@@ -116,9 +102,8 @@ fn lagging_filter_resyncs_while_another_stays_busy() {
         let mut notices = Vec::new();
         for name in 0..3 {
             notices.extend(slow.try_next());
-            fixture
-                .register("names", &format!("later {name}"), process)
-                .await;
+            let name = format!("later {name}");
+            fixture.register("names", &name, process).await;
         }
         assert!(summarize(notices).contains("|!missed|"));
     });
@@ -126,29 +111,27 @@ fn lagging_filter_resyncs_while_another_stays_busy() {
 
 #[test]
 fn tied_subscription_ends_with_its_process() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.idle_process();
         let other = fixture.idle_process();
-        let subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        let mut subscription = subscription.tied_to(process).unwrap();
+        let mut subscription = fixture.watch().tied_to(process).unwrap();
         fixture.register("names", "a", other).await;
         fixture.kill(process).await;
         assert_eq!(fixture.registry.filter_count(), 0);
         fixture.register("names", "b", other).await;
         assert_eq!(drain_summary(&mut subscription), "|+a|");
         assert_eq!(subscription.next().await, None);
-        let late = fixture.registry.watch("names", Query::all()).unwrap();
-        assert!(late.tied_to(process).is_err());
+        assert!(fixture.watch().tied_to(process).is_err());
         assert_eq!(fixture.registry.filter_count(), 0);
     });
 }
 
 #[test]
 fn subscription_outlives_its_scope() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let reopen = || fixture.registry.open_scope("names", Keys::Unique);
         let process = fixture.holder_of("a").await;
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut subscription = fixture.watch();
         fixture.registry.close_scope("names").await.unwrap();
         assert!(fixture.registry.watch("names", Query::all()).is_err());
         reopen().await.unwrap();
@@ -157,8 +140,7 @@ fn subscription_outlives_its_scope() {
         // The subscriber lags, and the scope is gone by its next read.
         for _ in 0..600 {
             fixture.register("names", "c", process).await;
-            let removal = Removal::new("names", "c");
-            fixture.registry.unregister(removal).await.unwrap();
+            fixture.unregister("c").await;
         }
         fixture.registry.close_scope("names").await.unwrap();
         assert_eq!(drain_summary(&mut subscription), "|");
@@ -170,12 +152,11 @@ fn subscription_outlives_its_scope() {
 
 #[test]
 fn dropped_next_consumes_no_notice() {
-    for_all_backends(|fixture: Fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.idle_process();
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut subscription = fixture.watch();
         assert_eq!(drain_summary(&mut subscription), "|");
-        let runtime = fixture.node.runtime().clone();
-        let waited = timeout(&runtime, LIMIT, subscription.next()).await;
+        let waited = timeout(fixture.node.runtime(), LIMIT, subscription.next()).await;
         assert!(waited.is_err());
         fixture.register("names", "a", process).await;
         assert_eq!(drain_summary(&mut subscription), "+a|");
@@ -184,25 +165,23 @@ fn dropped_next_consumes_no_notice() {
 
 #[test]
 fn change_right_after_the_snapshot_is_delivered() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let process = fixture.holder_of("a").await;
         let next = (Key::new("names", "b"), process);
         *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut subscription = fixture.watch();
         assert_eq!(drain_summary(&mut subscription), "=a|+b|");
     });
 }
 
 #[test]
 fn timed_out_or_dropped_wait_removes_its_filter() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let runtime = fixture.node.runtime().clone();
         let started_at = runtime.now();
         let missing = fixture.registry.await_registered("names", "a", LIMIT).await;
-        assert_eq!(
-            missing,
-            Err(RegistryError::DeadlineExceeded { limit: LIMIT })
-        );
+        let timed_out = RegistryError::DeadlineExceeded { limit: LIMIT };
+        assert_eq!(missing, Err(timed_out));
         assert_eq!(runtime.now().since(started_at), LIMIT);
 
         let registry = fixture.registry.clone();

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
-use crate::process::ProcessSpec;
 use crate::registry::data::{Keys, Registration, RegistryError};
 use crate::registry::facade::RegistryOperation;
 use crate::runtime::Clock;
 
 #[test]
 fn timed_out_registration_may_still_take_effect() {
-    on_faulty_backend(|fixture| async move {
+    on_faulty_backend(async |fixture| {
         let process = fixture.idle_process();
         let limit = Duration::from_millis(300);
         let registry = fixture.registry.clone().with_limit(limit);
@@ -24,22 +23,16 @@ fn timed_out_registration_may_still_take_effect() {
         fixture.faults.delay_responses(false);
         runtime.sleep(LIMIT).await;
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-        let stats = registry.operation_stats();
-        let of = |operation| stats.iter().find(|stats| stats.operation == operation);
-        assert_eq!(
-            of(RegistryOperation::Register).map(|stats| stats.failed),
-            Some(1)
-        );
-        assert_eq!(
-            of(RegistryOperation::Register).map(|stats| stats.time_max),
-            Some(limit)
-        );
+        let mut all = registry.operation_stats().into_iter();
+        let stats = all.find(|stats| stats.operation == RegistryOperation::Register);
+        let stats = stats.map(|stats| (stats.failed, stats.time_max));
+        assert_eq!(stats, Some((1, limit)));
     });
 }
 
 #[test]
 fn local_backend_cannot_be_drained() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let process = fixture.holder_of("a").await;
         let rejected = fixture.registry.drain().await;
         assert!(matches!(rejected, Err(RegistryError::Unsupported { .. })));
@@ -49,22 +42,20 @@ fn local_backend_cannot_be_drained() {
 
 #[test]
 fn clear_scope_finishes_despite_concurrent_registrations() {
-    for_all_backends(|fixture| async move {
+    for_all_backends(async |fixture| {
         let registry = fixture.registry.clone();
         registry.open_scope("test", Keys::Duplicate).await.unwrap();
-        let node = fixture.node.clone();
-        let own = registry.clone();
+        let own = fixture.clone();
         let busy = fixture.spawn(async move {
             let mut processes = Vec::new();
             loop {
-                let body = |_context| std::future::pending::<()>();
-                let process = node.start(ProcessSpec::new("late"), body).unwrap();
+                let process = own.idle_process();
                 let registration = Registration::new("test", "late", process);
-                match own.register(registration).await {
+                match own.registry.register(registration).await {
                     Ok(_) => processes.push(process),
                     Err(_) => return processes,
                 }
-                node.runtime().sleep(Duration::from_millis(1)).await;
+                own.sleep(Duration::from_millis(1)).await;
             }
         });
         let runtime = fixture.node.runtime().clone();

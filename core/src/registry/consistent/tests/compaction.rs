@@ -44,7 +44,7 @@ fn compacted_once(store: Store) -> Store {
 fn compacted_watch_is_reopened_without_an_outage() {
     let config = ConsistentConfig::default();
     let retry_at = Timestamp::ZERO + config.retry;
-    run_with_client(&config, compacted_once, |fixture| async move {
+    run_with_client(&config, compacted_once, async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         assert_eq!(fixture.holder("k"), Some(holder));
         assert!(fixture.node.runtime().now() < retry_at);

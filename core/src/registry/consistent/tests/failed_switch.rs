@@ -27,9 +27,8 @@ struct FailingEngine {
 impl FailingEngine {
     fn store(store: &Store, left: usize) -> Store {
         let left = AtomicUsize::new(left);
-        store
-            .clone()
-            .wrapped(|inner| Arc::new(Self { inner, left }))
+        let store = store.clone();
+        store.wrapped(|inner| Arc::new(Self { inner, left }))
     }
 }
 
@@ -68,11 +67,8 @@ impl Interceptor for FailingEngine {
 
 #[test]
 fn store_outage_at_any_point_leaves_the_registry_unchanged() {
-    run_in_memory(|fixture| async move {
-        let process = fixture.process();
-        for number in 0..130 {
-            fixture.register_in("s", &number.to_string(), process).await;
-        }
+    run_in_memory(async |fixture| {
+        let process = fixture.register_many(130).await;
         fixture.registry.put_meta("epoch", 7).await.unwrap();
         let before = fixture.registry.list("s").unwrap();
         let mut watch = fixture.watch();
@@ -96,7 +92,7 @@ fn store_outage_at_any_point_leaves_the_registry_unchanged() {
 
 #[test]
 fn switch_without_a_store_fails_at_its_timeout() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let process = fixture.process();
         fixture.register_in("s", "a", process).await;
         fixture.top.terminate_child("store").await.unwrap();
@@ -114,11 +110,8 @@ fn switch_without_a_store_fails_at_its_timeout() {
 
 #[test]
 fn switch_cancelled_at_any_point_loses_no_name() {
-    run_in_memory(|fixture| async move {
-        let process = fixture.process();
-        for number in 0..70 {
-            fixture.register_in("s", &number.to_string(), process).await;
-        }
+    run_in_memory(async |fixture| {
+        fixture.register_many(70).await;
         for polls in 1..40 {
             {
                 let mut switch = Box::pin(fixture.switch(WITHIN));
@@ -141,22 +134,21 @@ fn switch_cancelled_at_any_point_loses_no_name() {
             };
             assert_eq!(fixture.rows().await, in_store, "after {polls} polls");
             fixture.assert_audit_passes();
-            let spec = fixture.memory();
-            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.switch_to_memory().await;
         }
     });
 }
 
 #[test]
 fn switch_to_the_same_store_fails_and_keeps_all_names() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         // This registry has no supervisor, and the driver belongs to another registry.
         let rejected = fixture.switch(WITHIN).await;
         assert_eq!(rejected, Err(SwitchError::NoSupervisor));
         assert_eq!(fixture.holder("k"), Some(holder));
     });
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         fixture.switch(WITHIN).await.unwrap();
         let rejected = fixture.switch(WITHIN).await;
@@ -178,7 +170,7 @@ fn switch_to_the_same_store_fails_and_keeps_all_names() {
 
 #[test]
 fn switch_to_the_same_store_fails_and_keeps_group_memberships() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         fixture.register_in("groups", "g", fixture.process()).await;
         fixture.switch(WITHIN).await.unwrap();
         let rejected = fixture.switch(WITHIN).await;

@@ -1,24 +1,23 @@
 //! Fixture for tests of the consistent backend.
 
-use std::future::Future;
 use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
 use crate::registry::consistent::encoding::{DecodedKey, KeyLayout, Row, encoded};
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::data::{Key, Keys, Metadata, Query, Registration, RegistryError};
+pub(super) use crate::registry::tests::fixture::{LIMIT, WITHIN};
+use crate::registry::tests::mock_host::process_on;
 use crate::registry::{
     BackendConfig, BackendSpec, Notice, Registry, RegistryConfig, RegistrySubscription,
-    SwitchError, SwitchOptions,
+    SwitchError, SwitchOptions, Switched,
 };
-use crate::runtime::{Clock, Incarnation, NodeId};
+use crate::runtime::Clock;
 use crate::store::{LocalOptions, LocalStore, Read, Store};
 use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use crate::testing::{self, TestRuntime};
 
 pub(super) const TTL: Duration = Duration::from_secs(4);
-pub(super) const LIMIT: Duration = Duration::from_secs(10);
-pub(super) const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 const SEEDS: u64 = 20;
 
 /// A node with a registry `names`, its unique scope `s`, and a store that the test can
@@ -31,15 +30,15 @@ pub(super) struct Fixture {
 }
 
 /// Runs a test on a registry backed by the store.
-pub(super) fn run<F: Future<Output = ()>>(config: &ConsistentConfig, body: impl Fn(Fixture) -> F) {
+pub(super) fn run(config: &ConsistentConfig, body: impl AsyncFn(Fixture)) {
     run_with_client(config, |store| store, body);
 }
 
 /// As [`run`], with the registry's handle of the store replaced by the result of `client`.
-pub(super) fn run_with_client<F: Future<Output = ()>>(
+pub(super) fn run_with_client(
     config: &ConsistentConfig,
     client: fn(Store) -> Store,
-    body: impl Fn(Fixture) -> F,
+    body: impl AsyncFn(Fixture),
 ) {
     run_on(body, &async |node, store| {
         let store = client(store);
@@ -56,7 +55,7 @@ pub(super) fn run_with_client<F: Future<Output = ()>>(
 }
 
 /// Runs a test on an in-memory registry, with the store also running.
-pub(super) fn run_in_memory<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+pub(super) fn run_in_memory(body: impl AsyncFn(Fixture)) {
     run_on(body, &async |node, _store| {
         let config = RegistryConfig::new()
             .scope("s", Keys::Unique)
@@ -67,8 +66,8 @@ pub(super) fn run_in_memory<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F)
     });
 }
 
-fn run_on<F: Future<Output = ()>>(
-    body: impl Fn(Fixture) -> F,
+fn run_on(
+    body: impl AsyncFn(Fixture),
     open: &impl AsyncFn(&Node<TestRuntime>, Store) -> (Registry<TestRuntime>, ChildSpec<TestRuntime>),
 ) {
     for seed in 0..SEEDS {
@@ -119,11 +118,7 @@ impl Fixture {
 
     /// Writes a name to the store on behalf of another node.
     pub(super) async fn register_remote(&self, name: &str) -> ProcessId {
-        let process = ProcessId {
-            node: NodeId(2),
-            incarnation: Incarnation(1),
-            local: 7,
-        };
+        let process = process_on(2, 7);
         let row = Row {
             process,
             metadata: Metadata::new(),
@@ -142,15 +137,10 @@ impl Fixture {
     /// Returns the number of keys that the registry has in the store.
     pub(super) async fn rows(&self) -> usize {
         let layout = KeyLayout::new(&"names".into());
-        let all = self
-            .store
-            .read(Read::new(layout.all()))
-            .await
-            .unwrap()
-            .entries;
-        let keys = all.iter().filter_map(|it| layout.decode(&it.key));
-        keys.filter(|it| !matches!(it, DecodedKey::Session(_)))
-            .count()
+        let all = self.store.read(Read::new(layout.all())).await.unwrap();
+        let keys = all.entries.iter().filter_map(|row| layout.decode(&row.key));
+        let is_row = |key: &DecodedKey| !matches!(key, DecodedKey::Session(_));
+        keys.filter(is_row).count()
     }
 
     pub(super) async fn child(&self, id: &str) -> ProcessId {
@@ -185,6 +175,20 @@ impl Fixture {
         let spec = consistent_spec(&self.store);
         let switched = self.registry.switch_to(spec, options).await;
         switched.map(|switched| switched.entries)
+    }
+
+    pub(super) async fn switch_to_memory(&self) -> Switched {
+        let switched = self.registry.switch_to(self.memory(), WITHIN).await;
+        switched.unwrap()
+    }
+
+    /// Registers one process under the names `0`, `1` and so on.
+    pub(super) async fn register_many(&self, count: usize) -> ProcessId {
+        let process = self.process();
+        for number in 0..count {
+            self.register_in("s", &number.to_string(), process).await;
+        }
+        process
     }
 
     /// The driver of the active backend.

@@ -76,6 +76,10 @@ fn session_key(lease: LeaseId) -> Key {
 }
 
 impl World {
+    fn apply(&mut self, command: Command) -> Result<Response, Refusal> {
+        self.store.apply(command.into()).answer
+    }
+
     fn grant(&mut self, lease: LeaseId) {
         let (lease, ttl) = (Some(lease), Duration::from_secs(1));
         self.store.apply(Command::Grant { lease, ttl }.into());
@@ -90,23 +94,16 @@ impl World {
     }
 
     fn entries(&self) -> Vec<Entry> {
-        self.store
-            .read(&Read::new(KeyRange::all()))
-            .unwrap()
-            .entries
+        let reading = self.store.read(&Read::new(KeyRange::all()));
+        reading.unwrap().entries
     }
 
     fn transact(&mut self, mut transaction: Transaction) -> Result<Transacted, TransactError> {
         if self.is_unfenced {
-            transaction
-                .compares
-                .retain(|it| it.range().start().len() == 1);
+            let compares = &mut transaction.compares;
+            compares.retain(|compare| compare.range().start().len() == 1);
         }
-        match self
-            .store
-            .apply(Command::Transact(transaction).into())
-            .answer
-        {
+        match self.apply(Command::Transact(transaction)) {
             Ok(Response::Transacted(done)) => Ok(done),
             Err(Refusal::LeaseNotFound(lease)) => Err(TransactError::LeaseNotFound { lease }),
             other => panic!("{other:?}"),
@@ -159,9 +156,8 @@ impl World {
     }
 
     fn send(&mut self) -> Option<Transaction> {
-        self.response
-            .is_none()
-            .then(|| self.step(Input::Send(ROOM)))?
+        let is_idle = self.response.is_none();
+        is_idle.then(|| self.step(Input::Send(ROOM)))?
     }
 
     /// Makes a move. Returns `None` if it is impossible.
@@ -194,9 +190,8 @@ impl World {
             }
             Move::Watch => {
                 let from = self.writer.mirror.watched.next();
-                self.step(Input::Watched(
-                    self.store.next_changes(&KeyRange::all(), from)?,
-                ));
+                let changes = self.store.next_changes(&KeyRange::all(), from)?;
+                self.step(Input::Watched(changes));
             }
             Move::Deliver(index) => {
                 let transaction = self.late.remove(index);
@@ -213,10 +208,11 @@ impl World {
             }
             Move::Full => {
                 self.send()?;
-                self.step(Input::Response(Err(TransactError::Full {
+                let full = TransactError::Full {
                     bytes: 1,
                     bytes_max: 0,
-                })));
+                };
+                self.step(Input::Response(Err(full)));
             }
             Move::Rival => {
                 let is_taken = self.entries().iter().any(|it| &*it.key == b"b");
@@ -227,12 +223,7 @@ impl World {
                 };
                 self.transact(Transaction::of([write])).unwrap();
             }
-            Move::Expire => drop(
-                self.store
-                    .apply(Command::Revoke(self.lease).into())
-                    .answer
-                    .ok()?,
-            ),
+            Move::Expire => drop(self.apply(Command::Revoke(self.lease)).ok()?),
             Move::Reopen => self.reopen(),
         }
         Some(())
@@ -241,66 +232,51 @@ impl World {
     /// Returns the moves within the bounds, with their cost in calls and faults.
     fn moves(&self) -> Vec<(Move, u8, u8)> {
         use Move::*;
-        let free = [Send, Respond, Watch]
-            .into_iter()
-            .chain((0..self.late.len()).map(Deliver));
-        let calls = [Submit(0), Submit(1), Submit(2), Release, Cancel].map(|it| (it, 1, 0));
-        let faults =
-            [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen].map(|it| (it, 0, 1));
-        let all = free.map(|it| (it, 0, 0)).chain(calls).chain(faults);
-        all.filter(|it| it.1 <= self.calls && it.2 <= self.faults)
-            .collect()
+        let late = (0..self.late.len()).map(Deliver);
+        let free = [Send, Respond, Watch].into_iter().chain(late);
+        let mut moves: Vec<_> = free.map(|action| (action, 0, 0)).collect();
+        let calls = [Submit(0), Submit(1), Submit(2), Release, Cancel];
+        moves.extend(calls.map(|call| (call, 1, 0)));
+        let faults = [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen];
+        moves.extend(faults.map(|fault| (fault, 0, 1)));
+        moves.retain(|(_, calls, faults)| *calls <= self.calls && *faults <= self.faults);
+        moves
     }
 
     fn check(&self) -> Result<(), &'static str> {
         let ensure = |holds: bool, problem| holds.then_some(()).ok_or(problem);
-        ensure(
-            *self.writer.held() == self.confirmed,
-            "the held keys differ from the results",
-        )?;
+        let is_same = *self.writer.held() == self.confirmed;
+        ensure(is_same, "the held keys differ from the results")?;
         let entries = self.entries();
-        let own = || {
-            entries
-                .iter()
-                .filter(|it| it.key.len() == 1 && it.lease != Some(RIVAL))
-        };
+        let is_own = |row: &&Entry| row.key.len() == 1 && row.lease != Some(RIVAL);
+        let own = || entries.iter().filter(is_own);
         for row in own() {
-            let record = entries
-                .iter()
-                .find(|it| it.key == session_key(row.lease.unwrap()));
+            let session = session_key(row.lease.unwrap());
+            let record = entries.iter().find(|entry| entry.key == session);
             let record: SessionRecord = decoded(&record.unwrap().value).unwrap();
-            let is_staged = record.staged_after.is_some_and(|it| row.mod_revision > it);
+            let staged_after = record.staged_after;
+            let is_staged = staged_after.is_some_and(|after| row.mod_revision > after);
             let outcome = &self.requests[usize::from(row.value[0])].1;
             let has_failed = matches!(
                 outcome,
                 Some(Outcome::Conflict | Outcome::Refused(_) | Outcome::Dropped)
             );
-            ensure(
-                is_staged || !has_failed,
-                "a definite error has had an effect",
-            )?;
-            let confirmed = self
-                .confirmed
-                .get(&row.key)
-                .filter(|_| row.lease == Some(self.lease));
-            ensure(
-                confirmed.is_none_or(|it| *it <= row.value),
-                "a confirmed write was undone",
-            )?;
+            let is_allowed = is_staged || !has_failed;
+            ensure(is_allowed, "a definite error has had an effect")?;
+            let confirmed = self.confirmed.get(&row.key);
+            let confirmed = confirmed.filter(|_| row.lease == Some(self.lease));
+            let is_kept = confirmed.is_none_or(|value| *value <= row.value);
+            ensure(is_kept, "a confirmed write was undone")?;
         }
         let is_quiet = self.response.is_none()
             && self.writer.mirror.watched >= self.store.revision()
             && self.clone().send().is_none();
         if is_quiet {
-            ensure(
-                self.requests.iter().all(|it| it.1.is_some()),
-                "a request has no outcome",
-            )?;
-            let stored = own().filter(|it| it.lease == self.writer.lease());
-            ensure(
-                stored.map(|it| (&it.key, &it.value)).eq(&self.confirmed),
-                "the store differs from the results",
-            )?;
+            let are_done = self.requests.iter().all(|(_, outcome)| outcome.is_some());
+            ensure(are_done, "a request has no outcome")?;
+            let stored = own().filter(|row| row.lease == self.writer.lease());
+            let is_same = stored.map(|row| (&row.key, &row.value)).eq(&self.confirmed);
+            ensure(is_same, "the store differs from the results")?;
         }
         Ok(())
     }
@@ -318,19 +294,14 @@ impl World {
 }
 
 fn visit(world: &World, path: &mut Vec<Move>, seen: &mut BTreeSet<u64>) -> Result<(), String> {
-    world
-        .check()
-        .map_err(|problem| format!("{problem} after {path:?}"))?;
-    assert!(
-        path.len() < 80,
-        "the writer does not come to rest: {path:?}"
-    );
+    let checked = world.check();
+    checked.map_err(|problem| format!("{problem} after {path:?}"))?;
+    let is_short = path.len() < 80;
+    assert!(is_short, "the writer does not come to rest: {path:?}");
     for (action, calls, faults) in world.moves() {
-        let mut next = World {
-            calls: world.calls - calls,
-            faults: world.faults - faults,
-            ..world.clone()
-        };
+        let mut next = world.clone();
+        next.calls -= calls;
+        next.faults -= faults;
         if next.make(action).is_some() && seen.insert(next.fingerprint()) {
             path.push(action);
             visit(&next, path, seen)?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, TTL, WITHIN, run};
+use super::fixture::{LIMIT, TTL, run};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
 use crate::registry::Notice;
 use crate::registry::consistent::encoding::KeyLayout;
@@ -14,28 +14,18 @@ use crate::testing::assert_matches;
 
 #[test]
 fn remote_name_is_rejected_until_it_is_released() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let holder = fixture.register_remote("k").await;
         let key = Key::new("s", "k");
-        let rejected = fixture.register("k").await;
-        assert_eq!(
-            rejected,
-            Err(RegistryError::AlreadyRegistered {
-                key: key.clone(),
-                holder
-            })
-        );
+        let store_key = KeyRange::key(KeyLayout::new(&"names".into()).name(&key));
+        let taken = RegistryError::AlreadyRegistered { key, holder };
+        assert_eq!(fixture.register("k").await, Err(taken));
         // The rejected caller can see the current holder.
         assert_eq!(fixture.holder("k"), Some(holder));
         let removal = Removal::new("s", "k");
         let not_ours = fixture.registry.unregister(removal).await.map(drop);
         assert_eq!(not_ours, Err(RegistryError::NotLocal { process: holder }));
-        let store_key = KeyLayout::new(&"names".into()).name(&key);
-        fixture
-            .store
-            .delete(KeyRange::key(store_key))
-            .await
-            .unwrap();
+        fixture.store.delete(store_key).await.unwrap();
         let own = fixture.register("k").await.unwrap();
         assert_eq!(fixture.holder("k"), Some(own));
         fixture.assert_audit_passes();
@@ -44,7 +34,7 @@ fn remote_name_is_rejected_until_it_is_released() {
 
 #[test]
 fn drain_releases_names_and_rejects_registrations() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         assert_eq!(fixture.registry.drain().await, Ok(1));
         assert_eq!(fixture.holder("k"), None);
@@ -62,13 +52,12 @@ fn drain_releases_names_and_rejects_registrations() {
 
 #[test]
 fn replaced_backend_keeps_no_handle_alive() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
         let request = Registration::new("s", "a", fixture.process()).address(&address);
         fixture.registry.register(request).await.unwrap();
         drop(address);
-        let to_memory = fixture.registry.switch_to(fixture.memory(), WITHIN);
-        to_memory.await.unwrap();
+        fixture.switch_to_memory().await;
         let removal = Removal::new("s", "a");
         fixture.registry.unregister(removal).await.unwrap();
         let end = timeout(fixture.node.runtime(), LIMIT, mailbox.receive()).await;
@@ -78,7 +67,7 @@ fn replaced_backend_keeps_no_handle_alive() {
 
 #[test]
 fn session_loss_removes_names_and_stops_their_holders() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         let mut watch = fixture.watch();
         let lease = fixture.store.leases().await.unwrap()[0];
@@ -107,16 +96,13 @@ fn session_loss_removes_names_and_stops_their_holders() {
 #[test]
 fn store_outage_rejects_writes_and_expires_names() {
     let config = ConsistentConfig::default().on_loss(OnLoss::Tell);
-    run(&config, |fixture| async move {
+    run(&config, async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         fixture.top.terminate_child("store").await.unwrap();
         let rejected = fixture.register("other").await;
         assert_matches!(rejected, Err(RegistryError::Unavailable { .. }));
-        assert_eq!(
-            fixture.holder("k"),
-            Some(holder),
-            "the session may still be valid"
-        );
+        let seen = fixture.holder("k");
+        assert_eq!(seen, Some(holder), "the session may still be valid");
         fixture.sleep(TTL + Duration::from_millis(1)).await;
         assert_eq!(fixture.holder("k"), None, "the session has expired");
         assert!(fixture.node.is_alive(holder), "the holder keeps running");
@@ -133,16 +119,13 @@ fn store_outage_rejects_writes_and_expires_names() {
 #[test]
 fn driver_crash_during_an_outage_still_expires_names() {
     let config = ConsistentConfig::default().on_loss(OnLoss::Tell);
-    run(&config, |fixture| async move {
+    run(&config, async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         fixture.top.terminate_child("store").await.unwrap();
         let driver = fixture.child("session").await;
         fixture.kill(driver).await;
-        assert_eq!(
-            fixture.holder("k"),
-            Some(holder),
-            "the session may still be valid"
-        );
+        let seen = fixture.holder("k");
+        assert_eq!(seen, Some(holder), "the session may still be valid");
         fixture.sleep(TTL + Duration::from_millis(1)).await;
         assert_eq!(fixture.holder("k"), None, "the session has expired");
     });
@@ -150,7 +133,7 @@ fn driver_crash_during_an_outage_still_expires_names() {
 
 #[test]
 fn holder_exit_and_driver_shutdown_delete_names_from_the_store() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let gone = fixture.register("gone").await.unwrap();
         fixture.register("kept").await.unwrap();
         fixture.kill(gone).await;
@@ -168,21 +151,15 @@ fn holder_exit_and_driver_shutdown_delete_names_from_the_store() {
 
 #[test]
 fn exit_during_an_in_flight_registration_leaves_no_entry() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         let process = fixture.process();
         let request = Registration::new("s", "k", process);
         let registry = fixture.registry.clone();
-        let node = fixture.node.clone();
-        let caller = fixture
-            .node
-            .start(ProcessSpec::new("asking"), move |_context| async move {
-                // The registration may be ordered before or after the exit.
-                drop(registry.register(request).await);
-            });
-        let caller = caller.unwrap();
-        node.kill(process);
-        node.exited(process).await;
-        node.exited(caller).await;
+        // The registration may be ordered before or after the exit.
+        let register = move |_context| async move { drop(registry.register(request).await) };
+        let caller = fixture.node.start(ProcessSpec::new("asking"), register);
+        fixture.kill(process).await;
+        fixture.node.exited(caller.unwrap()).await;
         assert_eq!(fixture.holder("k"), None);
         fixture.sleep(Duration::from_secs(1)).await;
         assert!(!fixture.in_store("k").await);
@@ -192,7 +169,7 @@ fn exit_during_an_in_flight_registration_leaves_no_entry() {
 
 #[test]
 fn empty_batch_does_not_wait_for_a_revision_of_another_key() {
-    run(&ConsistentConfig::default(), |fixture| async move {
+    run(&ConsistentConfig::default(), async |fixture| {
         fixture.store.put("other", "").await.unwrap();
         assert_eq!(fixture.registry.register_all(vec![]).await, Ok(vec![]));
         fixture.register("k").await.unwrap();

@@ -4,28 +4,27 @@ use std::time::Duration;
 
 use super::fixture::{TTL, WITHIN, run_in_memory};
 use crate::event::{Event, ProcessEvent, RegistryEvent};
-use crate::label::Label;
 use crate::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
+use crate::registry::data::RegistryChange::{Registered, Unregistered, Updated};
 use crate::registry::data::{
-    Cause, Key, Metadata, Query, Registration, RegistryChange, Removal, Rule, Value,
+    Cause, Key, Metadata, Query, Registration, RegistryEntry, Rule, Value,
 };
+use crate::registry::tests::fixture::churn;
 use crate::registry::{Notice, SwitchError};
-use crate::runtime::Clock;
 
 /// Returns the exit reason of a process.
 fn exit_reason(events: &[Event], of: ProcessId) -> Option<ExitReason> {
     events.iter().find_map(|event| {
-        if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
-            (*process == of).then(|| reason.clone())
-        } else {
-            None
-        }
+        let Event::Process(ProcessEvent::Exited { process, reason }) = event else {
+            return None;
+        };
+        (*process == of).then(|| reason.clone())
     })
 }
 
 #[test]
 fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let registry = &fixture.registry;
         let process = fixture.process();
         let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
@@ -34,32 +33,19 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
         let request = request.metadata(metadata).address(&address);
         registry.register(request).await.unwrap();
         for number in 0..70 {
-            fixture
-                .register_in("s", &format!("many/{number}"), process)
-                .await;
+            let name = format!("many/{number}");
+            fixture.register_in("s", &name, process).await;
         }
         for _ in 0..2 {
             fixture.register_in("groups", "g", process).await;
         }
         registry.put_meta("epoch", 7).await.unwrap();
-        let view = || {
-            let of = |scope| {
-                let entries = registry.list(scope).unwrap().into_iter();
-                let parts = |entry: crate::registry::RegistryEntry| {
-                    (entry.key.clone(), entry.process, entry.metadata.clone())
-                };
-                let entries = entries.map(parts);
-                entries.collect::<Vec<_>>()
-            };
-            (of("s"), of("groups"), registry.scopes())
-        };
-        let revisions = || {
-            registry
-                .list("s")
-                .unwrap()
-                .into_iter()
-                .map(|entry| entry.revision)
-        };
+        let list = |scope| registry.list(scope).unwrap().into_iter();
+        let parts =
+            |entry: RegistryEntry| (entry.key.clone(), entry.process, entry.metadata.clone());
+        let of = |scope| list(scope).map(parts).collect::<Vec<_>>();
+        let view = || (of("s"), of("groups"), registry.scopes());
+        let revisions = || list("s").map(|entry| entry.revision);
         let before = view();
         let mut watch = fixture.watch();
         for _ in 0..2 {
@@ -75,11 +61,9 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
             fixture.sleep(TTL * 3).await;
             assert_eq!((view(), fixture.rows().await), (before.clone(), 74));
             let last = revisions().max();
-            let back = registry.switch_to(fixture.memory(), WITHIN).await.unwrap();
-            assert_eq!(
-                (&*back.from, &*back.to, back.entries),
-                ("consistent", "memory", 73)
-            );
+            let back = fixture.switch_to_memory().await;
+            assert_eq!((&*back.from, &*back.to), ("consistent", "memory"));
+            assert_eq!(back.entries, 73);
             assert_eq!(view(), before);
             assert!(revisions().max() >= last, "revisions decreased");
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
@@ -95,7 +79,7 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
 
 #[test]
 fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let loser = fixture.process();
         let keeper = fixture.process();
         fixture.register_in("s", "lost", loser).await;
@@ -129,37 +113,27 @@ fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
         while let Some(Notice::Changes(some)) = watch.try_next() {
             changes.extend(some.iter().cloned());
         }
+        let [Unregistered { entry, cause }, Registered(now)] = &changes[..] else {
+            panic!("{changes:?}");
+        };
         let rule = Rule::Store;
-        assert!(
-            matches!(
-                &changes[..],
-                [
-                    RegistryChange::Unregistered { entry, cause },
-                    RegistryChange::Registered(now)
-                ] if entry.process == loser
-                    && *cause == Cause::Conflict { winner, rule }
-                    && now.process == winner
-            ),
-            "{changes:?}"
-        );
-        let lost = events.iter().filter(|event| {
-            let expected = RegistryEvent::ConflictLost {
-                registry: "names".into(),
-                key: key.clone(),
-                winner,
-                loser,
-                rule,
-            };
-            **event == Event::Registry(expected)
+        assert_eq!((entry.process, now.process), (loser, winner));
+        assert_eq!(*cause, Cause::Conflict { winner, rule });
+        let expected = Event::Registry(RegistryEvent::ConflictLost {
+            registry: "names".into(),
+            key,
+            winner,
+            loser,
+            rule,
         });
-        assert_eq!(lost.count(), 1);
+        assert_eq!(events.iter().filter(|event| **event == expected).count(), 1);
         fixture.assert_audit_passes();
     });
 }
 
 #[test]
 fn switch_from_a_store_drops_remote_entries_only_if_allowed() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         fixture.register("kept").await.unwrap();
         fixture.register_remote("foreign").await;
         fixture.switch(WITHIN).await.unwrap();
@@ -176,44 +150,38 @@ fn switch_from_a_store_drops_remote_entries_only_if_allowed() {
 
 #[test]
 fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let mut watch = fixture.registry.watch("s", Query::all()).unwrap();
         let processes: Vec<_> = (0..50).map(|_| fixture.process()).collect();
         for (number, process) in processes.iter().enumerate() {
-            fixture
-                .register_in("s", &number.to_string(), *process)
-                .await;
+            let name = number.to_string();
+            fixture.register_in("s", &name, *process).await;
             fixture.register_in("groups", "g", *process).await;
         }
-        let killing = (fixture.node.clone(), processes.clone());
+        let (node, victims) = (fixture.node.clone(), processes.clone());
         let killer = ProcessSpec::new("killer");
         let killer = fixture.node.start(killer, move |_context| async move {
-            let (node, processes) = killing;
-            for process in processes.iter().step_by(3) {
+            for process in victims.iter().step_by(3) {
                 node.kill(*process);
                 node.exited(*process).await;
             }
         });
-        let killer = killer.unwrap();
         fixture.switch(WITHIN).await.unwrap();
-        fixture.node.exited(killer).await;
-        let left: Vec<_> = processes
-            .iter()
-            .filter(|process| fixture.node.is_alive(**process))
-            .collect();
-        assert_eq!(left.len(), 33);
+        fixture.node.exited(killer.unwrap()).await;
+        let is_alive = |process: &ProcessId| fixture.node.is_alive(*process);
+        assert_eq!(processes.into_iter().filter(is_alive).count(), 33);
         assert_eq!(fixture.registry.names("s").unwrap().len(), 33);
         assert_eq!(fixture.registry.members("groups", "g").unwrap().len(), 33);
         let mut balance = 0;
         while let Some(notice) = watch.try_next() {
             if let Notice::Changes(changes) = notice {
                 balance += changes.iter().fold(0, |sum, change| match change {
-                    RegistryChange::Registered(_) => sum + 1,
-                    RegistryChange::Unregistered { cause, .. } => {
+                    Registered(_) => sum + 1,
+                    Unregistered { cause, .. } => {
                         assert_eq!(*cause, Cause::Exited);
                         sum - 1
                     }
-                    RegistryChange::Updated { .. } => panic!("{change:?}"),
+                    Updated { .. } => panic!("{change:?}"),
                 });
             }
         }
@@ -226,30 +194,13 @@ fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
 
 #[test]
 fn switches_under_load_lose_no_name() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let mut users = Vec::new();
         for number in 1..5_u64 {
             let registry = fixture.registry.clone();
-            let node = fixture.node.clone();
             let user = ProcessSpec::new("user");
             let user = fixture.node.start(user, move |context| async move {
-                let mut held: Vec<Label> = Vec::new();
-                for step in 0..30_u64 {
-                    let name: Label = format!("{number}/{step}").into();
-                    let request = Registration::new("s", &name, context.id());
-                    registry.register(request).await.unwrap();
-                    held.push(name);
-                    if step % 3 == number % 3 {
-                        let removal = Removal::new("s", held.remove(0)).of(context.id());
-                        registry.unregister(removal).await.unwrap();
-                    }
-                    for name in &held {
-                        let holder = registry.whereis("s", name);
-                        assert_eq!(holder, Ok(Some(context.id())), "{name} was lost");
-                    }
-                    let pause = Duration::from_micros(step * number % 7);
-                    node.runtime().sleep(pause).await;
-                }
+                churn(&registry, "s", context.id(), number, 30).await;
                 std::future::pending::<()>().await;
             });
             users.push(user.unwrap());
@@ -257,8 +208,7 @@ fn switches_under_load_lose_no_name() {
         for _ in 0..6 {
             fixture.switch(WITHIN).await.unwrap();
             fixture.sleep(Duration::from_micros(11)).await;
-            let spec = fixture.memory();
-            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.switch_to_memory().await;
             fixture.sleep(Duration::from_micros(7)).await;
         }
         fixture.sleep(Duration::from_secs(1)).await;
@@ -270,7 +220,7 @@ fn switches_under_load_lose_no_name() {
 
 #[test]
 fn driver_crash_after_a_switch_keeps_all_names() {
-    run_in_memory(|fixture| async move {
+    run_in_memory(async |fixture| {
         let holder = fixture.register("k").await.unwrap();
         for _ in 0..2 {
             fixture.switch(WITHIN).await.unwrap();
@@ -279,8 +229,7 @@ fn driver_crash_after_a_switch_keeps_all_names() {
             fixture.sleep(TTL * 3).await;
             assert_eq!(fixture.holder("k"), Some(holder));
             assert!(fixture.in_store("k").await);
-            let spec = fixture.memory();
-            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.switch_to_memory().await;
         }
     });
 }

@@ -46,16 +46,10 @@ fn on_threads<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
             body(fixture.clone()).await;
             fixture.node.stop(Duration::from_secs(10)).await;
             assert_eq!(fixture.registry.audit(), Vec::<Label>::new());
-            assert_eq!(
-                fixture.registry.stats().entries(),
-                0,
-                "all holders have exited"
-            );
-            assert_eq!(
-                balance.load(Ordering::SeqCst),
-                0,
-                "each removal is reported once"
-            );
+            let entries = fixture.registry.stats().entries();
+            assert_eq!(entries, 0, "all holders have exited");
+            let balance = balance.load(Ordering::SeqCst);
+            assert_eq!(balance, 0, "each removal is reported once");
         });
     }
 }
@@ -93,9 +87,8 @@ impl Fixture {
     }
 
     /// Runs `count` workers concurrently and waits for all of them.
-    async fn run_workers<W, F>(&self, count: u64, work: W)
+    async fn run_workers<F>(&self, count: u64, work: impl Fn(Self, u64) -> F)
     where
-        W: Fn(Self, u64) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         let start = |number| self.worker(work(self.clone(), number));
@@ -112,42 +105,40 @@ struct Worker {
     done: Arc<AtomicBool>,
 }
 
+const WRITES: u64 = 1500;
+
+/// The last rounds that the writer has begun and completed.
+#[derive(Default)]
+struct Progress {
+    begun: AtomicU64,
+    done: AtomicU64,
+}
+
 #[test]
 fn concurrent_reads_are_linearizable() {
-    const ROUNDS: u64 = 1500;
     on_threads(|fixture| async move {
-        // Twice the round number, plus one while the writer is mid-round.
-        let begun = Arc::new(AtomicU64::new(0));
-        let done = Arc::new(AtomicU64::new(0));
+        let progress = Arc::new(Progress::default());
         let holder = fixture.idle_process();
-        fixture
-            .run_workers(3, |fixture, number| {
-                let begun = begun.clone();
-                let done = done.clone();
-                async move {
-                    if number == 0 {
-                        write(&fixture, holder, &begun, &done, ROUNDS).await;
-                    } else {
-                        while done.load(Ordering::SeqCst) < ROUNDS {
-                            read(&fixture, holder, &begun, &done);
-                        }
+        let workers = fixture.run_workers(3, |fixture, number| {
+            let progress = progress.clone();
+            async move {
+                if number == 0 {
+                    write(&fixture, holder, &progress).await;
+                } else {
+                    while progress.done.load(Ordering::SeqCst) < WRITES {
+                        read(&fixture, holder, &progress);
                     }
                 }
-            })
-            .await;
+            }
+        });
+        workers.await;
     });
 }
 
 /// Registers, updates and unregisters the name in each round; the metadata holds the round
 /// number.
-async fn write(
-    fixture: &Fixture,
-    holder: ProcessId,
-    begun: &AtomicU64,
-    done: &AtomicU64,
-    rounds: u64,
-) {
-    for round in 1..=rounds {
+async fn write(fixture: &Fixture, holder: ProcessId, Progress { begun, done }: &Progress) {
+    for round in 1..=WRITES {
         begun.store(round, Ordering::SeqCst);
         let metadata = Metadata::new().with("n", round as i64);
         match round % 3 {
@@ -160,11 +151,8 @@ async fn write(
                 fixture.registry.update(update).await.unwrap();
             }
             _ => {
-                fixture
-                    .registry
-                    .unregister(Removal::new("s", "a"))
-                    .await
-                    .unwrap();
+                let removal = Removal::new("s", "a");
+                fixture.registry.unregister(removal).await.unwrap();
             }
         }
         done.store(round, Ordering::SeqCst);
@@ -173,7 +161,7 @@ async fn write(
 
 /// Asserts that a read lies between the last write completed before it and the last write
 /// started by its end.
-fn read(fixture: &Fixture, holder: ProcessId, begun: &AtomicU64, done: &AtomicU64) {
+fn read(fixture: &Fixture, holder: ProcessId, Progress { begun, done }: &Progress) {
     let after = done.load(Ordering::SeqCst);
     let seen = fixture.registry.lookup("s", "a").unwrap();
     let until = begun.load(Ordering::SeqCst);
@@ -206,13 +194,10 @@ fn exit_racing_with_unregister_frees_the_name() {
                     let joined = Registration::new("g", "all", holder);
                     fixture.registry.register(joined).await.unwrap();
                     let other = fixture.clone();
-                    let leaver = name.clone();
+                    let removal = Removal::new("s", name.clone()).of(holder);
                     let concurrent = fixture.worker(async move {
                         // The exit and the leave may happen in either order.
-                        let left = other
-                            .registry
-                            .unregister(Removal::new("s", leaver).of(holder));
-                        match left.await {
+                        match other.registry.unregister(removal).await {
                             Ok(left) => assert_eq!(left, entry),
                             Err(RegistryError::NotRegistered { .. }) => {}
                             Err(error) => panic!("{error}"),

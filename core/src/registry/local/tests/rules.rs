@@ -17,12 +17,8 @@ fn exit_removes_all_entries_and_partition_records() {
         }
         mock.state().dying.insert(process(9));
         let rejected = ready(backend.register(named("late", 9)));
-        assert_eq!(
-            rejected,
-            Err(RegistryError::NoProcess {
-                process: process(9)
-            })
-        );
+        let no_process = |process| Err(RegistryError::NoProcess { process });
+        assert_eq!(rejected, no_process(process(9)));
         for holder in 0..10 {
             assert_audit_passes(&backend);
             mock.state().dying.insert(process(holder));
@@ -42,11 +38,8 @@ fn registering_again_keeps_the_priority() {
         let metadata = Metadata::new().with("tier", 2);
         let again = named("a", 1).metadata(metadata).priority(7);
         assert!(!ready(backend.register(again)).unwrap().fresh);
-        let exported = backend.export().unwrap();
-        let priorities = exported
-            .entries
-            .iter()
-            .map(|transfer| transfer.entry.priority);
+        let exported = backend.export().unwrap().entries;
+        let priorities = exported.iter().map(|transfer| transfer.entry.priority);
         assert_eq!(priorities.collect::<Vec<_>>(), [3]);
     }
 }
@@ -63,13 +56,7 @@ fn registering_again_replaces_metadata_and_handle() {
         assert!(again.entry.revision > first.revision);
         let found = backend.lookup("s", "a").unwrap().unwrap();
         assert_eq!(found.metadata, tier(2));
-        assert_eq!(
-            found
-                .handle
-                .as_ref()
-                .and_then(|handle| handle.get().copied()),
-            Some(2_u8)
-        );
+        assert_eq!(found.handle.as_ref().unwrap().get(), Some(&2_u8));
         let count = |tier: i64| backend.count("s", &Query::all().is("tier", tier));
         assert_eq!((count(1), count(2)), (Ok(0), Ok(1)));
         let updated = RegistryChange::Updated {
@@ -78,10 +65,8 @@ fn registering_again_replaces_metadata_and_handle() {
         };
         assert_eq!(mock.changes()[1..], [updated]);
         ready(backend.register(named("a", 1).metadata(tier(2)))).unwrap();
-        assert!(
-            mock.changes().is_empty(),
-            "an identical registration is not reported"
-        );
+        let changes = mock.changes();
+        assert_eq!(changes, [], "an identical registration is not reported");
         assert_audit_passes(&backend);
     }
 }
@@ -91,14 +76,8 @@ fn batch_is_atomic() {
     for (mock, backend) in local_backends(&MemoryOptions::new().entries_max(5)) {
         ready(backend.register(named("taken", 9))).unwrap();
         mock.changes();
-        let rows = |last: &str| {
-            vec![
-                named("a", 1),
-                joining("b", 1),
-                named("c", 2),
-                named(last, 2),
-            ]
-        };
+        let first = [named("a", 1), joining("b", 1), named("c", 2)];
+        let rows = |last: &str| [&first[..], &[named(last, 2)]].concat();
         let rejected = ready(backend.register_all(rows("taken")));
         assert_matches!(rejected, Err((3, RegistryError::AlreadyRegistered { .. })));
         let twice = ready(backend.register_all(vec![named("x", 1), named("x", 2)]));
@@ -140,10 +119,7 @@ fn query_scans_a_snapshot_without_holding_locks() {
             assert_eq!(removed.len(), 50);
             assert_ne!(backend.select("s", &query), before);
             assert_eq!(Ok(candidates.select("s", &query)), before);
-            assert_eq!(
-                Ok(candidates.count("s", &query)),
-                before.map(|entries| entries.len())
-            );
+            assert_eq!(candidates.count("s", &query), before.unwrap().len());
             for entry in removed {
                 let request = named(&entry.key.name, 2).metadata(tier.clone());
                 ready(backend.register(request)).unwrap();

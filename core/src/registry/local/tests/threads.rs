@@ -49,17 +49,11 @@ fn one_concurrent_registration_wins_and_the_rest_see_the_holder() {
         let mut won: Vec<u64> = std::thread::scope(|scope| {
             let racers = (1..=THREADS).map(|racer| scope.spawn(move || race(racer)));
             let racers: Vec<_> = racers.collect();
-            racers
-                .into_iter()
-                .flat_map(|racer| racer.join().unwrap())
-                .collect()
+            let won = racers.into_iter().flat_map(|racer| racer.join().unwrap());
+            won.collect()
         });
         won.sort_unstable();
-        assert_eq!(
-            won,
-            (0..NAMES).collect::<Vec<u64>>(),
-            "each name has one winner"
-        );
+        assert_eq!(won, Vec::from_iter(0..NAMES), "each name has one winner");
         assert_eq!(mock.changes().len() as u64, NAMES);
         assert_audit_passes(&backend);
     }

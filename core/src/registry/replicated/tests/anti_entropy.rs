@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::network::{Message, Network, TrafficCount};
+use super::network::{Message, Network, TrafficCount, configured};
 use crate::event::RegistryEvent;
 use crate::registry::replicated::inspection::lagging_peers;
 use crate::registry::replicated::wire::{Body, Codec};
@@ -29,11 +29,9 @@ fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
     }
     network.deliver(2);
     assert_eq!(network.node(2).seen.len(), 0, "two are missing");
-    let pulls = network.in_flight.iter().map(body);
-    let pulls: Vec<_> = pulls
-        .filter(|body| matches!(body, Body::Pull { .. }))
-        .collect();
-    assert_eq!(pulls.len(), 1, "the gap is pulled immediately");
+    let bodies = network.in_flight.iter().map(body);
+    let pulls = bodies.filter(|body| matches!(body, Body::Pull { .. }));
+    assert_eq!(pulls.count(), 1, "the gap is pulled immediately");
     network.deliver_all();
     assert_eq!(network.node(2).seen.len(), 3);
 }
@@ -47,11 +45,8 @@ fn lost_change_is_repaired_without_a_snapshot() {
     let synced = snapshots(&mut network, 2);
     network.round();
     assert_eq!(network.holder(2, "k"), Some(process));
-    assert_eq!(
-        snapshots(&mut network, 2),
-        synced,
-        "one change needs no snapshot"
-    );
+    let later = snapshots(&mut network, 2);
+    assert_eq!(later, synced, "one change needs no snapshot");
 }
 
 #[test]
@@ -84,8 +79,7 @@ fn snapshot_is_atomic_and_lost_parts_are_requested_again() {
     network.start(1);
     network.claim_many(1, 200);
     network.start(2);
-    network.introduce(1);
-    network.introduce(2);
+    network.heal();
     let mut parts = 0;
     while !network.in_flight.is_empty() {
         let is_part = matches!(body(&network.in_flight[0]), Body::Part { .. });
@@ -117,18 +111,13 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
     network.start(2);
     network.heal();
     // The request is delivered, and the response is in flight.
-    let request = network
-        .in_flight
-        .iter()
-        .position(|message| message.from == 2);
-    network.deliver(request.expect("a pull was sent"));
+    let has_pulled = network.deliver_first(|message| message.from == 2);
+    assert!(has_pulled, "a pull was sent");
     network.release(1, "old");
     let process = network.claim(1, "new");
     network.flush(1);
-    let delta = network
-        .in_flight
-        .iter()
-        .rposition(|message| matches!(body(message), Body::Delta { .. }));
+    let is_delta = |message: &Message| matches!(body(message), Body::Delta { .. });
+    let delta = network.in_flight.iter().rposition(is_delta);
     network.deliver(delta.expect("a delta was sent"));
     assert_eq!(network.node(2).seen.len(), 0, "the delta is buffered");
     network.deliver_all();
@@ -168,11 +157,8 @@ fn pulls_from_an_unresponsive_peer_are_bounded_and_stop_when_it_is_down() {
         network.deliver_all();
     }
     // One summary per interval, and one request per second.
-    assert!(
-        network.sent.messages <= 32,
-        "{} messages in ten seconds",
-        network.sent.messages
-    );
+    let sent = network.sent.messages;
+    assert!(sent <= 32, "{sent} messages in ten seconds");
     network.send_update(1, MemberUpdate::Down(member));
     network.sent = TrafficCount::default();
     network.pass(Duration::from_secs(5));
@@ -196,20 +182,13 @@ fn idle_traffic_is_independent_of_cluster_size() {
         let rounds = 10 * usize::try_from(nodes).expect("few nodes");
         costs.push((messages / rounds, bytes / messages));
     }
-    assert!(
-        costs.iter().all(|(messages, _)| *messages <= 2),
-        "{costs:?}"
-    );
-    assert!(costs.iter().all(|(_, bytes)| *bytes <= 40), "{costs:?}");
+    let is_low = |&(messages, bytes): &(usize, usize)| messages <= 2 && bytes <= 40;
+    assert!(costs.iter().all(is_low), "{costs:?}");
 }
 
 #[test]
 fn buffer_overflow_is_reported_and_repaired() {
-    let config = ReplicatedConfig {
-        pending_max: 3,
-        ..ReplicatedConfig::default()
-    };
-    let mut network = Network::new(2, config);
+    let mut network = Network::new(2, configured(|config| config.pending_max = 3));
     network.claim(1, "first");
     network.flush(1);
     let first = network.in_flight.pop().expect("a delta was sent");
@@ -217,35 +196,23 @@ fn buffer_overflow_is_reported_and_repaired() {
         network.claim(1, &format!("k{number}"));
         network.flush(1);
     }
-    while let Some(index) = network
-        .in_flight
-        .iter()
-        .position(|message| message.from == 1)
-    {
-        network.deliver(index);
-    }
+    while network.deliver_first(|message| message.from == 1) {}
     let replica = network.replica(2);
     let peer = &replica.peers[&NodeId(1)];
     assert_eq!((peer.pending.len(), peer.overflowed), (3, true));
     assert_eq!(lagging_peers(replica, network.now).1, [NodeId(1)]);
     network.in_flight.push(first);
     network.settle();
-    let replica = network.replica(2);
-    assert!(!replica.peers[&NodeId(1)].overflowed);
+    assert!(!network.replica(2).peers[&NodeId(1)].overflowed);
 }
 
 #[test]
 fn pull_that_overflows_the_buffer_is_repeated_without_a_timeout() {
-    let config = ReplicatedConfig {
-        pending_max: 3,
-        ..ReplicatedConfig::default()
-    };
-    let mut network = Network::new(2, config);
+    let mut network = Network::new(2, configured(|config| config.pending_max = 3));
     network.settle();
     network.claim_many(1, 20);
     let holder = network.claim(1, "last");
-    network.flush(1);
-    network.deliver_all();
+    network.push(1);
     network.assert_holder("last", Some(holder));
 }
 
@@ -259,10 +226,7 @@ fn lag_beyond_the_limit_is_reported() {
     network.flush(1);
     network.deliver(0);
     network.in_flight.clear();
-    let late = |network: &Network| {
-        let replica = network.replica(2);
-        !lagging_peers(replica, network.now).0.is_empty()
-    };
+    let late = |network: &Network| !lagging_peers(network.replica(2), network.now).0.is_empty();
     assert!(!late(&network));
     network.pass(Duration::from_secs(11));
     assert!(late(&network));
@@ -275,8 +239,7 @@ fn cached_snapshot_with_a_released_claim_is_not_reused() {
     let mut network = Network::with_nodes(1);
     network.claim(1, "k");
     network.start(2);
-    network.introduce(1);
-    network.introduce(2);
+    network.heal();
     network.deliver_all();
     assert!(network.holder(2, "k").is_some(), "the snapshot was applied");
     network.release(1, "k");
@@ -295,30 +258,21 @@ fn cached_snapshot_with_a_released_claim_is_not_reused() {
 
 #[test]
 fn unresponsive_member_does_not_starve_pulls_from_others() {
-    let config = ReplicatedConfig {
-        pulls_max: 1,
-        ..ReplicatedConfig::default()
-    };
-    let mut network = Network::unconnected(3, config);
+    let mut network = Network::unconnected(3, configured(|config| config.pulls_max = 1));
     // Node 3 is a member, but does not run this registry.
     network.crash(3);
-    for node in [1, 2] {
-        network.send_update(node, MemberUpdate::Up(network.member(3)));
-    }
+    network.report_up(1, 3);
+    network.report_up(2, 3);
     let process = network.claim(1, "k");
-    network.send_update(1, MemberUpdate::Up(network.member(2)));
-    network.send_update(2, MemberUpdate::Up(network.member(1)));
+    network.report_up(1, 2);
+    network.report_up(2, 1);
     network.rounds(10);
     assert_eq!(network.holder(2, "k"), Some(process));
 }
 
 #[test]
 fn member_that_sends_but_does_not_receive_does_not_starve_pulls_from_others() {
-    let config = ReplicatedConfig {
-        pulls_max: 1,
-        ..ReplicatedConfig::default()
-    };
-    let mut network = Network::unconnected(3, config);
+    let mut network = Network::unconnected(3, configured(|config| config.pulls_max = 1));
     let process = network.claim(2, "k");
     network.push(2);
     for node in [1, 2] {

@@ -1,6 +1,7 @@
 //! Tests of names that were registered twice.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::network::{Message, Network, SCOPE};
 use crate::event::RegistryEvent;
@@ -37,22 +38,12 @@ fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
     network.assert_holder("k", Some(early));
     assert_eq!(lost(&mut network, 1), [(early, late, Rule::Earlier)]);
     assert_eq!(lost(&mut network, 2), []);
-    assert!(
-        !network.node(1).alive.contains(&late),
-        "the loser was stopped"
-    );
-    let winner = early;
-    let rule = Rule::Earlier;
-    let cause = Cause::Conflict { winner, rule };
+    assert!(!network.is_alive(late), "the loser was stopped");
+    let (winner, rule) = (early, Rule::Earlier);
+    let conflict = Cause::Conflict { winner, rule };
     let delivered = network.changes(1).into_iter().any(|change| {
-        let RegistryChange::Unregistered {
-            entry,
-            cause: actual,
-        } = change
-        else {
-            return false;
-        };
-        entry.process == late && actual == cause
+        change.entry().process == late
+            && matches!(change, RegistryChange::Unregistered { cause, .. } if cause == conflict)
     });
     assert!(delivered);
 }
@@ -66,9 +57,8 @@ fn higher_initial_priority_wins_over_an_earlier_claim() {
     let request = Registration::new(SCOPE, "k", second).priority(1);
     network.submit(2, request).expect("the name is free");
     // Registering again does not weaken the claim: others may have yielded already.
-    network
-        .submit(2, Registration::new(SCOPE, "k", second))
-        .expect("the process holds the name");
+    let again = network.submit(2, Registration::new(SCOPE, "k", second));
+    again.expect("the process holds the name");
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(second));
     assert_eq!(lost(&mut network, 1), [(second, first, Rule::Priority)]);
@@ -91,17 +81,10 @@ fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(own));
     assert_eq!(lost(&mut network, 1), []);
-    assert!(
-        network.node(1).alive.contains(&own),
-        "the holder keeps running"
-    );
+    assert!(network.is_alive(own), "the holder keeps running");
     let of_k = |change: &RegistryChange| {
-        let (entry, gone) = match change {
-            RegistryChange::Registered(entry) | RegistryChange::Updated { entry, .. } => {
-                (entry, false)
-            }
-            RegistryChange::Unregistered { entry, .. } => (entry, true),
-        };
+        let entry = change.entry();
+        let gone = matches!(change, RegistryChange::Unregistered { .. });
         (entry.key.name == *"k").then_some((entry.process == own, gone))
     };
     let delivered: Vec<_> = network.changes(1).iter().filter_map(of_k).collect();
@@ -127,9 +110,7 @@ fn third_node_sees_the_loser_until_its_release_arrives() {
         }
         let between =
             |message: &Message| [(3, other), (other, 3)].contains(&(message.from, message.to));
-        while let Some(index) = network.in_flight.iter().position(between) {
-            network.deliver(index);
-        }
+        while network.deliver_first(between) {}
     };
     for _ in 0..8 {
         exchange(&mut network, 1);
@@ -165,10 +146,8 @@ fn resolver_panic_is_reported_and_the_default_rules_apply() {
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(first));
     let failed = |event: &RegistryEvent| {
-        let RegistryEvent::ResolverFailed { what, .. } = event else {
-            return false;
-        };
-        what == "injected panic"
+        let expected = "injected panic";
+        matches!(event, RegistryEvent::ResolverFailed { what, .. } if what == expected)
     };
     assert!(network.node(2).events.iter().any(failed));
     network.claim(1, "other");
@@ -176,24 +155,23 @@ fn resolver_panic_is_reported_and_the_default_rules_apply() {
 
 #[test]
 fn resolver_is_not_called_without_a_conflict() {
-    let calls = Arc::new(std::sync::atomic::AtomicU32::new(0));
+    let calls = Arc::new(AtomicU32::new(0));
     let counter = calls.clone();
     let resolver = Resolver::new(move |_| {
-        counter.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        counter.fetch_add(1, Ordering::Relaxed);
         0
     });
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.claim(1, "k");
     network.settle();
-    assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 0);
+    assert_eq!(calls.load(Ordering::Relaxed), 0);
 }
 
 #[test]
 fn restarted_node_loses_to_existing_holders() {
     let mut network = Network::with_nodes(3);
     for number in 0..10 {
-        let name = format!("busy{number}");
-        network.claim(2, &name);
+        network.claim(2, &format!("busy{number}"));
     }
     let holder = network.claim(2, "k");
     network.settle();
@@ -208,13 +186,8 @@ fn restarted_node_loses_to_existing_holders() {
 #[test]
 fn earliest_claim_decides_the_key_kind_of_a_scope() {
     let mut network = Network::unconnected(2, ReplicatedConfig::default());
-    let open = |network: &mut Network, node, keys| {
-        network
-            .on(node, |replica| replica.open_scope(&"x".into(), keys))
-            .expect("the scope is new");
-    };
-    open(&mut network, 1, Keys::Unique);
-    open(&mut network, 2, Keys::Duplicate);
+    assert_eq!(network.open(1, "x", Keys::Unique), Ok(()));
+    assert_eq!(network.open(2, "x", Keys::Duplicate), Ok(()));
     network.register(2, "x", "k").expect("the scope has groups");
     network.heal_and_settle();
     for node in 1..=2 {

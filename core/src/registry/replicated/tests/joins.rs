@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use super::network::{Network, SCOPE};
 use crate::membership::Member;
-use crate::process::ProcessId;
 use crate::registry::Backend as _;
-use crate::registry::data::{Keys, Query, Registration, RegistryError};
+use crate::registry::data::{Key, Keys, Query, Registration, RegistryError};
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::wire::{Body, Codec, Packet};
 use crate::registry::replicated::{MemberUpdate, Origin, Replicated, ReplicatedConfig};
-use crate::registry::tests::mock_host::{host, process, ready};
-use crate::runtime::{Incarnation, NodeId, Timestamp};
+use crate::registry::tests::mock_host::{host, process, process_on, ready};
+use crate::runtime::Timestamp;
 use crate::testing;
 
 /// The number of names on the first node, and the batch size in which peers apply them.
@@ -23,10 +22,8 @@ const BATCH: usize = 8;
 
 /// Returns one node with many names and a second node that has just started.
 fn joining() -> Network {
-    let config = ReplicatedConfig {
-        apply_batch_max: BATCH,
-        ..ReplicatedConfig::default().log(4, 1 << 20)
-    };
+    let mut config = ReplicatedConfig::default().log(4, 1 << 20);
+    config.apply_batch_max = BATCH;
     let mut network = Network::new(1, config);
     network.claim_many(1, NAMES);
     network.start(2);
@@ -35,8 +32,7 @@ fn joining() -> Network {
 
 fn advance(network: &mut Network, node: u32) -> bool {
     let now = network.now;
-    let more = network.try_on(node, |replica| replica.advance(BATCH, now));
-    more == Some(true)
+    network.try_on(node, |replica| replica.advance(BATCH, now)) == Some(true)
 }
 
 #[test]
@@ -49,8 +45,7 @@ fn large_snapshot_is_applied_incrementally_and_revealed_atomically() {
         network.receive(0);
         while advance(&mut network, 2) {
             steps += 1;
-            let name = format!("own{steps}");
-            own.push(network.claim(2, &name));
+            own.push(network.claim(2, &format!("own{steps}")));
             let seen = network.node(2).seen.len() - own.len();
             assert!(seen == 0 || seen == NAMES, "{seen} of {NAMES}");
         }
@@ -79,11 +74,9 @@ fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
     // The first one has been processed, so a new claim on it would lose.
     let rejected = network.register(2, SCOPE, "k0");
     let holder = network.holder(1, "k0").expect("the name is held");
-    let is_refused = matches!(
-        rejected,
-        Err(RegistryError::AlreadyRegistered { holder: actual, .. }) if actual == holder
-    );
-    assert!(is_refused, "{rejected:?}");
+    let key = Key::new(SCOPE, "k0");
+    let taken = RegistryError::AlreadyRegistered { key, holder };
+    assert_eq!(rejected, Err(taken));
     assert_eq!(network.holder(2, "k3"), Some(early));
     network.settle();
     // The first node knew no peers when it registered its names.
@@ -97,12 +90,10 @@ fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
 fn names_of_a_departed_node_are_removed_incrementally_but_free_at_once() {
     let mut network = joining();
     network.heal_and_settle();
-    let gone = network.member(1);
+    let down = MemberUpdate::Down(network.member(1));
     network.crash(1);
     let now = network.now;
-    network.try_on(2, |replica| {
-        replica.update_members(MemberUpdate::Down(gone), now);
-    });
+    network.try_on(2, |replica| replica.update_members(down, now));
     assert!(advance(&mut network, 2));
     assert_eq!(network.node(2).seen.len(), NAMES - BATCH);
     let process = network.claim(2, "k99");
@@ -121,17 +112,13 @@ fn no_data_is_exchanged_with_a_non_member() {
     let mut network = Network::unconnected(2, ReplicatedConfig::default());
     let first = network.claim(1, "a");
     let second = network.claim(2, "b");
-    let field = network.try_on(2, |replica| {
-        replica.write_meta("field".into(), Some(1.into()))
-    });
-    assert_eq!(field, Some(Ok(None)));
+    assert_eq!(network.write_meta(2, "field", Some(1.into())), Ok(None));
     // The second node knows the first, which does not know it.
     network.introduce(2);
     network.rounds(4);
     assert_eq!(network.holder(1, "b"), None);
     assert_eq!(network.holder(2, "a"), None);
-    let replica = network.replica(1);
-    assert_eq!(replica.meta.present().count(), 0);
+    assert_eq!(network.replica(1).meta.present().count(), 0);
     // Once it does, no request has to be repeated.
     network.in_flight.clear();
     network.introduce(1);
@@ -146,46 +133,33 @@ fn earlier_incarnation_is_accepted_once_the_later_one_is_down() {
     let mut network = Network::with_nodes(2);
     let process = network.claim(2, "k");
     let early = network.member(2);
-    let incarnation = Incarnation(early.incarnation.0 + 9);
-    let late = Member {
-        incarnation,
-        ..early
-    };
-    for update in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
-        network.send_update(1, update);
-    }
+    let mut late = early;
+    late.incarnation.0 += 9;
+    network.send_update(1, MemberUpdate::Down(early));
+    network.send_update(1, MemberUpdate::Up(late));
     network.round();
     assert_eq!(network.holder(1, "k"), None);
     // A stale update has no effect.
     network.send_update(1, MemberUpdate::Up(early));
     assert_eq!(network.holder(1, "k"), None);
-    for update in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
-        network.send_update(1, update);
-    }
+    network.send_update(1, MemberUpdate::Down(late));
+    network.send_update(1, MemberUpdate::Up(early));
     network.deliver_all();
     assert_eq!(network.holder(1, "k"), Some(process));
 }
 
-const fn member(node: u32) -> Member {
-    Member {
-        node: NodeId(node),
-        incarnation: Incarnation(1),
-    }
+fn member(node: u32) -> Member {
+    Origin::from_parts(node, 1, 1).member()
 }
 
 /// Returns a replica of node 2 with the given number of names.
 fn owner(names: usize) -> Replica {
-    let Member { node, incarnation } = member(2);
     let me = Origin::from_parts(2, 1, 1);
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut replica = Replica::new(me, "names".into(), Arc::new(config), 10_000);
     assert_eq!(replica.open_scope(&"s".into(), Keys::Unique), Ok(()));
     for number in 0..names {
-        let process = ProcessId {
-            node,
-            incarnation,
-            local: number as u64,
-        };
+        let process = process_on(2, number as u64);
         let request = Registration::new("s", format!("k{number}"), process);
         assert!(replica.register(request, &|_| true).is_ok());
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::network::{GROUPS, Network, SCOPE};
+use super::network::{GROUPS, Network, SCOPE, TestNode};
 use crate::process::ProcessId;
 use crate::registry::data::{Key, Keys, Metadata, Registration, RegistryEntry, Update, Value};
 use crate::registry::replicated::ReplicatedConfig;
@@ -57,9 +57,12 @@ fn count_entries(entries: impl Iterator<Item = VisibleEntry>) -> EntryCounts {
 
 impl Network {
     fn live_replicas(&self) -> impl Iterator<Item = &Replica> {
-        self.test_nodes
-            .values()
-            .filter_map(|test_node| test_node.replica.as_ref())
+        self.live_nodes().map(|(_, _, replica)| replica)
+    }
+
+    fn live_nodes(&self) -> impl Iterator<Item = (u32, &TestNode, &Replica)> {
+        let nodes = self.test_nodes.iter();
+        nodes.filter_map(|(node, state)| Some((*node, state, state.replica.as_ref()?)))
     }
 
     /// Returns `true` if `one` wins a conflict with `other`.
@@ -107,22 +110,14 @@ impl Network {
         if summaries.len() > 1 {
             return Some("the summaries differ".to_owned());
         }
-        for (node, test_node) in &self.test_nodes {
-            let Some(replica) = &test_node.replica else {
-                continue;
-            };
+        for (node, test_node, replica) in self.live_nodes() {
             let seen = count_entries(test_node.seen.values().map(VisibleEntry::from));
             if seen != expected_view {
                 return Some(format!("n{node} sees {seen:?}, expected {expected_view:?}"));
             }
-            let fields = replica.meta.present();
-            let fields: BTreeMap<_, _> = fields
-                .map(|(field, value)| (field.clone(), value.clone()))
-                .collect();
+            let fields: BTreeMap<_, _> = replica.meta.present().collect();
             if meta.get_or_insert_with(|| fields.clone()) != &fields {
-                return Some(format!(
-                    "n{node} has the fields {fields:?}, others {meta:?}"
-                ));
+                return Some(format!("n{node} has fields {fields:?}, others {meta:?}"));
             }
         }
         None
@@ -130,10 +125,7 @@ impl Network {
 
     /// Checks the invariants that hold even before convergence.
     fn audit(&self) {
-        for (node, test_node) in &self.test_nodes {
-            let Some(replica) = &test_node.replica else {
-                continue;
-            };
+        for (node, test_node, replica) in self.live_nodes() {
             if replica.has_bulk_work() {
                 continue;
             }
@@ -147,23 +139,23 @@ impl Network {
 /// One test step. Indexes are taken modulo the number of candidates.
 #[derive(Debug, Clone)]
 enum Action {
-    Request(Request),
+    Request(u32, Request),
     Traffic(Traffic),
     Fault(Fault),
 }
 
 /// A request from a local caller.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 enum Request {
-    Register { node: u32, name: u8, priority: i8 },
-    Join { node: u32, name: u8 },
-    Unregister { node: u32, name: u8 },
-    Update { node: u32, name: u8, value: i64 },
-    Exit { node: u32, which: usize },
-    PutMeta { node: u32, field: u8, value: i64 },
-    DeleteMeta { node: u32, field: u8 },
-    CloseScope { node: u32 },
-    OpenScope { node: u32 },
+    Register { name: u8, priority: i8 },
+    Join { name: u8 },
+    Unregister { name: u8 },
+    Update { name: u8, value: i64 },
+    Exit { which: usize },
+    PutMeta { field: u8, value: i64 },
+    DeleteMeta { field: u8 },
+    CloseScope,
+    OpenScope,
 }
 
 /// A message delivery or timer step.
@@ -205,7 +197,7 @@ const FIELDS: Range<u8> = 0..2;
 /// Each weight is the sum of the weights in the nested strategy.
 fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        20 => request().prop_map(Action::Request),
+        20 => (NODES, request()).prop_map(|(node, request)| Action::Request(node, request)),
         28 => traffic().prop_map(Action::Traffic),
         13 => fault().prop_map(Action::Fault),
     ]
@@ -213,18 +205,15 @@ fn action() -> impl Strategy<Value = Action> {
 
 fn request() -> impl Strategy<Value = Request> {
     prop_oneof![
-        6 => (NODES, NAMES, -1..2_i8)
-            .prop_map(|(node, name, priority)| Request::Register { node, name, priority }),
-        2 => (NODES, NAMES).prop_map(|(node, name)| Request::Join { node, name }),
-        3 => (NODES, NAMES).prop_map(|(node, name)| Request::Unregister { node, name }),
-        3 => (NODES, NAMES, 0..3_i64)
-            .prop_map(|(node, name, value)| Request::Update { node, name, value }),
-        2 => (NODES, any::<usize>()).prop_map(|(node, which)| Request::Exit { node, which }),
-        1 => (NODES, FIELDS, 0..5_i64)
-            .prop_map(|(node, field, value)| Request::PutMeta { node, field, value }),
-        1 => (NODES, FIELDS).prop_map(|(node, field)| Request::DeleteMeta { node, field }),
-        1 => NODES.prop_map(|node| Request::CloseScope { node }),
-        1 => NODES.prop_map(|node| Request::OpenScope { node }),
+        6 => (NAMES, -1..2_i8).prop_map(|(name, priority)| Request::Register { name, priority }),
+        2 => NAMES.prop_map(|name| Request::Join { name }),
+        3 => NAMES.prop_map(|name| Request::Unregister { name }),
+        3 => (NAMES, 0..3_i64).prop_map(|(name, value)| Request::Update { name, value }),
+        2 => any::<usize>().prop_map(|which| Request::Exit { which }),
+        1 => (FIELDS, 0..5_i64).prop_map(|(field, value)| Request::PutMeta { field, value }),
+        1 => FIELDS.prop_map(|field| Request::DeleteMeta { field }),
+        1 => Just(Request::CloseScope),
+        1 => Just(Request::OpenScope),
     ]
 }
 
@@ -254,70 +243,36 @@ fn fault() -> impl Strategy<Value = Fault> {
 }
 
 impl Network {
-    fn apply_request(&mut self, action: &Request) {
-        let name_of = |name: &u8| format!("k{name}");
+    fn apply_request(&mut self, node: u32, action: Request) {
+        let name_of = |name: u8| format!("k{name}");
         match action {
-            Request::Register {
-                node,
-                name,
-                priority,
-            } => {
-                let node = self.node_of(*node);
-                if self.is_up(node) {
-                    let process = self.process(node);
-                    let request = Registration::new(SCOPE, name_of(name), process);
-                    // Rejected if the name is held or the scope is closed.
-                    drop(self.submit(node, request.priority(i32::from(*priority))));
-                }
-            }
-            Request::Join { node, name } => {
-                let node = self.node_of(*node);
-                if self.is_up(node) {
-                    drop(self.register(node, GROUPS, &name_of(name)));
-                }
-            }
-            Request::Unregister { node, name } => {
-                let node = self.node_of(*node);
-                if self.is_up(node) {
-                    drop(self.unregister(node, SCOPE, &name_of(name)));
-                }
-            }
-            Request::Update { node, name, value } => {
-                let metadata = Metadata::new().with("v", *value);
-                let update = Update::replace(SCOPE, name_of(name), metadata);
-                drop(self.try_on(self.node_of(*node), |replica| replica.update(update)));
-            }
-            Request::Exit { node, which } => {
-                let node = self.node_of(*node);
+            Request::Exit { which } => {
                 let alive = &self.node(node).alive;
                 if let Some(&process) = alive.iter().nth(which % alive.len().max(1)) {
                     self.exit(process);
                 }
             }
-            Request::PutMeta { node, field, value } => {
-                let field = name_of(field).into();
-                let value = Some(Value::Int(*value));
-                drop(self.try_on(self.node_of(*node), |replica| {
-                    replica.write_meta(field, value)
-                }));
+            _ if !self.is_up(node) => {}
+            Request::Register { name, priority } => {
+                let request = Registration::new(SCOPE, name_of(name), self.process(node));
+                // Rejected if the name is held or the scope is closed.
+                drop(self.submit(node, request.priority(i32::from(priority))));
             }
-            Request::DeleteMeta { node, field } => {
-                let field = name_of(field).into();
-                drop(self.try_on(self.node_of(*node), |replica| {
-                    replica.write_meta(field, None)
-                }));
+            Request::Join { name } => drop(self.register(node, GROUPS, &name_of(name))),
+            Request::Unregister { name } => drop(self.unregister(node, SCOPE, &name_of(name))),
+            Request::Update { name, value } => {
+                let update =
+                    Update::replace(SCOPE, name_of(name), Metadata::new().with("v", value));
+                drop(self.on(node, |replica| replica.update(update)));
             }
-            Request::CloseScope { node } => {
-                drop(self.try_on(self.node_of(*node), |replica| {
-                    replica.close_scope(&SCOPE.into())
-                }));
+            Request::PutMeta { field, value } => {
+                drop(self.write_meta(node, &name_of(field), Some(Value::Int(value))));
             }
-            Request::OpenScope { node } => {
-                let keys = Keys::Unique;
-                drop(self.try_on(self.node_of(*node), |replica| {
-                    replica.open_scope(&SCOPE.into(), keys)
-                }));
+            Request::DeleteMeta { field } => drop(self.write_meta(node, &name_of(field), None)),
+            Request::CloseScope => {
+                drop(self.on(node, |replica| replica.close_scope(&SCOPE.into())));
             }
+            Request::OpenScope => drop(self.open(node, SCOPE, Keys::Unique)),
         }
     }
 
@@ -336,8 +291,7 @@ impl Network {
             Traffic::Drop { index, times } => {
                 for _ in 0..*times {
                     if !self.in_flight.is_empty() {
-                        let index = self.index_of(*index);
-                        self.in_flight.swap_remove(index);
+                        self.in_flight.swap_remove(self.index_of(*index));
                     }
                 }
             }
@@ -347,7 +301,7 @@ impl Network {
                 }
             }
             Traffic::AdvanceTime { intervals } => {
-                self.now = self.now + Duration::from_millis(500) * u32::from(*intervals);
+                self.pass(Duration::from_millis(500) * u32::from(*intervals));
             }
         }
     }
@@ -357,10 +311,8 @@ impl Network {
         let nodes = u32::try_from(self.test_nodes.len()).expect("few nodes");
         match action {
             Fault::Partition { mask } => {
-                let side: Vec<u32> = (1..=nodes)
-                    .filter(|node| mask & (1 << (node - 1)) != 0)
-                    .collect();
-                self.split(&side);
+                let side = (1..=nodes).filter(|node| mask & (1 << (node - 1)) != 0);
+                self.split(&side.collect::<Vec<u32>>());
             }
             Fault::CutLink { one, other } => {
                 self.link(self.node_of(*one), self.node_of(*other), false);
@@ -421,22 +373,16 @@ struct Parameters {
 }
 
 fn run_actions(parameters: Parameters, actions: &[Action]) {
-    let Parameters {
-        nodes,
-        log_len,
-        payload_max,
-        loss,
-        batch,
-    } = parameters;
-    let config = ReplicatedConfig {
-        apply_batch_max: batch,
-        ..ReplicatedConfig::default().log(log_len, 1 << 20)
-    };
-    let mut network = Network::with_payload_max(nodes, config, payload_max);
-    network.defers_work = batch <= SMALL_BATCH_MAX;
+    let Parameters { nodes, loss, .. } = parameters;
+    let mut config = ReplicatedConfig::default().log(parameters.log_len, 1 << 20);
+    config.apply_batch_max = parameters.batch;
+    let mut network = Network::with_payload_max(nodes, config, parameters.payload_max);
+    network.defers_work = parameters.batch <= SMALL_BATCH_MAX;
     for action in actions {
         match action {
-            Action::Request(request) => network.apply_request(request),
+            Action::Request(node, request) => {
+                network.apply_request(network.node_of(*node), *request);
+            }
             Action::Traffic(traffic) => network.apply_traffic(traffic),
             Action::Fault(fault) => network.inject(fault),
         }
@@ -447,17 +393,15 @@ fn run_actions(parameters: Parameters, actions: &[Action]) {
         if !network.is_up(node) {
             network.start(node);
         }
-        let keys = Keys::Unique;
-        drop(network.try_on(node, |replica| replica.open_scope(&SCOPE.into(), keys)));
+        drop(network.open(node, SCOPE, Keys::Unique));
     }
     network.heal();
     network.loss = loss;
     let rounds = network.settle();
     network.audit();
-    let rounds_max = if loss == 0 {
-        ROUNDS_MAX
-    } else {
-        LOSSY_ROUNDS_MAX
+    let rounds_max = match loss {
+        0 => ROUNDS_MAX,
+        _ => LOSSY_ROUNDS_MAX,
     };
     assert!(rounds <= rounds_max, "convergence took {rounds} rounds");
 }

@@ -10,13 +10,15 @@ use crate::membership::Member;
 use crate::process::ProcessId;
 use crate::registry::data::{
     Cause, Key, Keys, Registered, Registration, RegistryChange, RegistryEntry, RegistryError,
-    Removal,
+    Removal, Value,
 };
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::wire::{Body, Codec, Packet};
 use crate::registry::replicated::{MemberUpdate, Origin, ReplicatedConfig};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
+
+type RegistryResult<T> = Result<T, RegistryError>;
 
 /// A message in flight.
 #[derive(Clone)]
@@ -72,6 +74,13 @@ pub(super) struct Network {
 pub(super) const SCOPE: &str = "s";
 pub(super) const GROUPS: &str = "g";
 
+/// Returns the default configuration after `change`.
+pub(super) fn configured(change: impl FnOnce(&mut ReplicatedConfig)) -> ReplicatedConfig {
+    let mut config = ReplicatedConfig::default();
+    change(&mut config);
+    config
+}
+
 impl Network {
     /// Creates nodes that know each other, with both scopes open on all of them.
     pub(super) fn new(nodes: u32, config: ReplicatedConfig) -> Self {
@@ -94,10 +103,7 @@ impl Network {
         for node in 1..=nodes {
             network.start(node);
         }
-        for node in 1..=nodes {
-            network.introduce(node);
-        }
-        network.settle();
+        network.heal_and_settle();
         network
     }
 
@@ -167,11 +173,7 @@ impl Network {
 
     /// Notifies a node of the members that are actually up.
     pub(super) fn introduce(&mut self, node: u32) {
-        let up = self
-            .test_nodes
-            .keys()
-            .copied()
-            .filter(|node| self.is_up(*node));
+        let up = self.nodes().into_iter().filter(|node| self.is_up(*node));
         let members = up.map(|node| self.member(node)).collect();
         self.send_update(node, MemberUpdate::All(members));
     }
@@ -220,8 +222,8 @@ impl Network {
         for one in &these {
             for other in &those {
                 self.link(*one, *other, false);
-                self.send_update(*one, MemberUpdate::Down(self.member(*other)));
-                self.send_update(*other, MemberUpdate::Down(self.member(*one)));
+                self.report_down(*one, *other);
+                self.report_down(*other, *one);
             }
         }
     }
@@ -238,8 +240,7 @@ impl Network {
     pub(super) fn try_on<T>(&mut self, node: u32, f: impl FnOnce(&mut Replica) -> T) -> Option<T> {
         let replica = self.node(node).replica.as_mut()?;
         let result = f(replica);
-        let effects = replica.effects();
-        for effect in effects {
+        for effect in replica.effects() {
             self.perform(node, effect);
         }
         Some(result)
@@ -251,10 +252,8 @@ impl Network {
     }
 
     pub(super) fn replica(&self, node: u32) -> &Replica {
-        self.test_nodes[&node]
-            .replica
-            .as_ref()
-            .expect("the node is up")
+        let replica = self.test_nodes[&node].replica.as_ref();
+        replica.expect("the node is up")
     }
 
     fn nodes(&self) -> Vec<u32> {
@@ -299,23 +298,17 @@ impl Network {
         let Some(replica) = &self.test_nodes[&from].replica else {
             return;
         };
-        let from_origin = replica.me;
-        let clock = replica.clock;
         let packet = Packet {
-            from: from_origin,
-            clock,
+            from: replica.me,
+            clock: replica.clock,
             body,
         };
         let bytes = Codec::new("names").encode(&packet);
-        for to in to {
+        for &NodeId(to) in to {
             self.sent.messages += 1;
             self.sent.bytes += bytes.len();
             let bytes = bytes.clone();
-            self.in_flight.push(Message {
-                from,
-                to: to.0,
-                bytes,
-            });
+            self.in_flight.push(Message { from, to, bytes });
         }
     }
 
@@ -324,6 +317,12 @@ impl Network {
         if let Some(node) = self.receive(index) {
             self.advance(node, self.defers_work);
         }
+    }
+
+    /// Delivers the first message that matches. Returns `false` if there is none.
+    pub(super) fn deliver_first(&mut self, matches: impl Fn(&Message) -> bool) -> bool {
+        let index = self.in_flight.iter().position(matches);
+        index.inspect(|index| self.deliver(*index)).is_some()
     }
 
     /// As `deliver`, without the receiver's deferred work. Returns the receiver.
@@ -376,14 +375,13 @@ impl Network {
     /// Runs one interval: every node flushes and compares summaries, and all messages are
     /// delivered.
     pub(super) fn round(&mut self) {
-        let nodes = self.nodes();
-        for node in &nodes {
-            self.flush(*node);
+        for node in self.nodes() {
+            self.flush(node);
         }
         self.deliver_all();
-        self.now = self.now + Duration::from_millis(500);
-        for node in &nodes {
-            self.tick(*node);
+        self.pass(Duration::from_millis(500));
+        for node in self.nodes() {
+            self.tick(node);
         }
         self.deliver_all();
     }
@@ -439,6 +437,10 @@ impl Network {
         process
     }
 
+    pub(super) fn is_alive(&self, process: ProcessId) -> bool {
+        self.test_nodes[&process.node.0].alive.contains(&process)
+    }
+
     /// Terminates a process.
     pub(super) fn exit(&mut self, process: ProcessId) {
         let node = process.node.0;
@@ -453,7 +455,7 @@ impl Network {
         node: u32,
         scope: &str,
         name: &str,
-    ) -> Result<ProcessId, RegistryError> {
+    ) -> RegistryResult<ProcessId> {
         let process = self.process(node);
         let request = Registration::new(scope, name, process);
         self.submit(node, request).map(|_| process)
@@ -463,7 +465,7 @@ impl Network {
         &mut self,
         node: u32,
         request: Registration,
-    ) -> Result<Registered, RegistryError> {
+    ) -> RegistryResult<Registered> {
         let alive = self.node(node).alive.clone();
         self.on(node, |replica| {
             replica.register(request, &|process| alive.contains(&process))
@@ -475,9 +477,22 @@ impl Network {
         node: u32,
         scope: &str,
         name: &str,
-    ) -> Result<RegistryEntry, RegistryError> {
+    ) -> RegistryResult<RegistryEntry> {
         let removal = Removal::new(scope, name);
         self.on(node, |replica| replica.unregister(&removal))
+    }
+
+    pub(super) fn open(&mut self, node: u32, scope: &str, keys: Keys) -> RegistryResult<()> {
+        self.on(node, |replica| replica.open_scope(&scope.into(), keys))
+    }
+
+    pub(super) fn write_meta(
+        &mut self,
+        node: u32,
+        field: &str,
+        value: Option<Value>,
+    ) -> RegistryResult<Option<Value>> {
+        self.on(node, |replica| replica.write_meta(field.into(), value))
     }
 
     /// Registers a new process under a name that must be free in the node's view.
@@ -553,15 +568,12 @@ impl TestNode {
                 assert!(*keys == Keys::Duplicate || holders == 1, "{}", entry.key);
             }
             RegistryChange::Updated { entry, before } => {
-                let known = self
-                    .seen
-                    .iter()
-                    .find(|(_, known)| (&known.key, known.process) == (&entry.key, entry.process));
-                let (old, known) = known
-                    .map(|(old, known)| (old.clone(), known.clone()))
-                    .expect("an updated entry is visible");
+                let mut seen = self.seen.keys();
+                let old =
+                    seen.find(|(key, process, _)| (key, *process) == (&entry.key, entry.process));
+                let old = old.expect("an updated entry is visible").clone();
+                let known = self.seen.remove(&old).unwrap();
                 assert!(known.metadata == *before && known.metadata != entry.metadata);
-                self.seen.remove(&old);
                 self.seen.insert(index(entry), entry.clone());
             }
             RegistryChange::Unregistered { entry, cause } => {

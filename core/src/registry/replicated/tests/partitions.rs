@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::network::Network;
 use crate::registry::data::{Keys, Value};
-use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
 use crate::runtime::NodeId;
@@ -20,7 +19,7 @@ fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
     network.report_up(2, 1);
     network.settle();
     network.assert_holder("k", Some(first));
-    assert!(!network.node(2).alive.contains(&second));
+    assert!(!network.is_alive(second));
 }
 
 #[test]
@@ -35,13 +34,9 @@ fn delayed_delta_does_not_restore_a_removed_name() {
     network.report_down(2, 1);
     network.in_flight.extend(late.clone());
     network.deliver_all();
-    assert!(
-        network.node(2).seen.is_empty(),
-        "the sender is not a member"
-    );
+    assert_eq!(network.node(2).seen.len(), 0, "the sender is not a member");
     network.report_up(2, 1);
-    network.in_flight.clear();
-    network.in_flight.extend(late);
+    network.in_flight = late;
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None, "the delta is stale");
     network.settle();
@@ -55,17 +50,14 @@ fn stale_snapshot_is_ignored() {
     network.pass(Duration::from_secs(5));
     let now = network.now;
     let one = network.member(1);
-    network.try_on(1, |replica| {
-        replica.serve_pull(NodeId(2), one, None, now);
-    });
+    network.on(1, |replica| replica.serve_pull(NodeId(2), one, None, now));
     let late = network.in_flight.clone();
     assert!(!late.is_empty());
     network.release(1, "k");
     network.settle();
-    network.send_update(2, MemberUpdate::Down(one));
-    network.send_update(2, MemberUpdate::Up(one));
-    network.in_flight.clear();
-    network.in_flight.extend(late);
+    network.report_down(2, 1);
+    network.report_up(2, 1);
+    network.in_flight = late;
     network.changes(2);
     network.deliver_all();
     let seen = network.changes(2);
@@ -96,25 +88,20 @@ fn restart_drops_old_entries_and_ignores_old_messages() {
 #[test]
 fn membership_update_about_the_local_node_is_ignored() {
     let mut network = Network::with_nodes(2);
-    let own = network.member(1);
-    network.send_update(1, MemberUpdate::Up(own));
-    network.send_update(1, MemberUpdate::Down(own));
+    network.report_up(1, 1);
+    network.report_down(1, 1);
     network.claim(1, "k");
     network.settle();
-    let replica = network.replica(1);
-    assert!(!replica.peers.contains_key(&own.node));
+    assert!(!network.replica(1).peers.contains_key(&NodeId(1)));
 }
 
 #[test]
 fn scope_exists_while_any_member_has_it_open() {
     let mut network = Network::with_nodes(2);
-    let keys = Keys::Unique;
-    let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), keys));
-    assert_eq!(opened, Some(Ok(())));
+    assert_eq!(network.open(1, "x", Keys::Unique), Ok(()));
     network.settle();
-    let process = network
-        .register(2, "x", "k")
-        .expect("the scope was replicated");
+    let registered = network.register(2, "x", "k");
+    let process = registered.expect("the scope was replicated");
     network.settle();
     // It is now open on both nodes, so losing the first changes nothing.
     network.report_down(2, 1);
@@ -125,29 +112,25 @@ fn scope_exists_while_any_member_has_it_open() {
 #[test]
 fn value_deleted_during_a_partition_stays_deleted() {
     let mut network = Network::with_nodes(3);
-    let value = Some(Value::Int(1));
-    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
+    drop(network.write_meta(1, "f", Some(Value::Int(1))));
     network.settle();
     network.split(&[3]);
-    drop(network.try_on(1, |replica| replica.write_meta("f".into(), None)));
+    drop(network.write_meta(1, "f", None));
     network.rounds(1_000);
     network.heal_and_settle();
-    let replica = network.replica(3);
-    assert_eq!(replica.meta.get("f"), None);
+    assert_eq!(network.replica(3).meta.get("f"), None);
 }
 
 #[test]
 fn value_outlives_its_writer() {
     let mut network = Network::with_nodes(2);
-    let value = Some(Value::Int(1));
-    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
+    drop(network.write_meta(1, "f", Some(Value::Int(1))));
     network.settle();
     network.crash(1);
     network.report_down(2, 1);
     network.start(3);
     network.heal_and_settle();
-    let replica = network.replica(3);
-    assert_eq!(replica.meta.get("f"), Some(&Value::Int(1)));
+    assert_eq!(network.replica(3).meta.get("f"), Some(&Value::Int(1)));
 }
 
 #[test]
@@ -155,16 +138,13 @@ fn import_preserves_the_stamp_of_a_claim() {
     let mut network = Network::with_nodes(2);
     let holder = network.claim(1, "k");
     network.settle();
-    let snapshot = network.try_on(1, |replica| export(replica));
+    let snapshot = network.on(1, |replica| export(replica));
     network.try_on(1, Replica::end);
     network.deliver_all();
     network.claim(2, "k");
     network.replace(1);
     network.node(1).alive.insert(holder);
-    let imported = network.try_on(1, |replica| {
-        import(replica, snapshot.expect("the node is up"))
-    });
-    assert_eq!(imported, Some(Ok(())));
+    assert_eq!(network.on(1, |replica| import(replica, snapshot)), Ok(()));
     network.introduce(1);
     network.settle();
     let held = network.node(2).seen.values().next();
@@ -176,12 +156,11 @@ fn member_that_comes_up_later_is_notified_of_the_termination() {
     let mut network = Network::with_nodes(2);
     network.claim(1, "k");
     network.settle();
-    let other = network.member(2);
-    network.send_update(1, MemberUpdate::Down(other));
+    network.report_down(1, 2);
     network.try_on(1, Replica::end);
     network.deliver_all();
     assert!(network.holder(2, "k").is_some());
-    network.send_update(1, MemberUpdate::Up(other));
+    network.report_up(1, 2);
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None);
 }
