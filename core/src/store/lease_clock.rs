@@ -180,10 +180,8 @@ mod tests {
         assert_eq!(clock.renew(LeaseId(1), at(4)), Some(TTL));
         assert_eq!(clock.due(at(13), 9), [LeaseId(2)]);
         assert_eq!(clock.due(at(14), 9), [LeaseId(2), LeaseId(1)]);
-        assert_eq!(
-            clock.remaining(LeaseId(1), at(5)),
-            Some(at(14).since(at(5)))
-        );
+        let remaining = clock.remaining(LeaseId(1), at(5));
+        assert_eq!(remaining, Some(at(14).since(at(5))));
     }
 
     #[test]

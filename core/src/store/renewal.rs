@@ -132,10 +132,8 @@ mod tests {
         loop {
             match renewal.step(now) {
                 Step::Renew(limit) => {
-                    assert!(
-                        now + limit <= at(9),
-                        "an attempt at {now} may take {limit:?}"
-                    );
+                    let end = now + limit;
+                    assert!(end <= at(9), "an attempt at {now} may take {limit:?}");
                     attempts += 1;
                     renewal.failed(now);
                 }

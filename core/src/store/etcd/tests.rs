@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use self::Reaction::{Fail, Hang, Serve};
+use super::WireRefusal::{Compacted, Full, Future, LeaseNotFound};
 use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusal, WireWatch};
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
@@ -24,6 +26,11 @@ enum Reaction {
     Fail(WireError),
     /// Never responds.
     Hang,
+}
+
+/// Returns the reaction of a member that refuses a request.
+fn refuse(refusal: WireRefusal) -> Reaction {
+    Fail(refusal.into())
 }
 
 #[derive(Debug, Default)]
@@ -71,10 +78,10 @@ impl Scripted {
     ) -> Call<'_, T> {
         let mut script = self.0.lock().unwrap();
         script.requests.push((endpoint, description));
-        match script.reactions.pop_front().unwrap_or(Reaction::Serve) {
-            Reaction::Serve => Box::pin(ready(Ok(response))),
-            Reaction::Fail(error) => Box::pin(ready(Err(error))),
-            Reaction::Hang => Box::pin(std::future::pending()),
+        match script.reactions.pop_front().unwrap_or(Serve) {
+            Serve => Box::pin(ready(Ok(response))),
+            Fail(error) => Box::pin(ready(Err(error))),
+            Hang => Box::pin(std::future::pending()),
         }
     }
 
@@ -93,22 +100,18 @@ impl Scripted {
     }
 }
 
-fn reading(revision: Revision) -> Reading {
-    Reading {
-        revision,
-        entries: Vec::new(),
-        count: 0,
-        more: false,
-    }
-}
-
 impl Wire for Scripted {
     fn endpoints(&self) -> usize {
         2
     }
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
-        let reading = reading(self.next_revision().unwrap_or(Revision(7)));
+        let reading = Reading {
+            revision: self.next_revision().unwrap_or(Revision(7)),
+            entries: Vec::new(),
+            count: 0,
+            more: false,
+        };
         self.react(endpoint, format!("range {}", read.range), reading)
     }
 
@@ -192,6 +195,11 @@ fn lost() -> WireError {
     WireError::Lost { reason }
 }
 
+fn denied() -> Reaction {
+    let reason = "permission denied".into();
+    refuse(WireRefusal::Other { reason })
+}
+
 fn changes(revision: u64) -> Changes {
     let change = Change::Deleted {
         key: "a".into(),
@@ -203,8 +211,13 @@ fn changes(revision: u64) -> Changes {
     }
 }
 
-fn changed(revisions: &[u64]) -> WireEvent {
-    WireEvent::Changes(revisions.iter().copied().map(changes).collect())
+fn changed(revisions: &[u64]) -> Result<WireEvent, WireError> {
+    let changes = revisions.iter().copied().map(changes);
+    Ok(WireEvent::Changes(changes.collect()))
+}
+
+fn progress(revision: u64) -> Result<WireEvent, WireError> {
+    Ok(WireEvent::Progress(Revision(revision)))
 }
 
 /// Watches all keys from revision 2.
@@ -221,7 +234,7 @@ fn requests(description: &str, endpoints: &[usize]) -> Vec<(usize, String)> {
 #[test]
 fn transaction_that_times_out_has_an_unknown_outcome() {
     run(1, |node| async move {
-        let wire = Scripted::new([Reaction::Hang]);
+        let wire = Scripted::new([Hang]);
         let started_at = node.runtime().now();
         let put = wire.store(&node).put("a", "1").await;
         let limit = Duration::from_secs(5);
@@ -234,7 +247,7 @@ fn transaction_that_times_out_has_an_unknown_outcome() {
 #[test]
 fn unaccepted_request_fails_over_and_later_requests_follow() {
     run(1, |node| async move {
-        let wire = Scripted::new([Reaction::Fail(not_taken())]);
+        let wire = Scripted::new([Fail(not_taken())]);
         let store = wire.store(&node);
         assert_eq!(store.put("a", "1").await, Ok(Revision(8)));
         assert_eq!(store.put("a", "1").await, Ok(Revision(8)));
@@ -245,7 +258,7 @@ fn unaccepted_request_fails_over_and_later_requests_follow() {
 #[test]
 fn read_fails_over_when_an_endpoint_hangs() {
     run(1, |node| async move {
-        let wire = Scripted::new([Reaction::Hang, Reaction::Fail(lost())]);
+        let wire = Scripted::new([Hang, Fail(lost())]);
         assert_eq!(wire.store(&node).get("a").await, Ok(None));
         assert_eq!(wire.requests(), requests("range a", &[0, 1, 0]));
     });
@@ -254,7 +267,7 @@ fn read_fails_over_when_an_endpoint_hangs() {
 #[test]
 fn unaccepted_request_times_out_with_the_last_error() {
     run(1, |node| async move {
-        let wire = Scripted::new(std::iter::repeat_n(Reaction::Fail(not_taken()), 1_000));
+        let wire = Scripted::new(std::iter::repeat_n(Fail(not_taken()), 1_000));
         let started_at = node.runtime().now();
         let put = wire.store(&node).put("a", "1").await;
         let limit = Duration::from_secs(5);
@@ -267,11 +280,8 @@ fn unaccepted_request_times_out_with_the_last_error() {
 #[test]
 fn denied_request_is_not_retried() {
     run(1, |node| async move {
+        let wire = Scripted::new([denied()]);
         let reason = "permission denied".to_owned();
-        let refusal = WireRefusal::Other {
-            reason: reason.clone(),
-        };
-        let wire = Scripted::new([Reaction::Fail(refusal.into())]);
         let get = wire.store(&node).get("a").await;
         assert_eq!(get, Err(ReadError::from(Unavailable::Failed { reason })));
         assert_eq!(wire.requests(), requests("range a", &[0]));
@@ -281,8 +291,8 @@ fn denied_request_is_not_retried() {
 #[test]
 fn missing_lease_of_a_transaction_is_identified() {
     run(1, |node| async move {
-        let rejected = || Reaction::Fail(WireRefusal::LeaseNotFound.into());
-        let wire = Scripted::new([rejected(), Reaction::Serve, rejected()]);
+        let rejected = || refuse(LeaseNotFound);
+        let wire = Scripted::new([rejected(), Serve, rejected()]);
         let steps = [
             Operation::put_leased("a", "1", LeaseId(9)),
             Operation::put_leased("b", "1", LeaseId(4)),
@@ -301,13 +311,9 @@ fn missing_lease_of_a_transaction_is_identified() {
 fn broken_watch_resumes_after_the_last_delivered_revision() {
     run(1, |node| async move {
         let wire = Scripted::new([])
-            .with_watch([Ok(changed(&[3, 5])), Err(lost())])
-            .with_watch([
-                Ok(changed(&[5, 6])),
-                Ok(WireEvent::Progress(Revision(11))),
-                Err(lost()),
-            ])
-            .with_watch([Ok(changed(&[12]))]);
+            .with_watch([changed(&[3, 5]), Err(lost())])
+            .with_watch([changed(&[5, 6]), progress(11), Err(lost())])
+            .with_watch([changed(&[12])]);
         let store = wire.store(&node);
         let mut watch = watch_all(&store).await;
         let mut events = Vec::new();
@@ -325,8 +331,8 @@ fn broken_watch_resumes_after_the_last_delivered_revision() {
 #[test]
 fn compacted_watch_fails_at_its_position() {
     run(1, |node| async move {
-        let wire = Scripted::new([])
-            .with_watch([Ok(changed(&[3])), Ok(WireEvent::Compacted(Revision(9)))]);
+        let wire =
+            Scripted::new([]).with_watch([changed(&[3]), Ok(WireEvent::Compacted(Revision(9)))]);
         let store = wire.store(&node);
         let mut watch = watch_all(&store).await;
         assert_eq!(watch.next().await.unwrap().revision, Revision(3));
@@ -342,8 +348,7 @@ fn compacted_watch_fails_at_its_position() {
 #[test]
 fn write_rejected_over_quota_has_an_unknown_outcome() {
     run(1, |node| async move {
-        let full = || Reaction::Fail(WireRefusal::Full.into());
-        let wire = Scripted::new([full(), full()]);
+        let wire = Scripted::new([refuse(Full), refuse(Full)]);
         let store = wire.store(&node);
         let put = store.put("a", "1").await.unwrap_err();
         assert_matches!(put, TransactError::Unknown(Unknown::Full { .. }));
@@ -359,16 +364,9 @@ fn write_rejected_over_quota_has_an_unknown_outcome() {
 #[test]
 fn auxiliary_requests_stay_within_the_requested_range() {
     run(1, |node| async move {
-        let rejected = |refusal: WireRefusal| Reaction::Fail(refusal.into());
-        let wire = Scripted::new([
-            Reaction::Serve,
-            Reaction::Serve,
-            rejected(WireRefusal::Compacted),
-            Reaction::Serve,
-            rejected(WireRefusal::Future),
-        ])
-        .with_watch([])
-        .with_watch([Ok(WireEvent::Compacted(Revision(5)))]);
+        let wire = Scripted::new([Serve, Serve, refuse(Compacted), Serve, refuse(Future)])
+            .with_watch([])
+            .with_watch([Ok(WireEvent::Compacted(Revision(5)))]);
         let store = wire.store(&node);
         let mine = KeyRange::prefix("mine/");
         store.watch(mine.clone()).await.unwrap();
@@ -384,11 +382,7 @@ fn auxiliary_requests_stay_within_the_requested_range() {
         };
         assert_eq!(store.read(read(99)).await, Err(future));
         assert_eq!(store.leases().await, Ok(Vec::new()));
-        let requests = wire
-            .requests()
-            .into_iter()
-            .map(|(_, description)| description);
-        let requests: Vec<_> = requests.collect();
+        let (_, requests): (Vec<_>, Vec<_>) = wire.requests().into_iter().unzip();
         let expected = [
             "range mine/",
             "watch mine/..mine0 r8",
@@ -406,11 +400,7 @@ fn auxiliary_requests_stay_within_the_requested_range() {
 #[test]
 fn lower_revision_is_a_restore_only_if_the_request_is_linearizable() {
     run(1, |node| async move {
-        let wire = Scripted::new([]).with_watch([
-            Ok(changed(&[20])),
-            Ok(WireEvent::Progress(Revision(3))),
-            Ok(changed(&[21])),
-        ]);
+        let wire = Scripted::new([]).with_watch([changed(&[20]), progress(3), changed(&[21])]);
         let store = wire.store(&node);
         let mut watch = watch_all(&store).await;
         watch.next().await.unwrap();
@@ -454,7 +444,7 @@ fn stale_read_is_repeated_after_the_member_has_caught_up() {
 #[test]
 fn stale_read_fails_over_if_the_member_cannot_catch_up() {
     run(1, |node| async move {
-        let reactions = [Reaction::Serve, Reaction::Serve, Reaction::Hang];
+        let reactions = [Serve, Serve, Hang];
         let wire = Scripted::new(reactions).with_revisions([9, 8, 9]);
         let store = wire.store(&node);
         store.put("a", "").await.unwrap();
@@ -484,9 +474,8 @@ fn idle_watches_of_a_member_share_their_probes() {
             watch.unwrap().next().await
         };
         let limit = Duration::from_millis(1_900);
-        timeout(node.runtime(), limit, join(idle(), idle()))
-            .await
-            .unwrap_err();
+        let both = join(idle(), idle());
+        timeout(node.runtime(), limit, both).await.unwrap_err();
         let mut sent = wire.requests();
         sent.retain(|(_, description)| !description.starts_with("watch"));
         assert_eq!(sent, requests("range a", &[0; 4]));
@@ -496,13 +485,7 @@ fn idle_watches_of_a_member_share_their_probes() {
 #[test]
 fn compaction_errors_need_no_read_permission() {
     run(1, |node| async move {
-        let reason = "permission denied".to_owned();
-        let denied = WireRefusal::Other { reason };
-        let wire = Scripted::new([
-            Reaction::Fail(WireRefusal::Compacted.into()),
-            Reaction::Fail(denied.into()),
-            Reaction::Fail(WireRefusal::Future.into()),
-        ]);
+        let wire = Scripted::new([refuse(Compacted), denied(), refuse(Future)]);
         let store = wire.store(&node);
         let requested = Revision(3);
         let before = CompactError::Compacted {
@@ -543,8 +526,8 @@ fn reconnection_times_out_even_with_maximal_delays() {
         let options = EtcdOptions::default()
             .attempt(Duration::MAX)
             .pause(Duration::MAX);
-        for served in [Reaction::Hang, Reaction::Fail(not_taken())] {
-            let wire = Scripted::new([Reaction::Serve, served]).with_watch([Err(lost())]);
+        for served in [Hang, Fail(not_taken())] {
+            let wire = Scripted::new([Serve, served]).with_watch([Err(lost())]);
             let store = wire.store_with(&node, options.clone());
             let mut watch = watch_all(&store).await;
             let started_at = node.runtime().now();

@@ -34,12 +34,8 @@ fn revision() -> impl Strategy<Value = Revision> {
 }
 
 fn compare() -> impl Strategy<Value = Compare> {
-    let relation = prop_oneof![
-        Just(Relation::Equal),
-        Just(Relation::NotEqual),
-        Just(Relation::Less),
-        Just(Relation::Greater)
-    ];
+    use Relation::{Equal, Greater, Less, NotEqual};
+    let relation = prop_oneof![Just(Equal), Just(NotEqual), Just(Less), Just(Greater)];
     let operand = prop_oneof![
         "[xy]".prop_map(|value| Operand::Value(value.into())),
         (0..4_u64).prop_map(Operand::Version),
@@ -62,12 +58,8 @@ fn operation() -> impl Strategy<Value = Operation> {
 }
 
 fn transaction() -> impl Strategy<Value = Transaction> {
-    let parts = (
-        vec(compare(), 0..3),
-        vec(operation(), 0..4),
-        vec(operation(), 0..3),
-    );
-    parts
+    let operations = |len_max| vec(operation(), 0..len_max);
+    (vec(compare(), 0..3), operations(4), operations(3))
         .prop_map(|(compares, success, failure)| {
             Transaction::when(compares).then(success).otherwise(failure)
         })
@@ -86,6 +78,14 @@ fn command() -> impl Strategy<Value = Command> {
             .prop_map(|(leases, grants)| Command::Expire { leases, grants }),
         1 => revision().prop_map(Command::Compact),
     ]
+}
+
+fn machine_after(commands: Vec<Command>) -> Machine {
+    let mut machine = Machine::new(Limits::default());
+    for command in commands {
+        machine.apply(command.into());
+    }
+    machine
 }
 
 /// Strips previous values, which compaction may remove.
@@ -115,10 +115,7 @@ proptest! {
         before in vec(command(), 0..16),
         after in vec(command(), 1..8),
     ) {
-        let mut machine = Machine::new(Limits::default());
-        for command in before {
-            machine.apply(command.into());
-        }
+        let mut machine = machine_after(before);
         let bytes = machine.snapshot();
         let mut restored = Machine::from_snapshot(&bytes).unwrap();
         prop_assert_eq!(&restored, &machine);
@@ -164,11 +161,7 @@ proptest! {
         flip in 1..=255_u8,
         cut: prop::sample::Index,
     ) {
-        let mut machine = Machine::new(Limits::default());
-        for command in commands {
-            machine.apply(command.into());
-        }
-        let bytes = machine.snapshot();
+        let bytes = machine_after(commands).snapshot();
         let mut altered = bytes.clone();
         altered[offset.index(bytes.len())] ^= flip;
         prop_assert!(Machine::from_snapshot(&altered).is_err());

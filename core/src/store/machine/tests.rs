@@ -2,21 +2,15 @@
 
 use std::time::Duration;
 
-use super::{
-    Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, SessionId, Stamp,
-};
+use super::{Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, Stamp};
 use crate::store::{KeyRange, LeaseId, Limits, Operation, Transaction};
 
 fn machine() -> Machine {
     Machine::new(Limits::default())
 }
 
-fn put(key: &str, value: &str) -> Command {
-    Command::Transact(Transaction::of([Operation::put(key, value)]))
-}
-
-fn delete(key: &str) -> Command {
-    Command::Transact(Transaction::of([Operation::delete(key)]))
+fn put(key: &str, value: &str) -> Proposal {
+    transact(Operation::put(key, value))
 }
 
 fn grant(lease: LeaseId) -> Proposal {
@@ -29,27 +23,20 @@ fn transact(operation: Operation) -> Proposal {
     Command::Transact(Transaction::of([operation])).into()
 }
 
-fn session(machine: &mut Machine) -> SessionId {
-    match machine.apply(Command::OpenSession.into()).answer {
-        Ok(Response::Opened(session)) => session,
-        other => panic!("{other:?}"),
-    }
-}
-
-fn stamped(session: SessionId, serial: u64, answered: u64, command: Command) -> Proposal {
-    let stamp = Some(Stamp {
-        session,
-        serial,
-        answered,
-    });
-    Proposal { stamp, command }
-}
-
 #[test]
 fn rejection_is_cached_like_any_response() {
     let mut machine = machine();
-    let session = session(&mut machine);
-    let revoke = stamped(session, 1, 0, Command::Revoke(LeaseId(5)));
+    let opened = machine.apply(Command::OpenSession.into()).answer;
+    let Ok(Response::Opened(session)) = opened else {
+        panic!("{opened:?}");
+    };
+    let stamp = Some(Stamp {
+        session,
+        serial: 1,
+        answered: 0,
+    });
+    let command = Command::Revoke(LeaseId(5));
+    let revoke = Proposal { stamp, command };
     let rejected = Err(Refusal::LeaseNotFound(LeaseId(5)));
     assert_eq!(machine.apply(revoke.clone()).answer, rejected);
     machine.apply(grant(LeaseId(5)));
@@ -60,7 +47,7 @@ fn rejection_is_cached_like_any_response() {
 #[test]
 fn rejected_transaction_changes_nothing() {
     let mut machine = machine();
-    machine.apply(put("a", "1").into());
+    machine.apply(put("a", "1"));
     let before = machine.clone();
     let lease = LeaseId(7);
     let operations = [
@@ -77,14 +64,14 @@ fn rejected_transaction_changes_nothing() {
 fn compaction_removes_deleted_keys_completely() {
     let mut machine = machine();
     for key in ["a", "b", "c"] {
-        machine.apply(put(key, "x").into());
-        machine.apply(delete(key).into());
+        machine.apply(put(key, "x"));
+        machine.apply(transact(Operation::delete(key)));
     }
-    machine.apply(put("d", "x").into());
+    machine.apply(put("d", "x"));
     let revision = machine.revision();
     machine.apply(Command::Compact(revision).into());
     let mut fresh = Machine::new(Limits::default());
-    fresh.apply(put("d", "x").into());
+    fresh.apply(put("d", "x"));
     // Revisions differ by at most a few bytes; histories of three keys would not.
     let compacted = machine.snapshot().len();
     let fresh = fresh.snapshot().len();
@@ -103,20 +90,14 @@ fn expiry_deletes_all_keys_of_a_lease_in_one_revision() {
     let lease = LeaseId(3);
     machine.apply(grant(lease));
     for key in ["a", "b", "c"] {
-        let operation = Operation::put_leased(key, "x", lease);
-        machine.apply(transact(operation));
+        machine.apply(transact(Operation::put_leased(key, "x", lease)));
     }
     let Applied { before, leases, .. } = machine.apply(expire(&machine, vec![lease]).into());
     assert_eq!(machine.revision(), before.next());
     assert_eq!(leases, [LeaseChange::Ended(lease)]);
-    let changes = machine
-        .next_changes(&KeyRange::all(), before.next())
-        .unwrap();
-    let keys: Vec<_> = changes
-        .changes
-        .iter()
-        .map(|change| change.key().to_vec())
-        .collect();
+    let changes = machine.next_changes(&KeyRange::all(), before.next());
+    let changes = changes.unwrap().changes;
+    let keys: Vec<_> = changes.iter().map(|change| change.key().to_vec()).collect();
     assert_eq!(keys, [b"a", b"b", b"c"]);
 }
 

@@ -318,20 +318,12 @@ mod tests {
     #[test]
     fn provisional_id_yields_to_the_final_one() {
         use Affiliation::{Bootstrapping, Member, Upgrading};
-        let ours = Bootstrapping(A);
-        let theirs = Bootstrapping(B);
-        assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
-        let ours = Upgrading(A);
-        let theirs = Upgrading(B);
-        assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
-        assert_eq!(
-            Bootstrapping(A).relation(Member(B)),
-            Relation::Settled(Member(B))
-        );
-        assert_eq!(
-            Upgrading(A).relation(Member(A)),
-            Relation::Settled(Member(A))
-        );
+        for [ours, theirs] in [[A, B].map(Bootstrapping), [A, B].map(Upgrading)] {
+            assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
+        }
+        for (ours, theirs) in [(Bootstrapping(A), Member(B)), (Upgrading(A), Member(A))] {
+            assert_eq!(ours.relation(theirs), Relation::Settled(theirs));
+        }
         assert_eq!(Member(A).relation(Bootstrapping(B)), Relation::Unready);
     }
 

@@ -292,61 +292,28 @@ fn fraction(whole: Duration, random: u64) -> Duration {
 mod tests {
     use super::*;
 
-    /// Returns the option that is invalid after `change`, if any.
-    fn invalid_option(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
-        let mut options = RaftOptions::new([NodeId(1)]);
-        change(&mut options);
-        match options.check() {
-            Ok(()) => None,
-            Err(SpawnError::InvalidOption { option, .. }) => Some(option),
-            Err(other) => panic!("{other}"),
-        }
-    }
-
     #[test]
     fn invalid_option_is_rejected_with_its_name() {
-        let millis = Duration::from_millis;
-        assert_eq!(invalid_option(|_| {}), None);
-        assert_eq!(
-            invalid_option(|options| options.port = Port(u16::MAX)),
-            Some("port")
-        );
-        assert_eq!(
-            invalid_option(|options| options.files = "../other".into()),
-            Some("files")
-        );
-        assert_eq!(
-            invalid_option(|options| options.files = "".into()),
-            Some("files")
-        );
-        assert_eq!(
-            invalid_option(|options| options.files = "a".repeat(190).into()),
-            Some("files")
-        );
-        assert_eq!(
-            invalid_option(|options| options.heartbeat = Duration::ZERO),
-            Some("heartbeat")
-        );
-        assert_eq!(
-            invalid_option(|options| options.heartbeat = millis(1) / 2),
-            Some("heartbeat")
-        );
-        assert_eq!(
-            invalid_option(|options| options.heartbeat = Duration::MAX),
-            Some("election")
-        );
-        assert_eq!(
-            invalid_option(|options| options.election = Duration::ZERO),
-            Some("election")
-        );
-        assert_eq!(
-            invalid_option(|options| options.election = options.heartbeat),
-            Some("election")
-        );
-        assert_eq!(
-            invalid_option(|options| options.in_flight_max = 0),
-            Some("in_flight_max")
-        );
+        RaftOptions::new([NodeId(1)]).check().unwrap();
+        let rejects = |expected: &str, change: &dyn Fn(&mut RaftOptions)| {
+            let mut options = RaftOptions::new([NodeId(1)]);
+            change(&mut options);
+            let Err(SpawnError::InvalidOption { option, .. }) = options.check() else {
+                panic!("`{expected}` is not rejected in {options:?}");
+            };
+            assert_eq!(option, expected, "{options:?}");
+        };
+        rejects("port", &|options| options.port = Port(u16::MAX));
+        for files in ["../other", "", &"a".repeat(190)] {
+            rejects("files", &|options| options.files = files.into());
+        }
+        for heartbeat in [Duration::ZERO, Duration::from_micros(500)] {
+            rejects("heartbeat", &|options| options.heartbeat = heartbeat);
+        }
+        rejects("election", &|options| options.heartbeat = Duration::MAX);
+        rejects("election", &|options| options.election = Duration::ZERO);
+        rejects("election", &|options| options.election = options.heartbeat);
+        rejects("in_flight_max", &|options| options.in_flight_max = 0);
     }
 
     #[test]
@@ -358,10 +325,8 @@ mod tests {
                 (options.heartbeat, options.election) = (heartbeat, election);
                 if options.check().is_ok() {
                     let options = options.bounded();
-                    assert!(
-                        options.lease() < options.election,
-                        "{heartbeat:?} {election:?}"
-                    );
+                    let is_shorter = options.lease() < options.election;
+                    assert!(is_shorter, "{heartbeat:?} {election:?}");
                     options.config().validate().unwrap();
                 }
             }

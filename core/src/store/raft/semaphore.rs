@@ -116,14 +116,12 @@ impl Drop for Waiter<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-    use std::task::Context;
+    use futures_util::FutureExt as _;
 
     use super::*;
 
     #[test]
     fn oldest_ticket_is_admitted_first_and_cancelled_waiters_do_not_block() {
-        let mut task = Context::from_waker(Waker::noop());
         let semaphore = Semaphore::default();
         semaphore.set_capacity(10);
         let old = semaphore.ticket();
@@ -132,16 +130,12 @@ mod tests {
         assert!(semaphore.try_acquire(3).is_none());
         let mut large = Box::pin(semaphore.acquire_with(old, 50));
         let mut small = Box::pin(semaphore.acquire_with(young, 1));
-        assert!(large.as_mut().poll(&mut task).is_pending());
-        assert!(small.as_mut().poll(&mut task).is_pending());
+        assert!(large.as_mut().now_or_never().is_none());
+        assert!(small.as_mut().now_or_never().is_none());
         drop(large);
-        assert!(small.as_mut().poll(&mut task).is_ready());
+        assert!(small.as_mut().now_or_never().is_some());
         drop(held);
-        assert!(
-            pin!(semaphore.acquire_with(old, 50))
-                .poll(&mut task)
-                .is_ready()
-        );
+        assert!(semaphore.acquire_with(old, 50).now_or_never().is_some());
         assert!(!semaphore.is_in_use());
     }
 }

@@ -27,163 +27,23 @@ enum Expected {
     Unknown,
 }
 
-/// The errors in etcd's `rpctypes` from 3.4 to 3.7, without their common prefix. An error
-/// whose code has changed is listed under both codes.
-const ERRORS: &[(Expected, &[(Code, &str)])] = &[
-    (
-        Expected::Compacted,
-        &[(OutOfRange, "mvcc: required revision has been compacted")],
-    ),
-    (
-        Expected::Future,
-        &[(OutOfRange, "mvcc: required revision is a future revision")],
-    ),
-    (
-        Expected::Full,
-        &[(ResourceExhausted, "mvcc: database space exceeded")],
-    ),
-    (
-        Expected::LeaseNotFound,
-        &[(NotFound, "requested lease not found")],
-    ),
-    (
-        Expected::LeaseExists,
-        &[(FailedPrecondition, "lease already exists")],
-    ),
-    (
-        Expected::Elsewhere,
-        &[
-            (ResourceExhausted, "too many requests"),
-            // Members do not translate it.
-            (Code::Unknown, "too many requests"),
-            (Unavailable, "no leader"),
-            (FailedPrecondition, "not leader"),
-            (Unavailable, "not capable"),
-            (FailedPrecondition, "not capable"),
-            (Unavailable, "rpc not supported for learner"),
-            (FailedPrecondition, "rpc not supported for learner"),
-        ],
-    ),
-    (
-        Expected::OldToken,
-        &[
-            (Unauthenticated, "invalid auth token"),
-            (InvalidArgument, "revision of auth store is old"),
-        ],
-    ),
-    (
-        Expected::NoToken,
-        &[(InvalidArgument, "user name is empty")],
-    ),
-    (
-        Expected::Unknown,
-        &[
-            (Unavailable, "leader changed"),
-            (Unavailable, "server stopped"),
-            (Unavailable, "request timed out"),
-            (
-                Unavailable,
-                "request timed out, possibly due to previous leader failure",
-            ),
-            (
-                Unavailable,
-                "request timed out, possibly due to connection lost",
-            ),
-            (
-                Unavailable,
-                "request timed out, waiting for the applied index took too long",
-            ),
-            (Unavailable, "unhealthy cluster"),
-            (Cancelled, "watch canceled"),
-            (Cancelled, "request canceled"),
-            (DeadlineExceeded, "context deadline exceeded"),
-        ],
-    ),
-    (
-        Expected::Final,
-        &[
-            (InvalidArgument, "key is not provided"),
-            (InvalidArgument, "key not found"),
-            (InvalidArgument, "value is provided"),
-            (InvalidArgument, "lease is provided"),
-            (InvalidArgument, "ttl is 0"),
-            (InvalidArgument, "too many operations in txn request"),
-            (InvalidArgument, "duplicate key given in txn request"),
-            (InvalidArgument, "request is too large"),
-            (OutOfRange, "too large lease TTL"),
-            (DataLoss, "corrupt cluster"),
-            (PermissionDenied, "permission denied"),
-            (
-                InvalidArgument,
-                "authentication failed, invalid user ID or password",
-            ),
-            (FailedPrecondition, "authentication is not enabled"),
-            (InvalidArgument, "invalid auth management"),
-            // Errors of requests that this client never sends: users, roles and members.
-            (FailedPrecondition, "root user does not exist"),
-            (FailedPrecondition, "root user does not have root role"),
-            (FailedPrecondition, "user name already exists"),
-            (FailedPrecondition, "user name not found"),
-            (FailedPrecondition, "role name already exists"),
-            (FailedPrecondition, "role name not found"),
-            (InvalidArgument, "role name is empty"),
-            (InvalidArgument, "permission not given"),
-            (FailedPrecondition, "role is not granted to the user"),
-            (FailedPrecondition, "permission is not granted to the role"),
-            (FailedPrecondition, "member ID already exist"),
-            (FailedPrecondition, "Peer URLs already exists"),
-            (
-                FailedPrecondition,
-                "re-configuration failed due to not enough started members",
-            ),
-            (InvalidArgument, "given member URLs are invalid"),
-            (NotFound, "member not found"),
-            (FailedPrecondition, "can only promote a learner member"),
-            (
-                FailedPrecondition,
-                "can only promote a learner member which is in sync with leader",
-            ),
-            (FailedPrecondition, "too many learner members in cluster"),
-            (FailedPrecondition, "bad leader transferee"),
-            (
-                FailedPrecondition,
-                "cluster version not found during downgrade",
-            ),
-            (InvalidArgument, "wrong downgrade target version format"),
-            (InvalidArgument, "invalid downgrade target version"),
-            (
-                FailedPrecondition,
-                "cluster has a downgrade job in progress",
-            ),
-            (FailedPrecondition, "no inflight downgrade job"),
-        ],
-    ),
-];
+/// The expected classification of the errors with one status code.
+struct Errors(Expected, Code);
 
-/// Other errors from members and the layers below them.
-const OTHERS: &[(Expected, Code, &str)] = &[
-    (Expected::Elsewhere, Code::Unknown, "raft proposal dropped"),
-    (Expected::Unknown, Code::Unknown, "raft: stopped"),
-    (Expected::Unknown, Code::Unknown, "not a primary lessor"),
-    (
-        Expected::OldToken,
-        Code::Unknown,
-        "auth: revision in header is old",
-    ),
-    (
-        Expected::Final,
-        ResourceExhausted,
-        "grpc: received message larger than max (9 vs. 8)",
-    ),
-    // Raised by the client while handling the response to an applied request.
-    (
-        Expected::Unknown,
-        OutOfRange,
-        "Error, decoded message length too large: found 9 bytes, the limit is: 8 bytes",
-    ),
-    (Expected::Unknown, Internal, "h2 protocol error"),
-    (Expected::Unknown, Unavailable, "transport is closing"),
-];
+impl Errors {
+    /// Checks errors of etcd's `rpctypes`, which are given without their common prefix.
+    fn of_etcd(&self, texts: &[&str]) {
+        for text in texts {
+            self.check(&format!("etcdserver: {text}"));
+        }
+    }
+
+    fn check(&self, text: &str) {
+        let Self(expected, code) = *self;
+        let found = classify(&Error::GRpcStatus(Status::new(code, text)));
+        assert_eq!(category(&found), expected, "{code:?} {text}");
+    }
+}
 
 fn category(failure: &Failure) -> Expected {
     match failure {
@@ -202,19 +62,103 @@ fn category(failure: &Failure) -> Expected {
     }
 }
 
+/// The errors in etcd's `rpctypes` from 3.4 to 3.7. An error whose code has changed is listed
+/// under both codes.
 #[test]
 fn every_etcd_error_is_classified() {
-    let listed = ERRORS.iter().flat_map(|(expected, errors)| {
-        let errors = errors.iter();
-        errors.map(|(code, text)| (*expected, *code, format!("etcdserver: {text}")))
-    });
-    let others = OTHERS.iter();
-    let others = others.map(|(expected, code, text)| (*expected, *code, (*text).to_owned()));
-    for (expected, code, text) in listed.chain(others) {
-        let status = Status::new(code, text.as_str());
-        let found = classify(&Error::GRpcStatus(status));
-        assert_eq!(category(&found), expected, "{code:?} {text}");
+    use Expected::*;
+    Errors(Compacted, OutOfRange).of_etcd(&["mvcc: required revision has been compacted"]);
+    Errors(Future, OutOfRange).of_etcd(&["mvcc: required revision is a future revision"]);
+    Errors(Full, ResourceExhausted).of_etcd(&["mvcc: database space exceeded"]);
+    Errors(LeaseNotFound, NotFound).of_etcd(&["requested lease not found"]);
+    Errors(LeaseExists, FailedPrecondition).of_etcd(&["lease already exists"]);
+    Errors(Elsewhere, ResourceExhausted).of_etcd(&["too many requests"]);
+    // Members do not translate it.
+    Errors(Elsewhere, Code::Unknown).of_etcd(&["too many requests"]);
+    Errors(Elsewhere, Unavailable).of_etcd(&["no leader"]);
+    Errors(Elsewhere, FailedPrecondition).of_etcd(&["not leader"]);
+    for code in [Unavailable, FailedPrecondition] {
+        Errors(Elsewhere, code).of_etcd(&["not capable", "rpc not supported for learner"]);
     }
+    Errors(OldToken, Unauthenticated).of_etcd(&["invalid auth token"]);
+    Errors(OldToken, InvalidArgument).of_etcd(&["revision of auth store is old"]);
+    Errors(NoToken, InvalidArgument).of_etcd(&["user name is empty"]);
+    Errors(Unknown, Unavailable).of_etcd(&[
+        "leader changed",
+        "server stopped",
+        "request timed out",
+        "request timed out, possibly due to previous leader failure",
+        "request timed out, possibly due to connection lost",
+        "request timed out, waiting for the applied index took too long",
+        "unhealthy cluster",
+    ]);
+    Errors(Unknown, Cancelled).of_etcd(&["watch canceled", "request canceled"]);
+    Errors(Unknown, DeadlineExceeded).of_etcd(&["context deadline exceeded"]);
+    Errors(Final, InvalidArgument).of_etcd(&[
+        "key is not provided",
+        "key not found",
+        "value is provided",
+        "lease is provided",
+        "ttl is 0",
+        "too many operations in txn request",
+        "duplicate key given in txn request",
+        "request is too large",
+        "authentication failed, invalid user ID or password",
+        "invalid auth management",
+    ]);
+    Errors(Final, OutOfRange).of_etcd(&["too large lease TTL"]);
+    Errors(Final, DataLoss).of_etcd(&["corrupt cluster"]);
+    Errors(Final, PermissionDenied).of_etcd(&["permission denied"]);
+    Errors(Final, FailedPrecondition).of_etcd(&["authentication is not enabled"]);
+}
+
+/// Errors of requests that this client never sends: users, roles and members.
+#[test]
+fn errors_of_administrative_requests_are_final() {
+    Errors(Expected::Final, NotFound).of_etcd(&["member not found"]);
+    Errors(Expected::Final, InvalidArgument).of_etcd(&[
+        "role name is empty",
+        "permission not given",
+        "given member URLs are invalid",
+        "wrong downgrade target version format",
+        "invalid downgrade target version",
+    ]);
+    Errors(Expected::Final, FailedPrecondition).of_etcd(&[
+        "root user does not exist",
+        "root user does not have root role",
+        "user name already exists",
+        "user name not found",
+        "role name already exists",
+        "role name not found",
+        "role is not granted to the user",
+        "permission is not granted to the role",
+        "member ID already exist",
+        "Peer URLs already exists",
+        "re-configuration failed due to not enough started members",
+        "can only promote a learner member",
+        "can only promote a learner member which is in sync with leader",
+        "too many learner members in cluster",
+        "bad leader transferee",
+        "cluster version not found during downgrade",
+        "cluster has a downgrade job in progress",
+        "no inflight downgrade job",
+    ]);
+}
+
+/// Other errors from members and the layers below them.
+#[test]
+fn errors_without_the_prefix_are_classified() {
+    use Expected::*;
+    Errors(Elsewhere, Code::Unknown).check("raft proposal dropped");
+    Errors(Unknown, Code::Unknown).check("raft: stopped");
+    Errors(Unknown, Code::Unknown).check("not a primary lessor");
+    Errors(OldToken, Code::Unknown).check("auth: revision in header is old");
+    Errors(Final, ResourceExhausted).check("grpc: received message larger than max (9 vs. 8)");
+    // Raised by the client while handling the response to an applied request.
+    Errors(Unknown, OutOfRange)
+        .check("Error, decoded message length too large: found 9 bytes, the limit is: 8 bytes");
+    Errors(Unknown, Internal).check("h2 protocol error");
+    Errors(Unknown, Unavailable).check("transport is closing");
 }
 
 #[test]
@@ -229,28 +173,21 @@ fn no_message_matches_two_classes() {
 fn connect_error_is_not_taken() {
     let refused = ConnectError("connection refused".into());
     let status = Status::from_error(Box::new(refused));
-    assert_eq!(
-        category(&classify(&Error::GRpcStatus(status))),
-        Expected::Elsewhere
-    );
+    let found = classify(&Error::GRpcStatus(status));
+    assert_eq!(category(&found), Expected::Elsewhere);
 }
 
 #[test]
 fn watch_cancellations_are_classified_like_errors() {
     let code = "rpc error: code = InvalidArgument desc = etcdserver:";
+    let old = format!("{code} revision of auth store is old");
     for (reason, expected) in [
-        (
-            format!("{code} revision of auth store is old"),
-            Expected::OldToken,
-        ),
+        (old, Expected::OldToken),
         (format!("{code} permission denied"), Expected::Final),
         ("etcdserver: no leader".to_owned(), Expected::Elsewhere),
         (String::new(), Expected::Unknown),
     ] {
-        assert_eq!(
-            category(&classify_cancellation(&reason)),
-            expected,
-            "{reason}"
-        );
+        let found = classify_cancellation(&reason);
+        assert_eq!(category(&found), expected, "{reason}");
     }
 }

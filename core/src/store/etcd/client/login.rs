@@ -238,14 +238,6 @@ mod tests {
     }
 
     impl Member {
-        fn new(clock: &TestRuntime) -> Self {
-            Self {
-                clock: clock.clone(),
-                login: Login::new(AnyClock::new(clock.clone())),
-                logins: AtomicU64::new(0),
-            }
-        }
-
         fn logins(&self) -> u64 {
             self.logins.load(Ordering::Relaxed)
         }
@@ -267,9 +259,7 @@ mod tests {
                 }
             };
             let client = self.login.client(rejected, log_in).await;
-            client
-                .map(|(client, _)| client)
-                .map_err(|error| error.to_string())
+            Ok(client.map_err(|error| error.to_string())?.0)
         }
 
         /// Repeats a request until it starts a login that fails. Returns the time until that start.
@@ -286,10 +276,19 @@ mod tests {
         }
     }
 
+    fn with_member(body: impl AsyncFnOnce(Member)) {
+        run(1, |node| {
+            body(Member {
+                clock: node.runtime().clone(),
+                login: Login::new(AnyClock::new(node.runtime().clone())),
+                logins: AtomicU64::new(0),
+            })
+        });
+    }
+
     #[test]
     fn concurrent_requests_share_a_login_and_its_error() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             let requests = |rejected, reaction| {
                 join_all([(); 10].map(|()| member.request(rejected, reaction)))
             };
@@ -304,8 +303,7 @@ mod tests {
 
     #[test]
     fn login_outlives_the_requests_that_wait_for_it() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             let request = || member.request(None, Reaction::Accept);
             for _ in 0..3 {
                 let abandoned = timeout(&member.clock, HASHING / 4, request());
@@ -318,8 +316,7 @@ mod tests {
 
     #[test]
     fn waiter_that_is_not_polled_does_not_block_others() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             let request = || member.request(None, Reaction::Accept);
             let mut idle = pin!(request());
             let polled = timeout(&member.clock, HASHING / 4, &mut idle);
@@ -331,18 +328,15 @@ mod tests {
 
     #[test]
     fn released_waiter_names_the_login_which_continues() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             let release = async {
                 member.clock.sleep(HASHING / 4).await;
                 assert!(member.login.release_waiters());
             };
             let (released, ()) = join(member.request(None, Reaction::Accept), release).await;
             let error = released.unwrap_err();
-            assert!(
-                error.contains("login to etcd is still in progress"),
-                "{error}"
-            );
+            let expected = "login to etcd is still in progress";
+            assert!(error.contains(expected), "{error}");
             assert_eq!(member.request(None, Reaction::Accept).await, Ok(1));
             assert!(!member.login.release_waiters());
         });
@@ -350,13 +344,10 @@ mod tests {
 
     #[test]
     fn hung_login_times_out_and_is_replaced() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             let error = member.request(None, Reaction::Hang).await.unwrap_err();
-            assert!(
-                error.contains("login to etcd failed: timed out after 30s"),
-                "{error}"
-            );
+            let expected = "login to etcd failed: timed out after 30s";
+            assert!(error.contains(expected), "{error}");
             member.clock.sleep(BACKOFF_MIN).await;
             assert_eq!(member.request(None, Reaction::Accept).await, Ok(2));
         });
@@ -364,8 +355,7 @@ mod tests {
 
     #[test]
     fn backoff_doubles_up_to_its_maximum_and_resets_after_a_success() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             for millis in [0, 100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000] {
                 let backoff = member.backoff(None, Reaction::Reject).await;
                 assert_eq!(backoff.as_millis(), millis);
@@ -381,8 +371,7 @@ mod tests {
 
     #[test]
     fn unreachable_member_causes_no_backoff() {
-        run(1, |node| async move {
-            let member = Member::new(node.runtime());
+        with_member(async |member| {
             for _ in 0..3 {
                 let backoff = member.backoff(None, Reaction::Unreachable).await;
                 assert_eq!(backoff, Duration::ZERO);

@@ -168,11 +168,8 @@ mod tests {
     fn empty_range_stays_empty() {
         // etcd would interpret these ends as "unbounded" and "single key".
         for end in ["\0", "", "a", "b"] {
-            assert_eq!(
-                bounds(&KeyRange::between("b", end)),
-                pair(b"b", b"b"),
-                "{end:?}"
-            );
+            let range = KeyRange::between("b", end);
+            assert_eq!(bounds(&range), pair(b"b", b"b"), "{end:?}");
         }
     }
 }

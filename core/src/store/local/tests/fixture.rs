@@ -82,7 +82,6 @@ pub(super) async fn wait_until_serving<R: Runtime>(fixture: &Fixture<R>) {
             clock.sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(&clock, Duration::from_secs(20), serving)
-        .await
-        .unwrap();
+    let limit = Duration::from_secs(20);
+    timeout(&clock, limit, serving).await.unwrap();
 }

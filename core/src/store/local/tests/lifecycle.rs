@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fixture::{Fixture, TTL, wait_until_serving};
 use crate::process::{ExitReason, Node};
-use crate::runtime::{Clock, timeout};
+use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::contract::Harness;
 use crate::store::{
     KeepAlive, KeyRange, LeaseEnd, LeaseState, LocalOptions, LocalStore, ReadError, TransactError,
@@ -27,10 +27,8 @@ fn stopped_store_fails_every_operation_as_unavailable() {
         assert!(node.stop(Duration::from_secs(1)).await);
         let stopped = Unavailable::NotRunning;
         assert_eq!(store.get("a").await, Err(ReadError::from(stopped.clone())));
-        assert_eq!(
-            store.put("a", "2").await,
-            Err(TransactError::from(stopped.clone()))
-        );
+        let put = store.put("a", "2").await;
+        assert_eq!(put, Err(TransactError::from(stopped.clone())));
         assert_eq!(watch.next().await, Err(WatchError::from(stopped)));
     });
 }
@@ -42,9 +40,7 @@ fn lease_expires_exactly_at_its_deadline() {
         let clock = fixture.clock();
         let granted = fixture.store.grant(TTL).await.unwrap();
         let deadline = clock.now() + granted.ttl;
-        clock
-            .sleep_until(crate::runtime::Timestamp(deadline.0 - 1))
-            .await;
+        clock.sleep_until(Timestamp(deadline.0 - 1)).await;
         assert_eq!(fixture.store.leases().await.unwrap(), [granted.lease]);
         clock.sleep(Duration::from_nanos(2)).await;
         assert_eq!(fixture.store.leases().await.unwrap(), []);

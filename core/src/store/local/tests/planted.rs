@@ -8,7 +8,7 @@ use super::fixture::{Fixture, TTL};
 use crate::store::contract::cases;
 use crate::store::interceptor::Interceptor;
 use crate::store::{
-    Changes, CompactError, Compare, Engine, Granted, Key, KeyRange, LeaseError, LeaseId, Operation,
+    Changes, CompactError, Compare, Engine, Granted, KeyRange, LeaseError, LeaseId, Operation,
     Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
     Watch, WatchError, WatchFrom, WatchSource,
 };
@@ -118,7 +118,9 @@ impl Interceptor for FaultyEngine {
             return Box::pin(async move {
                 let info = self.inner.lease(lease, limit).await?;
                 for key in &info.keys {
-                    let detached = self.inner.transact(detach(key), limit).await;
+                    // Overwrites the key without a lease.
+                    let detach = Transaction::of([Operation::put(key, "left")]);
+                    let detached = self.inner.transact(detach, limit).await;
                     detached.expect("a key can be put without its lease");
                 }
                 self.inner.revoke(lease, limit).await
@@ -151,11 +153,6 @@ impl Interceptor for FaultyEngine {
         }
         self.inner.compact(revision, limit)
     }
-}
-
-/// Returns a transaction that overwrites a key without a lease.
-fn detach(key: &Key) -> Transaction {
-    Transaction::of([Operation::put(key, "left")])
 }
 
 struct FaultyWatch {
@@ -206,110 +203,47 @@ fn failing_cases(bug: Bug) -> Vec<&'static str> {
     failed
 }
 
-/// Asserts that each of the `expected` cases fails with the bug.
-#[track_caller]
-fn assert_detected(bug: Bug, expected: &[&str]) {
-    let failed = failing_cases(bug);
-    for case in expected {
-        assert!(failed.contains(case), "{case} passed; failed: {failed:?}");
+/// Each bug, with a case that must detect it.
+const PLANTED: &[(Bug, &str)] = &[
+    (Bug::IgnoresCompares, "contention.one_wins"),
+    (Bug::IgnoresCompares, "contention.g21_conflict"),
+    (Bug::IgnoresCompares, "contention.g21_increments"),
+    (Bug::LosesPuts, "transactions.one_revision"),
+    (Bug::RepeatsWrites, "keys.revisions"),
+    (Bug::SkipsEqualValues, "contention.g21_conflict"),
+    (Bug::StaleReads, "contention.order"),
+    (Bug::StaleReads, "keys.put"),
+    (Bug::RenewsAnything, "leases.e21_unknown"),
+    (Bug::RenewsAnything, "leases.e26_over"),
+    (Bug::RenewsAnything, "expiry.e26_race"),
+    (Bug::RenewsAnything, "expiry.e21_gone"),
+    (Bug::NeverRenews, "expiry.e20_renewed"),
+    (Bug::NeverRenews, "expiry.e22_slow_holder"),
+    (Bug::ShortensGrants, "expiry.e20_time"),
+    (Bug::SkipsChanges, "watches.now"),
+    (Bug::SkipsChanges, "watches.past"),
+    (Bug::DoublesChanges, "watches.now"),
+    (Bug::DoublesChanges, "watches.past"),
+    (Bug::WatchesEverything, "watches.range"),
+    (Bug::BeginsTooLate, "watches.past"),
+    (Bug::BeginsTooLate, "watches.future"),
+    (Bug::BeginsTooLate, "watches.reading"),
+    (Bug::IgnoresCompaction, "history.reads"),
+    (Bug::IgnoresCompaction, "history.watches"),
+    (Bug::IgnoresCompaction, "history.twice"),
+    (Bug::KeepsRevokedKeys, "leases.e27_revoked"),
+    (Bug::KeepsRevokedKeys, "leases.detached"),
+    (Bug::KeepsRevokedKeys, "expiry.e30_closed"),
+];
+
+#[test]
+fn every_planted_bug_is_detected() {
+    for planted in PLANTED.chunk_by(|one, other| one.0 == other.0) {
+        let failed = failing_cases(planted[0].0);
+        for (bug, case) in planted {
+            assert!(failed.contains(case), "{case} missed {bug:?}: {failed:?}");
+        }
     }
-}
-
-#[test]
-fn ignored_comparisons_are_detected() {
-    assert_detected(
-        Bug::IgnoresCompares,
-        &[
-            "contention.one_wins",
-            "contention.g21_conflict",
-            "contention.g21_increments",
-        ],
-    );
-}
-
-#[test]
-fn lost_operation_is_detected() {
-    assert_detected(Bug::LosesPuts, &["transactions.one_revision"]);
-}
-
-#[test]
-fn repeated_write_is_detected() {
-    assert_detected(Bug::RepeatsWrites, &["keys.revisions"]);
-}
-
-#[test]
-fn skipped_write_of_an_equal_value_is_detected() {
-    assert_detected(Bug::SkipsEqualValues, &["contention.g21_conflict"]);
-}
-
-#[test]
-fn stale_read_is_detected() {
-    assert_detected(Bug::StaleReads, &["contention.order", "keys.put"]);
-}
-
-#[test]
-fn renewal_of_a_missing_lease_is_detected() {
-    assert_detected(
-        Bug::RenewsAnything,
-        &[
-            "leases.e21_unknown",
-            "leases.e26_over",
-            "expiry.e26_race",
-            "expiry.e21_gone",
-        ],
-    );
-}
-
-#[test]
-fn ignored_renewal_is_detected() {
-    assert_detected(
-        Bug::NeverRenews,
-        &["expiry.e20_renewed", "expiry.e22_slow_holder"],
-    );
-}
-
-#[test]
-fn early_expiry_is_detected() {
-    assert_detected(Bug::ShortensGrants, &["expiry.e20_time"]);
-}
-
-#[test]
-fn skipped_change_is_detected() {
-    assert_detected(Bug::SkipsChanges, &["watches.now", "watches.past"]);
-}
-
-#[test]
-fn duplicated_change_is_detected() {
-    assert_detected(Bug::DoublesChanges, &["watches.now", "watches.past"]);
-}
-
-#[test]
-fn ignored_watch_range_is_detected() {
-    assert_detected(Bug::WatchesEverything, &["watches.range"]);
-}
-
-#[test]
-fn late_watch_start_is_detected() {
-    assert_detected(
-        Bug::BeginsTooLate,
-        &["watches.past", "watches.future", "watches.reading"],
-    );
-}
-
-#[test]
-fn ignored_compaction_is_detected() {
-    assert_detected(
-        Bug::IgnoresCompaction,
-        &["history.reads", "history.watches", "history.twice"],
-    );
-}
-
-#[test]
-fn revocation_that_keeps_keys_is_detected() {
-    assert_detected(
-        Bug::KeepsRevokedKeys,
-        &["leases.e27_revoked", "leases.detached", "expiry.e30_closed"],
-    );
 }
 
 #[test]

@@ -392,13 +392,16 @@ mod tests {
         RaftOptions::new([NodeId(1)])
     }
 
+    fn start(node: &Node<impl Runtime>, name: &str, options: RaftOptions) -> Store {
+        RaftStore::start(node, name, options).unwrap().store()
+    }
+
     #[test]
     fn store_works_with_maximal_options() {
         run(0, async |node| {
             let mut options = single_voter().snapshot_after(u64::MAX, u64::MAX);
             options.election = Duration::MAX;
-            let store = RaftStore::start(&node, "store", options).unwrap().store();
-            let store = store.within(Duration::MAX);
+            let store = start(&node, "store", options).within(Duration::MAX);
             store.put("a", "1").await.unwrap();
             let lease = store.grant(Duration::from_secs(1)).await.unwrap().lease;
             store.revoke(lease).await.unwrap();
@@ -413,7 +416,7 @@ mod tests {
             let start = |name: &str, port: u16, files: &str| {
                 let mut options = single_voter();
                 (options.port, options.files) = (Port(port), files.into());
-                RaftStore::start(&node, name, options).unwrap().store()
+                start(&node, name, options)
             };
             let first = start("first", 700, "store");
             first.put("a", "1").await.unwrap();
@@ -433,14 +436,11 @@ mod tests {
     #[test]
     fn invalid_option_fails_the_start_and_is_named() {
         run(0, async |node| {
-            let options = || {
-                let mut options = single_voter();
-                options.election = Duration::ZERO;
-                options
-            };
-            let rejected = RaftStore::start(&node, "store", options()).unwrap_err();
+            let mut options = single_voter();
+            options.election = Duration::ZERO;
+            let rejected = RaftStore::start(&node, "store", options.clone()).unwrap_err();
             assert!(rejected.to_string().contains("`election`"), "{rejected}");
-            let (child, _) = RaftStore::child_spec(node.runtime(), "store", options());
+            let (child, _) = RaftStore::child_spec(node.runtime(), "store", options);
             let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
             let rejected = Supervisor::start(&node, "top", spec).await.unwrap_err();
             assert!(rejected.to_string().contains("`election`"), "{rejected}");
@@ -480,9 +480,7 @@ mod tests {
             let options = single_voter()
                 .limits(Limits::default().history_len_max(2))
                 .snapshot_bytes(1 << 16);
-            let store = RaftStore::start(&node, "store", options.clone())
-                .unwrap()
-                .store();
+            let store = start(&node, "store", options.clone());
             for round in 0..200 {
                 store.put("a", vec![round; 10_000]).await.unwrap();
             }
@@ -494,10 +492,8 @@ mod tests {
             assert!(bytes < 300_000, "{bytes}");
             assert!(node.stop(LIMIT).await);
             let backup = RaftStore::backup_stopped(node.runtime(), &options).await;
-            let found = backup
-                .unwrap()
-                .machine()
-                .read(&Read::new(KeyRange::key("a")));
+            let read = Read::new(KeyRange::key("a"));
+            let found = backup.unwrap().machine().read(&read);
             assert_eq!(found.unwrap().entries[0].value, vec![199; 10_000].into());
         });
     }
@@ -505,20 +501,15 @@ mod tests {
     #[test]
     fn wide_read_and_delete_work_on_a_copy_with_the_same_results() {
         run(0, async |node| {
-            let options = single_voter();
-            let store = RaftStore::start(&node, "store", options).unwrap().store();
+            let store = start(&node, "store", single_voter());
             for batch in 0..170 {
                 let puts = (0..128).map(|key| Operation::put(format!("{batch:03}/{key:03}"), ""));
                 store.transact(Transaction::of(puts)).await.unwrap();
             }
-            let page = store
-                .read(Read::new(KeyRange::all()).limit(2))
-                .await
-                .unwrap();
-            assert_eq!(
-                (page.entries.len(), page.count, page.more),
-                (2, 21_760, true)
-            );
+            let first_two = Read::new(KeyRange::all()).limit(2);
+            let page = store.read(first_two).await.unwrap();
+            assert_eq!(page.entries.len(), 2);
+            assert_eq!((page.count, page.more), (21_760, true));
             let mut watch = store.watch(KeyRange::key("007/007")).await.unwrap();
             assert_eq!(store.delete(KeyRange::all()).await, Ok(21_760));
             assert_eq!(watch.next().await.unwrap().changes.len(), 1);

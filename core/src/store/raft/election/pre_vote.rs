@@ -314,14 +314,11 @@ mod tests {
     fn repeated_rejections_start_elections_with_backoff() {
         let mut rejections = Rejections::new(Duration::from_millis(200));
         let at = |second: u64| Timestamp::default() + Duration::from_secs(second);
-        let elections: Vec<u64> = (0..40)
-            .filter(|second| rejections.add(at(*second)))
-            .collect();
-        assert_eq!(elections, [4, 14, 34]);
-        let elections: Vec<u64> = (50..60)
-            .filter(|second| rejections.add(at(*second)))
-            .collect();
-        assert_eq!(elections, [54]);
+        let mut elections = |seconds: std::ops::Range<u64>| {
+            Vec::from_iter(seconds.filter(|second| rejections.add(at(*second))))
+        };
+        assert_eq!(elections(0..40), [4, 14, 34]);
+        assert_eq!(elections(50..60), [54]);
         assert!((8..20).all(|step| !rejections.add(at(step * 8))));
     }
 }

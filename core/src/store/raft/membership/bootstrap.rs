@@ -300,10 +300,8 @@ mod tests {
     #[test]
     fn unresponsive_minority_delays_bootstrap_until_the_timeout() {
         let empty = VoterStatus::Empty(voters(3));
-        assert_eq!(
-            decision(3, &[(2, empty)], false, true),
-            bootstrap_without(&[3])
-        );
+        let one = [(2, empty)];
+        assert_eq!(decision(3, &one, false, true), bootstrap_without(&[3]));
         assert_eq!(decision(3, &[], false, true), Decision::Wait);
         let empty = VoterStatus::Empty(voters(4));
         assert_eq!(decision(4, &[(2, empty)], false, true), Decision::Wait);
@@ -316,14 +314,10 @@ mod tests {
         let statuses = [(2, empty.clone()), (3, data)];
         assert_eq!(decision(3, &statuses, false, true), Decision::Join);
         // Voter 2 knows that data existed, and the unresponsive voter may have it.
-        assert_eq!(
-            decision(3, &[(2, VoterStatus::Waiting)], false, true),
-            Decision::Wait
-        );
-        assert_eq!(
-            decision(3, &[(2, empty.clone())], true, true),
-            Decision::Wait
-        );
+        let statuses = [(2, VoterStatus::Waiting)];
+        assert_eq!(decision(3, &statuses, false, true), Decision::Wait);
+        let statuses = [(2, empty.clone())];
+        assert_eq!(decision(3, &statuses, true, true), Decision::Wait);
         // All voters have lost their data.
         let statuses = [(2, VoterStatus::Waiting), (3, empty)];
         assert_eq!(decision(3, &statuses, true, false), bootstrap_without(&[]));

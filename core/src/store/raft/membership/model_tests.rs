@@ -111,20 +111,16 @@ impl State {
         let logs = self.logs.iter().filter(is_current);
         let possible = logs.flat_map(|log| &log[self.committed.len() - 1..]);
         let is_stuck = |group: Nodes| {
-            possible
-                .clone()
-                .all(|entry| entry.is_quorum(group & voters))
-                && !NODES.iter().any(|node| self.wins(*node, group))
+            let is_quorum = |entry: &Entry| entry.is_quorum(group & voters);
+            possible.clone().all(is_quorum) && !NODES.iter().any(|node| self.wins(*node, group))
         };
         (1..=ALL).any(is_stuck).then_some(Problem::Deadlock)
     }
 
     fn elections(&self, next: &mut Vec<Self>) {
         let term = self.terms.iter().max().unwrap() + 1;
-        for (candidate, group) in NODES
-            .into_iter()
-            .flat_map(|node| (1..=ALL).map(move |group| (node, group)))
-        {
+        let with_groups = |node| (1..=ALL).map(move |group| (node, group));
+        for (candidate, group) in NODES.into_iter().flat_map(with_groups) {
             if self.elections == 0 || !self.wins(candidate, group) {
                 continue;
             }
@@ -153,19 +149,16 @@ impl State {
         voters.dedup();
         let shared = log.iter().zip(&self.committed);
         let known = shared.take_while(|(own, other)| own == other).count();
+        let recent = &log[known - 1..];
         let view = Leader {
             id: leader as u32,
             has_committed: ignored == Ignored::OwnTerm || log[known - 1].term == previous.term,
             voters,
             members: ids(previous.members),
-            is_settled: log[known - 1..]
-                .iter()
-                .all(|entry| entry.voters == previous.voters),
+            is_settled: recent.iter().all(|entry| entry.voters == previous.voters),
         };
-        for target in targets
-            .iter()
-            .filter(|target| previous.voters != [**target; 2])
-        {
+        let is_change = |target: &&Nodes| previous.voters != [**target; 2];
+        for target in targets.iter().filter(is_change) {
             let is_allowed = match view.check(&Edit::Voters(ids(*target))) {
                 Err(Refusal::DropsLeader { .. }) => ignored == Ignored::LeaderStays,
                 checked => checked.is_ok(),
@@ -207,11 +200,9 @@ impl State {
             }
             let is_new = !self.committed.starts_with(prefix);
             if is_new && last(prefix).term == own.term && own.is_quorum(holders) {
-                let committed = prefix.to_vec();
-                next.push(Self {
-                    committed,
-                    ..self.clone()
-                });
+                let mut state = self.clone();
+                state.committed = prefix.to_vec();
+                next.push(state);
             }
         }
     }

@@ -404,12 +404,8 @@ mod tests {
             let runtime = node.erased().runtime().clone();
             let file = FileName::new("mark").unwrap();
             let identity = Identity::new(runtime.clone(), file.clone(), 0);
-            let marks = MarkWriter::new(
-                runtime.clone(),
-                file.clone(),
-                identity,
-                DurableWrites::default(),
-            );
+            let durable = DurableWrites::default();
+            let marks = MarkWriter::new(runtime.clone(), file.clone(), identity, durable);
             let stored = async || {
                 let (mark, _) = last_mark(&runtime.read(&file).await.unwrap()).unwrap();
                 (mark.writes, mark.is_exact)

@@ -320,11 +320,11 @@ mod tests {
         assert_eq!((replayed.len, replayed.tail), (bytes.len(), Tail::Intact));
         assert_eq!(indexes(&content), [2]);
         assert_eq!(content.vote, Some(Vote::new(3, 2)));
-        assert_eq!(
-            (content.purged, content.committed),
-            (Some(log_id(1)), Some(log_id(2)))
-        );
-        let (mut again, _) = replay(&content.begin_segment(SegmentKind::Complete));
+        assert_eq!(content.purged, Some(log_id(1)));
+        assert_eq!(content.committed, Some(log_id(2)));
+        let complete = |content: &mut LogContent| content.begin_segment(SegmentKind::Complete);
+        let (mut again, _) = replay(&complete(&mut content));
+        assert_eq!(complete(&mut again), complete(&mut content));
         assert_eq!(
             again.begin_segment(SegmentKind::Complete),
             content.begin_segment(SegmentKind::Complete)
@@ -336,21 +336,14 @@ mod tests {
         let whole = file(&[entry(1), entry(2)]);
         let bytes = file(&[entry(1), entry(2), entry(3)]);
         for len in whole.len()..bytes.len() {
-            let (content, Replayed { len: kept, .. }) = replay(&bytes[..len]);
-            assert_eq!(
-                (indexes(&content), kept),
-                (vec![1, 2], whole.len()),
-                "{len}"
-            );
             // Some disks leave garbage in place of a torn write.
             let mut garbage = bytes[..len].to_vec();
             garbage.resize(bytes.len() + 40, 0x5a);
-            let (content, Replayed { len: kept, .. }) = replay(&garbage);
-            assert_eq!(
-                (indexes(&content), kept),
-                (vec![1, 2], whole.len()),
-                "{len}"
-            );
+            for torn in [&bytes[..len], &garbage] {
+                let (content, replayed) = replay(torn);
+                assert_eq!(indexes(&content), [1, 2], "{len}");
+                assert_eq!(replayed.len, whole.len(), "{len}");
+            }
         }
     }
 

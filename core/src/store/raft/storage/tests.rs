@@ -6,7 +6,7 @@ use super::files::Files;
 use super::log_store::{AddError, LogContext, LogStore};
 use super::mark::{DurableWrites, MarkWriter};
 use super::record::{Record, SegmentKind};
-use super::recovery::{Loss, Recovered, load};
+use super::recovery::{Recovered, load};
 use super::snapshot_file::SnapshotFiles;
 use crate::process::Node;
 use crate::runtime::{Entropy as _, Spawner as _, Storage as _};
@@ -54,37 +54,28 @@ async fn recover_with(node: &Node, durable: Option<u64>) -> (Recovered, Identity
 }
 
 /// Opens the log and snapshots from disk, as on startup.
-async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
+async fn start(node: &Node) -> (LogStore, SnapshotFiles) {
     start_run(node, &DurableWrites::default()).await
 }
 
 /// Like [`start`], for one of the runs of the incarnation that owns `durable`.
-async fn start_run(
-    node: &Node,
-    durable: &DurableWrites,
-) -> Result<(LogStore, SnapshotFiles), Loss> {
+async fn start_run(node: &Node, durable: &DurableWrites) -> (LogStore, SnapshotFiles) {
     let (found, identity, snapshots) = recover_with(node, durable.get()).await;
     let data = match found {
         Recovered::Data(data) => data,
-        Recovered::Lost { loss, .. } => return Err(loss),
+        Recovered::Lost { loss, .. } => panic!("{loss:?}"),
         Recovered::Waiting(_) => panic!("the node has an affiliation"),
     };
     let runtime = node.runtime().clone();
     let mut entropy = node.runtime().stream("id");
-    identity
-        .open(data.affiliation, true, &mut entropy)
-        .await
-        .unwrap();
+    let opened = identity.open(data.affiliation, true, &mut entropy).await;
+    opened.unwrap();
     if let Some(loaded) = &data.snapshot {
         snapshots.adopt(loaded).await.unwrap();
     }
+    let mark = files(node).name("mark").unwrap();
     let context = LogContext {
-        marks: MarkWriter::new(
-            runtime.clone(),
-            files(node).name("mark").unwrap(),
-            identity,
-            durable.clone(),
-        ),
+        marks: MarkWriter::new(runtime.clone(), mark, identity, durable.clone()),
         runtime,
         snapshots: snapshots.progress(),
         events: LogEvents::of(node, "store".into()),
@@ -92,7 +83,16 @@ async fn start_run(
     };
     let mut log = LogStore::open(context, data.log).await.unwrap();
     log.vote(Vote::new(9, 1)).await.unwrap();
-    Ok((log, snapshots))
+    (log, snapshots)
+}
+
+/// Runs a test on a node whose log and snapshots have just been opened.
+fn with_log(seed: u64, body: impl AsyncFnOnce(Node, LogStore, SnapshotFiles)) {
+    run(seed, async |node| {
+        let node = node.erased();
+        let (log, snapshots) = start(&node).await;
+        body(node, log, snapshots).await;
+    });
 }
 
 /// Returns the last entry and the indexes of the unpurged ones.
@@ -104,15 +104,13 @@ fn content(log: &LogStore) -> (Option<LogId>, Vec<u64>) {
 
 #[test]
 fn purge_for_a_snapshot_that_is_never_saved_loses_no_entry() {
-    run(0, async |node| {
-        let node = node.erased();
-        let (mut log, _snapshots) = start(&node).await.unwrap();
+    with_log(0, async |node, mut log, _snapshots| {
         log.add((0..6).map(|index| entry(1, index))).await.unwrap();
         log.remove(log_id(1, 4)).await.unwrap();
         assert_eq!(content(&log).1, [5]);
         // An unrelated write must not persist the purge.
         log.vote(Vote::new(10, 1)).await.unwrap();
-        let (log, _snapshots) = start(&node).await.unwrap();
+        let (log, _snapshots) = start(&node).await;
         assert_eq!(content(&log).1, [0, 1, 2, 3, 4, 5]);
     });
 }
@@ -120,9 +118,7 @@ fn purge_for_a_snapshot_that_is_never_saved_loses_no_entry() {
 #[test]
 fn entries_after_a_purge_wait_until_the_snapshot_is_saved() {
     for seed in 0..20 {
-        run(seed, async |node| {
-            let node = node.erased();
-            let (mut log, snapshots) = start(&node).await.unwrap();
+        with_log(seed, async |node, mut log, snapshots| {
             log.add([entry(1, 0)]).await.unwrap();
             log.remove(log_id(2, 7)).await.unwrap();
             let saves = snapshots.clone();
@@ -130,7 +126,7 @@ fn entries_after_a_purge_wait_until_the_snapshot_is_saved() {
             let _saving = node.runtime().spawn("save".into(), saving);
             log.add([entry(2, 8)]).await.unwrap();
             assert!(snapshots.current().is_some());
-            let (log, _snapshots) = start(&node).await.unwrap();
+            let (log, _snapshots) = start(&node).await;
             assert_eq!(content(&log).1, [8]);
         });
     }
@@ -138,29 +134,25 @@ fn entries_after_a_purge_wait_until_the_snapshot_is_saved() {
 
 #[test]
 fn entries_after_a_purge_are_rejected_once_no_snapshot_can_be_saved() {
-    run(0, async |node| {
-        let node = node.erased();
-        let (mut log, snapshots) = start(&node).await.unwrap();
+    with_log(0, async |node, mut log, snapshots| {
         log.remove(log_id(2, 7)).await.unwrap();
         drop(snapshots);
         let rejected = log.add([entry(2, 8)]).await;
         assert_eq!(rejected, Err(AddError::MissingSnapshot { purged: 7 }));
-        let (log, _snapshots) = start(&node).await.unwrap();
+        let (log, _snapshots) = start(&node).await;
         assert_eq!(content(&log), (None, Vec::new()));
     });
 }
 
 #[test]
 fn log_that_ends_before_the_snapshot_is_purged_at_the_start() {
-    run(0, async |node| {
-        let node = node.erased();
-        let (mut log, snapshots) = start(&node).await.unwrap();
+    with_log(0, async |node, mut log, snapshots| {
         // An uncommitted entry with a later term than the snapshot.
         log.add([entry(1, 0), entry(5, 1)]).await.unwrap();
         log.remove(log_id(4, 3)).await.unwrap();
         save(&snapshots, log_id(4, 3)).await;
         for _ in 0..2 {
-            let (log, _snapshots) = start(&node).await.unwrap();
+            let (log, _snapshots) = start(&node).await;
             assert_eq!(content(&log), (Some(log_id(4, 3)), Vec::new()));
         }
     });
@@ -168,9 +160,7 @@ fn log_that_ends_before_the_snapshot_is_purged_at_the_start() {
 
 #[test]
 fn any_damage_to_one_file_is_detected_or_loses_nothing() {
-    run(0, async |node| {
-        let node = node.erased();
-        let (mut log, snapshots) = start(&node).await.unwrap();
+    with_log(0, async |node, mut log, snapshots| {
         for index in 0..9 {
             log.add([entry(1, index)]).await.unwrap();
         }
@@ -214,9 +204,7 @@ fn any_damage_to_one_file_is_detected_or_loses_nothing() {
 #[test]
 fn damaged_segment_is_dropped_only_if_the_snapshot_includes_its_entries() {
     for snapshot in [2, 3, 4] {
-        run(0, async move |node| {
-            let node = node.erased();
-            let (mut log, snapshots) = start(&node).await.unwrap();
+        with_log(0, async |node, mut log, snapshots| {
             log.add((0..6).map(|index| entry(1, index))).await.unwrap();
             log.rotate(SegmentKind::Continuation).await.unwrap();
             // The damaged segment records a truncation and a vote.
@@ -228,10 +216,8 @@ fn damaged_segment_is_dropped_only_if_the_snapshot_includes_its_entries() {
             save(&snapshots, log.reader().entries(snapshot.., 0)[0].log_id).await;
             let storage = node.runtime();
             // The vote must not depend on its copy in the mark.
-            storage
-                .remove(&files(&node).name("mark").unwrap())
-                .await
-                .unwrap();
+            let mark = files(&node).name("mark").unwrap();
+            storage.remove(&mark).await.unwrap();
             let whole = storage.read(&file).await.unwrap();
             for offset in 0..whole.len() {
                 let mut flipped = whole.clone();
@@ -253,15 +239,13 @@ fn damaged_segment_is_dropped_only_if_the_snapshot_includes_its_entries() {
 
 #[test]
 fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
-    run(0, async |node| {
-        let node = node.erased();
-        let (mut log, _snapshots) = start(&node).await.unwrap();
+    with_log(0, async |node, mut log, _snapshots| {
         log.add([entry(1, 0)]).await.unwrap();
         let file = files(&node).list("log").await.unwrap().pop().unwrap();
         let mut torn = vec![0; 30];
         Record::Entry(entry(1, 2)).encode(&mut torn);
         node.runtime().append(&file, &torn).await.unwrap();
-        let (log, _snapshots) = start(&node).await.unwrap();
+        let (log, _snapshots) = start(&node).await;
         assert_eq!(content(&log).1, [0]);
         assert!(!log.reader().is_suspect());
     });
@@ -269,7 +253,7 @@ fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
 
 /// Runs a store until a write is torn while the mark lags.
 async fn tear_busy_log(node: &Node, durable: &DurableWrites) {
-    let (mut log, _snapshots) = start_run(node, durable).await.unwrap();
+    let (mut log, _snapshots) = start_run(node, durable).await;
     // So many writes make the log busy.
     for index in 0..300 {
         log.add([entry(1, index)]).await.unwrap();
@@ -286,7 +270,7 @@ fn torn_end_is_trusted_by_the_next_run_and_stays_trusted_after_a_crash() {
         tear_busy_log(&node, &durable).await;
         let after_crash = DurableWrites::default();
         for incarnation in [&durable, &after_crash] {
-            let (log, _snapshots) = start_run(&node, incarnation).await.unwrap();
+            let (log, _snapshots) = start_run(&node, incarnation).await;
             assert!(!log.reader().is_suspect());
             assert_eq!(log.reader().last(), Some(log_id(1, 299)));
         }
@@ -301,7 +285,7 @@ fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
         let after_crash = DurableWrites::default();
         // The second run has an exact mark, which covers only the writes since the crash.
         for _ in 0..2 {
-            let (log, _snapshots) = start_run(&node, &after_crash).await.unwrap();
+            let (log, _snapshots) = start_run(&node, &after_crash).await;
             assert!(log.reader().is_suspect());
         }
     });
@@ -311,7 +295,7 @@ fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
 fn parts_of_interrupted_snapshots_are_removed_before_the_next_is_written() {
     run(0, async |node| {
         let node = node.erased();
-        let (_, snapshots) = start(&node).await.unwrap();
+        let (_, snapshots) = start(&node).await;
         save(&snapshots, log_id(1, 1)).await;
         let saved = files(&node).list("part-").await.unwrap();
         assert!(!saved.is_empty());

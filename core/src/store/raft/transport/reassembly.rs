@@ -167,10 +167,8 @@ mod tests {
     fn chunk_beyond_the_end_of_its_message_is_rejected() {
         let mut buffers = MessageBuffers::default();
         let key = (NodeId(1), MessageId::for_message(b"ab"));
-        let mut add = |offset| buffers.add(key, offset, "a".into(), Timestamp(1));
-        assert_eq!(
-            [0, 1, 2, usize::MAX].map(&mut add),
-            [Some(1), Some(2), None, None]
-        );
+        let add = |offset| buffers.add(key, offset, "a".into(), Timestamp(1));
+        let added = [0, 1, 2, usize::MAX].map(add);
+        assert_eq!(added, [Some(1), Some(2), None, None]);
     }
 }

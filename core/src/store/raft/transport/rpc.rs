@@ -285,10 +285,8 @@ mod tests {
             assert_eq!(encode(&Step::from(proposal.clone())), encode(&proposal));
         }
         let with_metadata = encode(&(Response::PreVote(true), Metadata::default()));
-        assert!(matches!(
-            decode(&with_metadata),
-            Some(Response::PreVote(true))
-        ));
+        let decoded = decode(&with_metadata);
+        assert!(matches!(decoded, Some(Response::PreVote(true))));
         let plain = decode_with_metadata(&encode(&Response::PreVote(true)));
         assert!(matches!(plain, Some((Response::PreVote(true), None))));
     }
@@ -311,10 +309,8 @@ mod tests {
         });
         let joint = [2, 1, 1, 1, 2, 2, 1, 2];
         let start = [0, 4, 2, 1, 0, 2, 3, 1, 7, 0, 3, 1, 7, 2];
-        assert_eq!(
-            encode(&append),
-            [&start[..], &joint, &[1, 3, 1, 7]].concat()
-        );
+        let end = [1, 3, 1, 7];
+        assert_eq!(encode(&append), [&start[..], &joint, &end].concat());
         let snapshot = Request::Snapshot(InstallSnapshotRequest {
             vote,
             meta: Meta {
