@@ -106,12 +106,8 @@ mod tests {
     use super::*;
 
     fn kinds() -> impl Strategy<Value = Kind> {
-        prop_oneof![
-            Just(Kind::Request),
-            Just(Kind::Response),
-            Just(Kind::Declined),
-            Just(Kind::Probe)
-        ]
+        use Kind::{Declined, Probe, Request, Response};
+        prop_oneof![Just(Request), Just(Response), Just(Declined), Just(Probe)]
     }
 
     proptest! {

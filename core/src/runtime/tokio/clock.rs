@@ -193,8 +193,8 @@ impl Clock for TokioClock {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::task::{Context, Waker};
 
+    use futures_util::FutureExt as _;
     use tokio::runtime::Builder;
 
     use super::*;
@@ -221,12 +221,8 @@ mod tests {
             let passed = clock.now().since(before);
             assert!(HOUR / 2 < passed && passed < HOUR * 2, "{passed:?}");
             // The sleep completes without a timer.
-            let sleep = pin!(clock.sleep_until(before + HOUR / 2));
-            assert!(
-                sleep
-                    .poll(&mut Context::from_waker(Waker::noop()))
-                    .is_ready()
-            );
+            let sleep = clock.sleep_until(before + HOUR / 2);
+            assert!(sleep.now_or_never().is_some());
         }
     }
 
@@ -236,8 +232,7 @@ mod tests {
         executor.block_on(async {
             let clock = TokioClock::new(Handle::current(), Some(Handle::current()));
             let mut sleep = pin!(clock.sleep_until(clock.now() + HOUR));
-            let mut context = Context::from_waker(Waker::noop());
-            assert!(sleep.as_mut().poll(&mut context).is_pending());
+            assert!(sleep.as_mut().now_or_never().is_none());
             clock.simulate_suspend(HOUR);
             // Without the recheck, this would take an hour.
             sleep.await;

@@ -50,12 +50,8 @@ mod tests {
     #[test]
     fn persisted_incarnation_increases_with_each_start() {
         let root = tempfile::tempdir().unwrap();
-        let next = |earliest| {
-            next_persisted(root.path(), Incarnation(earliest))
-                .unwrap()
-                .0
-        };
-        assert_eq!([next(1), next(1), next(7), next(1)], [1, 2, 7, 8]);
+        let next = |earliest| next_persisted(root.path(), Incarnation(earliest)).unwrap();
+        assert_eq!([1, 1, 7, 1].map(next), [1, 2, 7, 8].map(Incarnation));
         fs::write(root.path().join(FILE), "seven").unwrap();
         let error = next_persisted(root.path(), Incarnation(1)).unwrap_err();
         assert!(error.to_string().contains("seven"), "{error}");

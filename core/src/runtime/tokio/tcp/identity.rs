@@ -70,6 +70,7 @@ impl NodeIdentity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::assert_matches;
 
     fn node(number: u32, run: u64, cluster: Option<&str>) -> NodeIdentity {
         NodeIdentity {
@@ -92,24 +93,13 @@ mod tests {
         assert_eq!(admit(&node(2, 20, Some("shop")), 1), Ok(()));
         assert_eq!(admit(&node(2, 20, None), 1), Ok(()));
         assert_eq!(own.admit(NodeId(2), None), Ok(()));
-        assert_eq!(
-            own.admit(NodeId(1), None),
-            Err(Rejection::SameId(NodeId(1)))
-        );
-        assert_eq!(
-            admit(&node(1, 20, None), 1),
-            Err(Rejection::SameId(NodeId(1)))
-        );
+        let same_id = Err(Rejection::SameId(NodeId(1)));
+        assert_eq!(own.admit(NodeId(1), None), same_id);
+        assert_eq!(admit(&node(1, 20, None), 1), same_id);
         assert_eq!(admit(&own, 3), Err(Rejection::Itself(NodeId(3))));
         let other = admit(&node(2, 20, Some("cafe")), 1);
-        assert!(
-            matches!(other, Err(Rejection::OtherCluster { .. })),
-            "{other:?}"
-        );
+        assert_matches!(other, Err(Rejection::OtherCluster { .. }));
         let other = admit(&node(2, 20, None), 3);
-        assert!(
-            matches!(other, Err(Rejection::OtherNode { .. })),
-            "{other:?}"
-        );
+        assert_matches!(other, Err(Rejection::OtherNode { .. }));
     }
 }

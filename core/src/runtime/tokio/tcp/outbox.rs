@@ -341,10 +341,8 @@ mod tests {
         assert_eq!(outbox.rejected(NOW), 1);
         assert_eq!(enqueue(&outbox, NOW + RETRY_DELAY, 1), Enqueue::Unreachable);
         assert!(!is_wanted(&outbox));
-        assert_eq!(
-            enqueue(&outbox, NOW + REJECTED_DELAY, 1),
-            Enqueue::Unreachable
-        );
+        let later = NOW + REJECTED_DELAY;
+        assert_eq!(enqueue(&outbox, later, 1), Enqueue::Unreachable);
         assert!(is_wanted(&outbox));
     }
 }

@@ -238,12 +238,8 @@ mod tests {
         peers.learn(&known(2, 6, "c:1"));
         assert_eq!(addresses(&peers), ["a:1", "c:1"]);
         assert_eq!(peers.list()[&TWO].address, "a:1");
-        for ignored in [
-            known(1, 9, "own:1"),
-            known(3, 9, "nowhere"),
-            known(3, 9, "0.0.0.0:1"),
-        ] {
-            peers.learn(&ignored);
+        for (node, ignored) in [(1, "own:1"), (3, "nowhere"), (3, "0.0.0.0:1")] {
+            peers.learn(&known(node, 9, ignored));
         }
         assert_eq!(peers.list().len(), 1);
     }

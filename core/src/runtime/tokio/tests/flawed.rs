@@ -95,7 +95,8 @@ fn check(flaw: Flaw, id: &str) -> Result<(), contract::Broken> {
     on_current_thread(async {
         let cases = contract::cases();
         let case = cases.iter().find(|case| case.id() == id);
-        let harness = Arc::new(FlawedHarness::new(flaw));
+        let inner = TokioHarness::local();
+        let harness = Arc::new(FlawedHarness { inner, flaw });
         case.expect("the case exists").run(harness).await
     })
 }
@@ -106,11 +107,6 @@ struct FlawedHarness {
 }
 
 impl FlawedHarness {
-    fn new(flaw: Flaw) -> Self {
-        let inner = TokioHarness::local();
-        Self { inner, flaw }
-    }
-
     async fn wrap(&self, inner: TokioRuntime) -> Flawed {
         let node = inner.node();
         let next = NODES[(node.0 as usize) % NODES.len()];

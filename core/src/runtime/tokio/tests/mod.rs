@@ -7,6 +7,7 @@ mod requests;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tokio::runtime::Builder;
 
 use super::{BuildError, LocalNetwork, TokioRuntime};
@@ -32,6 +33,15 @@ pub(super) fn on_tokio<T>(body: impl Future<Output = T>) -> T {
     executor(2).block_on(body)
 }
 
+fn runtime() -> TokioRuntime {
+    TokioRuntime::builder(NodeId(1)).build().unwrap()
+}
+
+fn runtime_in(directory: &TempDir) -> Result<TokioRuntime, BuildError> {
+    let builder = TokioRuntime::builder(NodeId(1));
+    builder.storage(directory.path()).build()
+}
+
 fn file(name: &str) -> FileName {
     FileName::new(name).unwrap()
 }
@@ -46,11 +56,8 @@ fn build_outside_tokio_fails() {
 fn node_id_on_a_local_network_is_exclusive_until_closed() {
     on_tokio(async {
         let network = LocalNetwork::new();
-        let build = || {
-            TokioRuntime::builder(NodeId(1))
-                .local_network(&network)
-                .build()
-        };
+        let builder = || TokioRuntime::builder(NodeId(1));
+        let build = || builder().local_network(&network).build();
         let first = build().unwrap();
         assert!(matches!(build(), Err(BuildError::NodeInUse { .. })));
         first.close().await;
@@ -65,7 +72,7 @@ fn node_id_on_a_local_network_is_exclusive_until_closed() {
 #[test]
 fn inbox_closes_when_its_runtime_is_dropped() {
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let mut inbox = runtime.bind(Port(1), 4).unwrap();
         runtime.send(NodeId(1), Port(1), vec![7]).unwrap();
         drop(runtime);
@@ -77,16 +84,14 @@ fn inbox_closes_when_its_runtime_is_dropped() {
 #[test]
 fn lost_messages_are_counted_by_cause() {
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let inbox = runtime.bind(Port(1), 1).unwrap();
         for port in [1, 1, 2] {
             runtime.send(NodeId(1), Port(port), Vec::new()).unwrap();
         }
         let counts = runtime.network_counts();
-        assert_eq!(
-            (counts.delivered, counts.inbox_full, counts.unbound),
-            (1, 1, 1)
-        );
+        let by_cause = (counts.delivered, counts.inbox_full, counts.unbound);
+        assert_eq!(by_cause, (1, 1, 1));
         drop(inbox);
         let unknown = runtime.send(NodeId(2), Port(1), Vec::new());
         assert_eq!(unknown, Err(SendError::Unreachable { peer: NodeId(2) }));
@@ -97,10 +102,7 @@ fn lost_messages_are_counted_by_cause() {
 fn file_names_that_are_prefixes_of_each_other_coexist() {
     let directory = tempfile::tempdir().unwrap();
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1))
-            .storage(directory.path())
-            .build()
-            .unwrap();
+        let runtime = runtime_in(&directory).unwrap();
         for name in ["log", "log/1", "log/1/index"] {
             runtime.append(&file(name), name.as_bytes()).await.unwrap();
         }
@@ -115,10 +117,7 @@ fn file_names_that_are_prefixes_of_each_other_coexist() {
 #[test]
 fn directory_is_exclusive_until_its_node_stops() {
     let directory = tempfile::tempdir().unwrap();
-    let build = || {
-        let builder = TokioRuntime::builder(NodeId(1));
-        builder.storage(directory.path()).build()
-    };
+    let build = || runtime_in(&directory);
     let log = file("log");
     on_tokio(async {
         let first = Node::new(build().unwrap());
@@ -131,10 +130,8 @@ fn directory_is_exclusive_until_its_node_stops() {
             "{rejected:?}"
         );
         let path = directory.path().canonicalize().unwrap();
-        assert!(
-            rejected.to_string().contains(path.to_str().unwrap()),
-            "{rejected}"
-        );
+        let path = path.to_str().unwrap();
+        assert!(rejected.to_string().contains(path), "{rejected}");
 
         first.stop(Duration::from_secs(10)).await;
         // No other runtime has opened it yet.
@@ -154,7 +151,7 @@ fn directory_is_exclusive_until_its_node_stops() {
 #[test]
 fn system_processes_and_their_children_run_on_the_dedicated_thread() {
     on_tokio(async {
-        let node = Node::new(TokioRuntime::builder(NodeId(1)).build().unwrap());
+        let node = Node::new(runtime());
         let (here, there) = mpsc::sync_channel(8);
         let record = move |name: &'static str| {
             let thread = std::thread::current().name().map(str::to_owned);
@@ -173,15 +170,10 @@ fn system_processes_and_their_children_run_on_the_dedicated_thread() {
                 context.signal().await;
             }
         };
-        let parent = node
-            .start(ProcessSpec::new("parent").system(true), body)
-            .unwrap();
-        node.exited(parent).await;
-        let recorded: Vec<_> = there.try_iter().collect();
-        assert_eq!(
-            recorded,
-            [("parent", true), ("child", true), ("other", false)]
-        );
+        let spec = ProcessSpec::new("parent").system(true);
+        node.exited(node.start(spec, body).unwrap()).await;
+        let expected = [("parent", true), ("child", true), ("other", false)];
+        assert_eq!(Vec::from_iter(there.try_iter()), expected);
     });
 }
 
@@ -189,7 +181,7 @@ fn system_processes_and_their_children_run_on_the_dedicated_thread() {
 fn system_tasks_are_aborted_when_the_executor_shuts_down() {
     let executor = executor(1);
     let (runtime, task) = executor.block_on(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let task = runtime.spawn_system(Label::from("idle"), std::future::pending());
         (runtime, task)
     });
@@ -202,7 +194,7 @@ fn system_tasks_are_aborted_when_the_executor_shuts_down() {
 #[test]
 fn system_task_outlives_the_runtime_handle() {
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let clock = runtime.clone();
         let task = runtime.spawn_system(Label::from("sleeper"), async move {
             let sleep = clock.sleep(Duration::from_millis(20));
@@ -218,10 +210,7 @@ fn system_task_outlives_the_runtime_handle() {
 fn cancelled_appends_are_complete_or_absent() {
     let directory = tempfile::tempdir().unwrap();
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1))
-            .storage(directory.path())
-            .build()
-            .unwrap();
+        let runtime = runtime_in(&directory).unwrap();
         let log = file("log");
         for round in 0..200_u8 {
             let record = [round; 64];
@@ -233,21 +222,17 @@ fn cancelled_appends_are_complete_or_absent() {
         runtime.sync(&log).await.unwrap();
         let content = runtime.read(&log).await.unwrap();
         assert_eq!(content.len() % 64, 0);
-        let rounds: Vec<u8> = content
-            .chunks(64)
-            .map(|record| {
-                assert!(record.iter().all(|byte| *byte == record[0]));
-                record[0]
-            })
-            .collect();
-        assert!(rounds.is_sorted());
+        for record in content.chunks(64) {
+            assert!(record.iter().all(|byte| *byte == record[0]));
+        }
+        assert!(content.is_sorted());
     });
 }
 
 #[test]
 fn storage_without_a_directory_fails_with_the_reason() {
     on_tokio(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let error = runtime.read(&file("log")).await.unwrap_err();
         assert!(matches!(&error, StorageError::Io { .. }));
         assert_eq!(
@@ -261,7 +246,7 @@ fn storage_without_a_directory_fails_with_the_reason() {
 fn tasks_are_aborted_when_their_executor_is_dropped() {
     let executor = Builder::new_current_thread().enable_all().build().unwrap();
     let handle = executor.block_on(async {
-        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let runtime = runtime();
         let clock = runtime.clone();
         runtime.spawn(Label::from("sleeper"), async move {
             clock.sleep_until(Timestamp::MAX).await;

@@ -2,9 +2,9 @@
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Waker};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::runtime::Builder;
 
 use crate::label::Label;
@@ -82,10 +82,8 @@ fn concurrent_requests_receive_their_own_responses() {
             nodes.client.spawn(Label::from("client"), async move {
                 for round in 0..20_u8 {
                     let payload = vec![number, round];
-                    let response = requester
-                        .request(SERVER, SERVER_PORT, payload.clone(), LONG)
-                        .await;
-                    assert_eq!(response, Ok(payload));
+                    let response = requester.request(SERVER, SERVER_PORT, payload.clone(), LONG);
+                    assert_eq!(response.await, Ok(payload));
                     *count.lock().unwrap() += 1;
                 }
             })
@@ -105,9 +103,8 @@ fn unpolled_request_does_not_block_others() {
     with_nodes(async |nodes| {
         let _echo = nodes.echo();
         let requester = nodes.requester();
-        let mut context = Context::from_waker(Waker::noop());
         let mut held = pin!(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
-        assert!(held.as_mut().poll(&mut context).is_pending());
+        assert!(held.as_mut().now_or_never().is_none());
         let second = requester.request(SERVER, SERVER_PORT, vec![2], LONG).await;
         assert_eq!(second, Ok(vec![2]));
         assert_eq!(held.await, Ok(vec![1]));
@@ -118,9 +115,8 @@ fn unpolled_request_does_not_block_others() {
 fn closing_the_runtime_fails_pending_requests() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
-        let mut context = Context::from_waker(Waker::noop());
         let mut waiting = pin!(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
-        assert!(waiting.as_mut().poll(&mut context).is_pending());
+        assert!(waiting.as_mut().now_or_never().is_none());
         nodes.client.close().await;
         let closed = RequestError::Closed { node: CLIENT };
         assert_eq!(waiting.await, Err(closed));
@@ -151,21 +147,16 @@ fn garbage_on_either_port_is_counted_and_ignored() {
         let requester = nodes.requester();
         for len in 0..40 {
             let garbage: Vec<u8> = (0..len).collect();
-            nodes
-                .client
-                .send(SERVER, SERVER_PORT, garbage.clone())
-                .unwrap();
+            let sent = nodes.client.send(SERVER, SERVER_PORT, garbage.clone());
+            sent.unwrap();
             nodes.server.send(CLIENT, CLIENT_PORT, garbage).unwrap();
         }
         assert_eq!(requester.counts().garbage, 40);
         let mut result = Box::pin(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
-        let mut context = Context::from_waker(Waker::noop());
-        assert!(result.as_mut().poll(&mut context).is_pending());
+        assert!(result.as_mut().now_or_never().is_none());
         let request = responder.receive().await.unwrap();
-        assert_eq!(
-            (request.from, request.payload.as_slice()),
-            (CLIENT, &[1][..])
-        );
+        assert_eq!(request.from, CLIENT);
+        assert_eq!(request.payload, [1]);
         assert_eq!(responder.garbage(), 40);
         request.answer(b"valid").unwrap();
         assert_eq!(result.await, Ok(b"valid".to_vec()));

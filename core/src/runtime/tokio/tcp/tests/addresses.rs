@@ -3,7 +3,7 @@
 use super::*;
 
 async fn advertised() -> TcpNetwork {
-    let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
+    let network = listen().await;
     let address = network.local_address().to_string();
     network.advertise(&address).unwrap()
 }
@@ -11,13 +11,10 @@ async fn advertised() -> TcpNetwork {
 #[test]
 fn every_resolved_address_of_a_host_name_is_tried() {
     on_tokio(async {
-        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
+        let (_two, mut inbox, address) = receiver(TWO, listen().await);
         // `localhost` may also resolve to `::1`, which has no listener.
-        let address = format!("localhost:{}", two.local_address().port());
-        let two = build(TWO, two);
-        let mut inbox = two.bind(PORT, 64).unwrap();
-        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let one = build(ONE, one.peer_at(TWO, &address).unwrap());
+        let address = format!("localhost:{}", address.port());
+        let one = build(ONE, listen().await.peer_at(TWO, &address).unwrap());
         send_until_received(&one, TWO, &mut inbox).await;
     });
 }
@@ -26,13 +23,10 @@ fn every_resolved_address_of_a_host_name_is_tried() {
 fn peers_are_added_moved_and_removed_while_a_node_runs() {
     on_tokio(async {
         let start = async || {
-            let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
-            let address = network.local_address().to_string();
-            let node = build(TWO, network);
-            let inbox = node.bind(PORT, 64).unwrap();
-            (node, inbox, address)
+            let (node, inbox, address) = receiver(TWO, listen().await);
+            (node, inbox, address.to_string())
         };
-        let one = build(ONE, TcpNetwork::bind(LOOPBACK).await.unwrap());
+        let one = build(ONE, listen().await);
         let peers = one.peers().unwrap();
         let unreachable = Err(SendError::Unreachable { peer: TWO });
         assert_eq!(one.send(TWO, PORT, Vec::new()), unreachable);
@@ -58,15 +52,11 @@ fn peers_are_added_moved_and_removed_while_a_node_runs() {
 #[test]
 fn nodes_discover_each_other_through_a_seed() {
     on_tokio(async {
-        let seed = advertised().await;
-        let address = seed.local_address();
-        let seed = build(ONE, seed);
-        let mut at_seed = seed.bind(PORT, 64).unwrap();
+        let (seed, mut at_seed, address) = receiver(ONE, advertised().await);
         let two = advertised().await;
         let three = advertised().await;
         let two = build(TWO, two.peer(ONE, address));
-        let three = build(NodeId(3), three.peer(ONE, address));
-        let mut at_three = three.bind(PORT, 64).unwrap();
+        let (three, mut at_three, _) = receiver(NodeId(3), three.peer(ONE, address));
         for node in [&two, &three] {
             send_until_received(node, ONE, &mut at_seed).await;
         }
@@ -75,11 +65,7 @@ fn nodes_discover_each_other_through_a_seed() {
             seed.send(TWO, PORT, Vec::new()).unwrap();
             seed.sleep(Duration::from_millis(5)).await;
         }
-        assert_eq!(
-            send_until_received(&two, NodeId(3), &mut at_three)
-                .await
-                .from,
-            TWO
-        );
+        let message = send_until_received(&two, NodeId(3), &mut at_three).await;
+        assert_eq!(message.from, TWO);
     });
 }

@@ -1,14 +1,11 @@
 //! Tests of the certificates that operators supply: unusual, wrong and short-lived ones.
 
-use std::path::Path;
-
 use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
-use super::certificates::{Authority, write};
+use super::certificates::Authority;
 use super::rejections::{Exchange, shop};
 use super::*;
-use crate::runtime::TlsFiles;
 use crate::runtime::tokio::tcp::tls::Tls;
 use crate::status::Status;
 use crate::system::System;
@@ -38,23 +35,18 @@ fn issue(issuer: &Issuer<'_, KeyPair>, parameters: &CertificateParams) -> Issued
 fn intermediate(root: &Authority, end: Duration) -> (String, Issuer<'static, KeyPair>) {
     let mut parameters = CertificateParams::default();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    parameters
-        .distinguished_name
-        .push(DnType::CommonName, "mid");
+    let name = &mut parameters.distinguished_name;
+    name.push(DnType::CommonName, "mid");
     parameters.not_after = date_time_ymd(1970, 1, 1) + end;
     let [certificate, key] = issue(&root.issuer, &parameters);
     let key = KeyPair::from_pem(&key).unwrap();
     (certificate, Issuer::new(parameters, key))
 }
 
-fn install(directory: &Path, node: NodeId, root: &Authority, issued: &Issued) -> TlsFiles {
-    write(directory, node, &root.certificate, &issued[0], &issued[1])
-}
-
 /// Loads the files as node 1 of `cluster`.
 fn load(root: &Authority, issued: &Issued, cluster: &str) -> Result<Tls, String> {
     let directory = tempfile::tempdir().unwrap();
-    let files = install(directory.path(), ONE, root, issued);
+    let files = root.install(directory.path(), ONE, issued);
     Tls::load(files, ONE, cluster.into()).map_err(|error| error.problem)
 }
 
@@ -106,12 +98,9 @@ fn nodes_connect_with_a_wildcard_certificate() {
         let directory = tempfile::tempdir().unwrap();
         let root = Authority::new("ours");
         let issued = issue(&root.issuer, &named("*.shop"));
-        let files = |node| install(directory.path(), node, &root, &issued);
-        let networks = [
-            shop(LOOPBACK).await.tls(files(ONE)),
-            shop(LOOPBACK).await.tls(files(TWO)),
-        ];
-        let mut cluster = Exchange::start(networks);
+        let files = |node| root.install(directory.path(), node, &issued);
+        let network = async |node| shop().await.tls(files(node));
+        let mut cluster = Exchange::start([network(ONE).await, network(TWO).await]);
         cluster.step().await;
         cluster.check().await;
     });
@@ -124,7 +113,7 @@ fn renewed_certificate_for_one_role_is_rejected_and_the_old_one_stays_in_use() {
     let tls = Tls::load(root.files(directory.path(), ONE), ONE, "shop".into()).unwrap();
     for purpose in [ClientAuth, ServerAuth] {
         let issued = issue(&root.issuer, &for_purpose(purpose));
-        install(directory.path(), ONE, &root, &issued);
+        root.install(directory.path(), ONE, &issued);
         let error = tls.reload().unwrap_err();
         assert!(error.problem.contains("extended key usage"), "{error}");
         assert_eq!(tls.generation(), 0);
@@ -135,7 +124,7 @@ fn renewed_certificate_for_one_role_is_rejected_and_the_old_one_stays_in_use() {
 fn short_lived_certificates_and_expiring_intermediates_are_warned_of() {
     logged(async |log| {
         let root = Authority::new("ours");
-        let now = build(TWO, shop(LOOPBACK).await).unix_time();
+        let now = build(TWO, shop().await).unix_time();
         let warnings = |issued: &Issued, remaining: &str| {
             load(&root, issued, "shop").unwrap().warn_of_expiry();
             log.count(&["link.certificate_expires", remaining])
@@ -177,10 +166,10 @@ fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewe
     on_tokio(async {
         let directory = tempfile::tempdir().unwrap();
         let root = Authority::new("ours");
-        let now = build(TWO, shop(LOOPBACK).await).unix_time();
+        let now = build(TWO, shop().await).unix_time();
         let end = Duration::from_secs(now.as_secs()) + 48 * HOUR;
         let issued = root.issue_until("n1.shop", end);
-        let files = install(directory.path(), ONE, &root, &issued);
+        let files = root.install(directory.path(), ONE, &issued);
         let builder = System::builder().peers([(1, "127.0.0.1:0")]);
         let builder = builder.configure(|config| config.cluster = "shop".into());
         let system = builder.tls(files.clone()).start().await.unwrap();
@@ -201,12 +190,7 @@ fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewe
         // The same key is used again, so that only one file changes.
         let key = KeyPair::from_pem(&issued[1]).unwrap();
         let renewed = named("n1.shop").signed_by(&key, &root.issuer).unwrap();
-        install(
-            directory.path(),
-            ONE,
-            &root,
-            &[renewed.pem(), issued[1].clone()],
-        );
+        root.install(directory.path(), ONE, &[renewed.pem(), issued[1].clone()]);
         let status = status_with(&system, 2, 0).await;
         assert!(status.certificate.unwrap().expires_at > end);
         assert!(system.stop().await);

@@ -52,21 +52,19 @@ impl Authority {
 
     /// Writes or overwrites the TLS files of a node of the cluster `shop`.
     pub(in crate::runtime::tokio) fn files(&self, directory: &Path, node: NodeId) -> TlsFiles {
-        let [certificate, key] = self.issue(&format!("{node}.shop"), 4000);
-        write(directory, node, &self.certificate, &certificate, &key)
+        self.install(directory, node, &self.issue(&format!("{node}.shop"), 4000))
+    }
+
+    /// Writes a certificate and its key as the files of a node that trusts this authority.
+    pub(super) fn install(&self, directory: &Path, node: NodeId, issued: &[String; 2]) -> TlsFiles {
+        write(directory, node, [&self.certificate, &issued[0], &issued[1]])
     }
 }
 
-/// Writes the files of a node.
-pub(in crate::runtime::tokio) fn write(
-    directory: &Path,
-    node: NodeId,
-    authority: &str,
-    certificate: &str,
-    key: &str,
-) -> TlsFiles {
+/// Writes the files of a node: the trusted authorities, its certificate and its key.
+pub(super) fn write(directory: &Path, node: NodeId, contents: [&String; 3]) -> TlsFiles {
     let files = ["authority.pem", "pem", "key"].map(|end| directory.join(format!("{node}.{end}")));
-    for (file, content) in files.iter().zip([authority, certificate, key]) {
+    for (file, content) in files.iter().zip(contents) {
         // Replace the file atomically, as certificate rotation tools do.
         let unfinished = file.with_extension("new");
         fs::write(&unfinished, content).unwrap();

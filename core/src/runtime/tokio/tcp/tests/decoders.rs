@@ -1,9 +1,10 @@
 //! Decoders handle arbitrary input in bounded memory and without panicking.
 
 use std::io;
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll, Waker};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
+use futures_util::FutureExt as _;
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::*;
@@ -15,10 +16,7 @@ use crate::testing::read_damaged;
 
 /// Runs a decoder that reads from memory, and so never waits.
 fn poll_once<T>(work: impl Future<Output = T>) -> T {
-    match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(response) => response,
-        Poll::Pending => panic!("reads from memory never wait"),
-    }
+    work.now_or_never().expect("reads from memory never wait")
 }
 
 /// Feeds corrupted inputs to a decoder, which must accept some but not all.
@@ -75,8 +73,7 @@ fn corrupted_frames_are_decoded_in_bounded_memory() {
             return false;
         };
         assert!(len <= max);
-        let payload = poll_once(frame::read_payload(&mut input, len));
-        let Ok(payload) = payload else {
+        let Ok(payload) = poll_once(frame::read_payload(&mut input, len)) else {
             return false;
         };
         assert!(payload.len() <= given && payload.capacity() <= (1 << 14) + 2 * given);
@@ -149,10 +146,7 @@ fn payload_buffer_grows_only_as_data_arrives() {
         rest: 20_000,
         capacity: 0,
     };
-    let read = poll_once(frame::read_payload(
-        &mut stream,
-        TokioRuntime::PAYLOAD_LEN_MAX,
-    ));
-    assert!(read.is_err());
+    let read = frame::read_payload(&mut stream, TokioRuntime::PAYLOAD_LEN_MAX);
+    assert!(poll_once(read).is_err());
     assert!(stream.capacity <= 20_000, "{}", stream.capacity);
 }

@@ -51,16 +51,15 @@ impl Log {
     /// Returns the number of lines that contain all of `parts`.
     fn count(&self, parts: &[&str]) -> usize {
         let matches = |line: &String| parts.iter().all(|part| line.contains(part));
-        self.lines()
-            .iter()
-            .map(ToString::to_string)
-            .filter(matches)
-            .count()
+        self.texts().into_iter().filter(matches).count()
     }
 
     fn text(&self) -> String {
-        let lines: Vec<_> = self.lines().iter().map(ToString::to_string).collect();
-        lines.join("\n")
+        self.texts().join("\n")
+    }
+
+    fn texts(&self) -> Vec<String> {
+        self.lines().iter().map(ToString::to_string).collect()
     }
 }
 
@@ -77,14 +76,42 @@ fn build(node: NodeId, mut network: TcpNetwork) -> TokioRuntime {
     builder.build().unwrap()
 }
 
+async fn listen() -> TcpNetwork {
+    TcpNetwork::bind(LOOPBACK).await.unwrap()
+}
+
+/// Returns a node, its inbox at `PORT` and its listen address.
+fn receiver(node: NodeId, network: TcpNetwork) -> (TokioRuntime, Inbox, SocketAddr) {
+    let address = network.local_address();
+    let runtime = build(node, network);
+    let inbox = runtime.bind(PORT, 64).unwrap();
+    (runtime, inbox, address)
+}
+
 /// Returns two nodes that know each other, and their listen addresses.
-async fn pair() -> (TokioRuntime, TokioRuntime, [SocketAddr; 2]) {
-    let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
-    let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
+fn pair_on(one: TcpNetwork, two: TcpNetwork) -> (TokioRuntime, TokioRuntime, [SocketAddr; 2]) {
     let addresses = [one.local_address(), two.local_address()];
     let one = build(ONE, one.peer(TWO, addresses[1]));
     let two = build(TWO, two.peer(ONE, addresses[0]));
     (one, two, addresses)
+}
+
+async fn pair() -> (TokioRuntime, TokioRuntime, [SocketAddr; 2]) {
+    pair_on(listen().await, listen().await)
+}
+
+/// Returns the hello of a node, followed by one message.
+fn hello_with(node: NodeId, payload: &[u8]) -> Vec<u8> {
+    let mut bytes = frame::hello(node);
+    frame::write(&mut bytes, PORT, payload);
+    bytes
+}
+
+/// Opens a connection and writes `bytes` to it.
+async fn write_to(address: SocketAddr, bytes: &[u8]) -> TcpStream {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(bytes).await.unwrap();
+    stream
 }
 
 /// Sends until the peer has received one, as a message may be lost with its connection.
@@ -156,16 +183,12 @@ const SILENCE: Duration = Duration::from_millis(400);
 #[test]
 fn cut_path_is_detected_and_reconnected_after_it_heals() {
     on_tokio(async {
-        let one = TcpNetwork::bind(LOOPBACK)
-            .await
-            .unwrap()
-            .silence_limit(SILENCE);
-        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
+        let one = listen().await.silence_limit(SILENCE);
+        let two = listen().await;
         let relay = Relay::default();
         let address = relay.start(two.local_address()).await;
         let one = build(ONE, one.peer(TWO, address));
-        let two = build(TWO, two);
-        let mut inbox = two.bind(PORT, 64).unwrap();
+        let (_two, mut inbox, _) = receiver(TWO, two);
         send_until_received(&one, TWO, &mut inbox).await;
         relay.cut.store(true, Ordering::Relaxed);
         let before = relay.connections.load(Ordering::Relaxed);
@@ -182,22 +205,16 @@ fn cut_path_is_detected_and_reconnected_after_it_heals() {
 #[test]
 fn silent_connections_are_evicted_and_closed() {
     on_tokio(async {
-        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let two = two.silence_limit(Duration::from_millis(40));
-        let address = two.local_address();
-        let two = build(TWO, two);
-        let mut inbox = two.bind(PORT, 64).unwrap();
+        let two = listen().await.silence_limit(Duration::from_millis(40));
+        let (_two, mut inbox, address) = receiver(TWO, two);
         let mut vanished = Vec::new();
         for node in 0..LIMITS.connections_max {
-            let mut stream = TcpStream::connect(address).await.unwrap();
-            let mut bytes = frame::hello(NodeId(100 + node as u32));
-            frame::write(&mut bytes, PORT, b"last words");
-            stream.write_all(&bytes).await.unwrap();
+            let bytes = hello_with(NodeId(100 + node as u32), b"last words");
+            let stream = write_to(address, &bytes).await;
             assert_eq!(inbox.receive().await.unwrap().payload, b"last words");
             vanished.push(stream);
         }
-        let one = TcpNetwork::bind(LOOPBACK).await.unwrap().peer(TWO, address);
-        let one = build(ONE, one);
+        let one = build(ONE, listen().await.peer(TWO, address));
         assert_eq!(send_until_received(&one, TWO, &mut inbox).await.from, ONE);
         for mut stream in vanished {
             assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
@@ -210,10 +227,7 @@ fn peer_that_claims_the_listeners_id_is_rejected() {
     on_tokio(async {
         let (one, _two, addresses) = pair().await;
         let mut inbox = one.bind(PORT, 64).unwrap();
-        let mut stream = TcpStream::connect(addresses[0]).await.unwrap();
-        let mut bytes = frame::hello(ONE);
-        frame::write(&mut bytes, PORT, b"from another n1");
-        stream.write_all(&bytes).await.unwrap();
+        let mut stream = write_to(addresses[0], &hello_with(ONE, b"from another n1")).await;
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
         assert_eq!(inbox.try_receive(), None);
     });
@@ -239,8 +253,7 @@ fn messages_of_one_connection_arrive_in_order_with_their_sender() {
 #[test]
 fn node_sends_to_itself_without_an_address() {
     on_tokio(async {
-        let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let one = build(ONE, network);
+        let one = build(ONE, listen().await);
         let mut inbox = one.bind(PORT, 1).unwrap();
         one.send(ONE, PORT, vec![7]).unwrap();
         assert_eq!(inbox.receive().await.unwrap().from, ONE);
@@ -258,8 +271,7 @@ fn stopped_peer_is_unreachable_until_it_restarts() {
         two.close().await;
         send_until_unreachable(&one, TWO).await;
 
-        let two = build(TWO, bind_again(addresses[1]).await);
-        let mut inbox = two.bind(PORT, 64).unwrap();
+        let (_two, mut inbox, _) = receiver(TWO, bind_again(addresses[1]).await);
         let message = send_until_received(&one, TWO, &mut inbox).await;
         assert_eq!(message.from, ONE);
         assert_eq!(one.send(TWO, PORT, Vec::new()), Ok(()));
@@ -288,12 +300,9 @@ fn restarted_peer_is_reachable_as_soon_as_it_sends() {
 fn queue_to_a_peer_that_does_not_read_is_bounded() {
     on_tokio(async {
         let silent = TcpListener::bind(LOOPBACK).await.unwrap();
-        let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let one = build(ONE, network.peer(TWO, silent.local_addr().unwrap()));
-        let (_held, _) = {
-            one.send(TWO, PORT, Vec::new()).unwrap();
-            silent.accept().await.unwrap()
-        };
+        let one = build(ONE, listen().await.peer(TWO, silent.local_addr().unwrap()));
+        one.send(TWO, PORT, Vec::new()).unwrap();
+        let (_held, _) = silent.accept().await.unwrap();
         let rejected = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
         assert_eq!(rejected, Some(SendError::QueueFull { peer: TWO }));
     });
@@ -306,16 +315,12 @@ fn dropping_the_runtime_stops_its_tasks() {
         let mut inbox = two.bind(PORT, 64).unwrap();
         send_until_received(&one, TWO, &mut inbox).await;
         drop(two);
-        assert_eq!(drain(&mut inbox).await, None);
+        while inbox.receive().await.is_some() {}
+        assert_eq!(inbox.receive().await, None);
         send_until_unreachable(&one, TWO).await;
         // The listener is closed.
         assert!(TcpStream::connect(addresses[1]).await.is_err());
     });
-}
-
-async fn drain(inbox: &mut Inbox) -> Option<Message> {
-    while inbox.receive().await.is_some() {}
-    inbox.receive().await
 }
 
 #[test]
@@ -325,8 +330,7 @@ fn invalid_bytes_close_only_their_own_connection() {
         let mut inbox = two.bind(PORT, 64).unwrap();
         let too_long = [frame::hello(ONE), vec![0xff; 6]].concat();
         for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long] {
-            let mut stream = TcpStream::connect(addresses[1]).await.unwrap();
-            stream.write_all(&garbage).await.unwrap();
+            let mut stream = write_to(addresses[1], &garbage).await;
             // The node closes the connection, with either an EOF or a reset.
             let mut response = Vec::new();
             assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
@@ -341,13 +345,10 @@ fn truncated_frame_is_not_delivered() {
     on_tokio(async {
         let (_one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
-        let mut bytes = frame::hello(ONE);
-        frame::write(&mut bytes, PORT, b"whole");
+        let mut bytes = hello_with(ONE, b"whole");
         frame::write(&mut bytes, PORT, b"torn");
         bytes.pop();
-        let mut stream = TcpStream::connect(addresses[1]).await.unwrap();
-        stream.write_all(&bytes).await.unwrap();
-        drop(stream);
+        drop(write_to(addresses[1], &bytes).await);
         assert_eq!(inbox.receive().await.unwrap().payload, b"whole");
         two.close().await;
         assert_eq!(inbox.receive().await, None);

@@ -8,9 +8,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 const HEARTBEAT_PORT: Port = Port(u16::MAX);
 
-pub(super) async fn shop(address: SocketAddr) -> TcpNetwork {
-    let network = TcpNetwork::bind(address).await.unwrap();
-    network.cluster("shop").silence_limit(TIMEOUT)
+pub(super) async fn shop() -> TcpNetwork {
+    listen().await.cluster("shop").silence_limit(TIMEOUT)
 }
 
 /// Two nodes of one cluster that exchange messages until the result is checked.
@@ -23,11 +22,8 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) fn start(networks: [TcpNetwork; 2]) -> Self {
-        let [one, two] = networks;
-        let addresses = [one.local_address(), two.local_address()];
-        let one = build(ONE, one.peer(TWO, addresses[1]));
-        let two = build(TWO, two.peer(ONE, addresses[0]));
+    pub(super) fn start([one, two]: [TcpNetwork; 2]) -> Self {
+        let (one, two, addresses) = pair_on(one, two);
         let received = [&one, &two].map(|node| node.bind(PORT, 10_000).unwrap());
         Self {
             one,
@@ -72,32 +68,24 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     let after_hello = |bytes: &[u8]| [frame::hello(NodeId(9)), bytes.to_vec()].concat();
     let control = |control: &[u8]| {
         let mut bytes = frame::hello(NodeId(9));
-        frame::write(
-            &mut bytes,
-            HEARTBEAT_PORT,
-            &[b"stdfst alive", control].concat(),
-        );
+        let payload = [b"stdfst alive", control].concat();
+        frame::write(&mut bytes, HEARTBEAT_PORT, &payload);
         bytes
     };
-    let mut own_id = frame::hello(ONE);
-    frame::write(&mut own_id, PORT, b"from another n1");
+    let own_id = hello_with(ONE, b"from another n1");
     let versions = (VERSION_MAX + 1, VERSION_MAX + 2);
+    let newer = postcard::to_allocvec(&(1_u8, versions)).unwrap();
+    let tls = b"\x16\x03\x01\x02\x00".to_vec();
     vec![
         (Vec::new(), "no data was received"),
         (b"stdfs".to_vec(), "the handshake timed out"),
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "speaks HTTP"),
         (vec![0, 1, 2, 3], "speaks something else"),
         (b"stdfst\x00\x09".to_vec(), "speaks versions 9 to 9"),
-        (
-            control(&postcard::to_allocvec(&(1_u8, versions)).unwrap()),
-            "speaks versions 3 to 4",
-        ),
+        (control(&newer), "speaks versions 3 to 4"),
         (control(&[1, 1, 2, 0xff]), "malformed control message"),
         (after_hello(&[0xff; 6]), "a message of 4294967295 bytes"),
-        (
-            b"\x16\x03\x01\x02\x00".to_vec(),
-            "the listening one does not",
-        ),
+        (tls, "the listening one does not"),
         (own_id, "give one of the two another id"),
     ]
 }
@@ -105,23 +93,17 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
 #[test]
 fn invalid_input_is_rejected_and_logged_once() {
     logged(async |log| {
-        let mut cluster = Exchange::start([shop(LOOPBACK).await, shop(LOOPBACK).await]);
+        let mut cluster = Exchange::start([shop().await, shop().await]);
         for (bytes, reason) in wrong_bytes() {
-            let mut stream = TcpStream::connect(cluster.address).await.unwrap();
-            stream.write_all(&bytes).await.unwrap();
-            cluster.until(log, &["link.peer_refused", reason]).await;
+            let line = ["link.peer_refused", reason];
+            let mut stream = write_to(cluster.address, &bytes).await;
+            cluster.until(log, &line).await;
             // The connection closes, with or without the reason.
             stream.read_to_end(&mut Vec::new()).await.unwrap_or(0);
             // A repeated rejection is not logged again.
-            let mut again = TcpStream::connect(cluster.address).await.unwrap();
-            again.write_all(&bytes).await.unwrap();
+            let mut again = write_to(cluster.address, &bytes).await;
             again.read_to_end(&mut Vec::new()).await.unwrap_or(0);
-            assert_eq!(
-                log.count(&["link.peer_refused", reason]),
-                1,
-                "{}",
-                log.text()
-            );
+            assert_eq!(log.count(&line), 1, "{}", log.text());
         }
         // A peer that never reads does not affect the others either.
         let mut deaf = TcpStream::connect(cluster.address).await.unwrap();
@@ -158,47 +140,26 @@ pub(super) async fn rejected_on_both_sides(
 #[test]
 fn misconfigured_nodes_receive_the_rejection_reason() {
     logged(async |log| {
-        let mut cluster = Exchange::start([shop(LOOPBACK).await, shop(LOOPBACK).await]);
+        let mut cluster = Exchange::start([shop().await, shop().await]);
         // The second node must be known before another peer claims its ID.
         while cluster.one.network_counts().delivered == 0 {
             cluster.step().await;
         }
-        let bind = || async {
-            TcpNetwork::bind(LOOPBACK)
-                .await
-                .unwrap()
-                .silence_limit(TIMEOUT)
-        };
+        let bind = async || listen().await.silence_limit(TIMEOUT);
         let address = cluster.address;
         let own = bind().await;
         let itself = own.local_address();
-        let wrong = [
-            (
-                5,
-                1,
-                bind().await.cluster("cafe").peer(ONE, address),
-                "to the cluster `cafe`",
-            ),
-            (
-                5,
-                7,
-                bind().await.peer(NodeId(7), address),
-                "the address of n7 points to n1",
-            ),
-            (
-                5,
-                8,
-                own.peer(NodeId(8), itself),
-                "the address of n8 points to the connecting node",
-            ),
-            (
-                2,
-                1,
-                bind().await.peer(ONE, address),
-                "n2 is in use by another",
-            ),
-        ];
-        for (node, to, network, reason) in wrong {
+        let cafe = bind().await.cluster("cafe").peer(ONE, address);
+        let misaddressed = bind().await.peer(NodeId(7), address);
+        let looped = own.peer(NodeId(8), itself);
+        let duplicate = bind().await.peer(ONE, address);
+        let to_itself = "the address of n8 points to the connecting node";
+        for (node, to, network, reason) in [
+            (5, 1, cafe, "to the cluster `cafe`"),
+            (5, 7, misaddressed, "the address of n7 points to n1"),
+            (5, 8, looped, to_itself),
+            (2, 1, duplicate, "n2 is in use by another"),
+        ] {
             let node = build(NodeId(node), network);
             rejected_on_both_sides(&mut cluster, log, (node, NodeId(to)), reason).await;
         }
@@ -209,17 +170,8 @@ fn misconfigured_nodes_receive_the_rejection_reason() {
 #[test]
 fn node_id_is_reusable_after_its_holder_closes() {
     on_tokio(async {
-        let one = TcpNetwork::bind(LOOPBACK)
-            .await
-            .unwrap()
-            .silence_limit(SILENCE);
-        let address = one.local_address();
-        let one = build(ONE, one);
-        let mut inbox = one.bind(PORT, 64).unwrap();
-        let start = || async {
-            let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
-            build(TWO, network.peer(ONE, address))
-        };
+        let (_one, mut inbox, address) = receiver(ONE, listen().await.silence_limit(SILENCE));
+        let start = async || build(TWO, listen().await.peer(ONE, address));
         let first = start().await;
         let second = start().await;
         send_until_received(&first, ONE, &mut inbox).await;
@@ -232,12 +184,10 @@ fn node_id_is_reusable_after_its_holder_closes() {
 async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
     let mut slow = Vec::new();
     for node in 10..18 {
-        let mut stream = TcpStream::connect(address).await.unwrap();
         let mut bytes = frame::hello(NodeId(node));
         bytes.extend(u32::to_be_bytes(1 << 22));
         bytes.extend([0; 100]);
-        stream.write_all(&bytes).await.unwrap();
-        slow.push(stream);
+        slow.push(write_to(address, &bytes).await);
     }
     slow
 }
@@ -245,14 +195,12 @@ async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
 #[test]
 fn concurrent_large_messages_are_bounded() {
     on_tokio(async {
-        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
         // The connections must not time out during the test.
-        let one = one.silence_limit(Duration::from_secs(600));
+        let one = listen().await.silence_limit(Duration::from_secs(600));
         let address = one.local_address();
         let one = build(ONE, one);
-        let slow = slow_nodes(address).await;
+        let mut open = slow_nodes(address).await;
         let ended = async {
-            let mut open = slow;
             while open.len() > LIMITS.long_messages_max {
                 one.sleep(Duration::from_millis(5)).await;
                 // Connections that are still open have nothing to read.
@@ -269,14 +217,10 @@ fn concurrent_large_messages_are_bounded() {
 #[test]
 fn incomplete_large_messages_time_out() {
     on_tokio(async {
-        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let one = one.silence_limit(Duration::from_millis(100));
-        let address = one.local_address();
-        let one = build(ONE, one);
-        let mut inbox = one.bind(PORT, 64).unwrap();
+        let one = listen().await.silence_limit(Duration::from_millis(100));
+        let (_one, mut inbox, address) = receiver(ONE, one);
         let slow = slow_nodes(address).await;
-        let network = TcpNetwork::bind(LOOPBACK).await.unwrap().peer(ONE, address);
-        let two = build(TWO, network);
+        let two = build(TWO, listen().await.peer(ONE, address));
         let long = vec![7; two.payload_len_max()];
         two.send(ONE, PORT, long.clone()).unwrap();
         assert_eq!(inbox.receive().await.unwrap().payload, long);
@@ -291,20 +235,14 @@ fn plaintext_beyond_loopback_warns_unless_tls_is_disabled_explicitly() {
     logged(async |log| {
         let everywhere = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
         let meant = TcpNetwork::bind(everywhere).await.unwrap().without_tls();
-        let near = TcpNetwork::bind(LOOPBACK)
-            .await
-            .unwrap()
-            .peer(TWO, LOOPBACK);
+        let near = listen().await.peer(TWO, LOOPBACK);
         drop([build(ONE, meant), build(ONE, near)]);
         assert_eq!(log.count(&["link.unprotected"]), 0);
-        let far = TcpNetwork::bind(LOOPBACK).await.unwrap();
-        let far = far.peer_at(TWO, "n2.example:7100").unwrap();
-        for (number, network) in [far, TcpNetwork::bind(everywhere).await.unwrap()]
-            .into_iter()
-            .enumerate()
-        {
+        let far = listen().await.peer_at(TWO, "n2.example:7100").unwrap();
+        let exposed = TcpNetwork::bind(everywhere).await.unwrap();
+        for (warnings, network) in [(1, far), (2, exposed)] {
             drop(build(ONE, network));
-            assert_eq!(log.count(&["link.unprotected"]), number + 1);
+            assert_eq!(log.count(&["link.unprotected"]), warnings);
         }
     });
 }

@@ -29,18 +29,10 @@ fn release_without_heartbeats_is_sent_no_responses() {
 fn release_without_heartbeats_keeps_one_connection() {
     on_tokio(async {
         let old = TcpListener::bind(LOOPBACK).await.unwrap();
-        let one = TcpNetwork::bind(LOOPBACK)
-            .await
-            .unwrap()
-            .silence_limit(SILENCE);
-        let address = one.local_address();
-        let one = build(ONE, one.peer(TWO, old.local_addr().unwrap()));
-        let mut inbox = one.bind(PORT, 64).unwrap();
+        let one = listen().await.silence_limit(SILENCE);
+        let (one, mut inbox, address) = receiver(ONE, one.peer(TWO, old.local_addr().unwrap()));
         // The peer's first message identifies its release.
-        let mut there = TcpStream::connect(address).await.unwrap();
-        let mut bytes = frame::hello(TWO);
-        frame::write(&mut bytes, PORT, b"from an older release");
-        there.write_all(&bytes).await.unwrap();
+        let _there = write_to(address, &hello_with(TWO, b"from an older release")).await;
         assert_eq!(inbox.receive().await.unwrap().from, TWO);
 
         one.send(TWO, PORT, vec![0]).unwrap();
@@ -71,10 +63,7 @@ fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
-        let mut old = TcpStream::connect(addresses[1]).await.unwrap();
-        old.write_all(b"stdfst\x00\x01\x00\x00\x00\x09")
-            .await
-            .unwrap();
+        let mut old = write_to(addresses[1], b"stdfst\x00\x01\x00\x00\x00\x09").await;
         for _ in 0..3 {
             old.write_all(HEARTBEAT).await.unwrap();
             let mut response = [0; 2];
@@ -82,10 +71,8 @@ fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
             assert_eq!(response[0], 1);
             old.write_all(b"\x00\x00\x00\x03\x00\x07old").await.unwrap();
             let message = inbox.receive().await.unwrap();
-            assert_eq!(
-                (message.from, &message.payload[..]),
-                (NodeId(9), &b"old"[..])
-            );
+            assert_eq!(message.from, NodeId(9));
+            assert_eq!(message.payload, b"old");
         }
         drop(one);
     });
@@ -95,7 +82,7 @@ fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
 fn release_with_plain_heartbeats_accepts_control_messages() {
     on_tokio(async {
         let old = TcpListener::bind(LOOPBACK).await.unwrap();
-        let one = TcpNetwork::bind(LOOPBACK).await.unwrap().cluster("shop");
+        let one = listen().await.cluster("shop");
         let one = one.advertise("n1.example:7100").unwrap();
         let one = build(ONE, one.peer(TWO, old.local_addr().unwrap()));
         one.send(TWO, PORT, b"new".to_vec()).unwrap();

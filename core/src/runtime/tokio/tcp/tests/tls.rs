@@ -21,7 +21,7 @@ const YEAR: i32 = 4000;
 
 /// Two nodes of the cluster `shop` with certificates of `authority`.
 async fn cluster(authority: &Authority, directory: &Path) -> Exchange {
-    let network = async |node| shop(LOOPBACK).await.tls(authority.files(directory, node));
+    let network = async |node| shop().await.tls(authority.files(directory, node));
     Exchange::start([network(ONE).await, network(TWO).await])
 }
 
@@ -42,8 +42,7 @@ async fn connect(cluster: &Exchange, client: ClientConfig) {
     let name = ServerName::try_from("n1.shop").unwrap();
     let connected = TlsConnector::from(Arc::new(client)).connect(name, stream);
     if let Ok(mut stream) = connected.await {
-        let mut bytes = frame::hello(NodeId(9));
-        frame::write(&mut bytes, PORT, b"wrong");
+        let bytes = hello_with(NodeId(9), b"wrong");
         // The connection may already be closed.
         drop(stream.write_all(&bytes).await);
         // An accepted connection would stay open.
@@ -61,26 +60,17 @@ fn client_without_a_valid_certificate_is_rejected_with_a_reason() {
         let authority = Authority::new("ours");
         let other = Authority::new("theirs");
         let mut cluster = cluster(&authority, files.path()).await;
-        let wrong = [
+        let foreign = Some(other.issue("n9.shop", YEAR));
+        let expired = Some(authority.issue("n9.shop", 2000));
+        let of_n8 = Some(authority.issue("n8.shop", YEAR));
+        let of_cafe = Some(authority.issue("n9.cafe", YEAR));
+        for (certificate, reason) in [
             (None, "there is no certificate"),
-            (
-                Some(other.issue("n9.shop", YEAR)),
-                "was issued by an unknown certificate authority",
-            ),
-            (
-                Some(authority.issue("n9.shop", 2000)),
-                "the certificate has expired",
-            ),
-            (
-                Some(authority.issue("n8.shop", YEAR)),
-                "is not valid for that node",
-            ),
-            (
-                Some(authority.issue("n9.cafe", YEAR)),
-                "is valid for `n9.cafe`, not for `n9.shop`",
-            ),
-        ];
-        for (certificate, reason) in wrong {
+            (foreign, "was issued by an unknown certificate authority"),
+            (expired, "the certificate has expired"),
+            (of_n8, "is not valid for that node"),
+            (of_cafe, "is valid for `n9.cafe`, not for `n9.shop`"),
+        ] {
             let client = client(&authority);
             let client = match certificate {
                 None => client.with_no_client_auth(),
@@ -102,8 +92,8 @@ fn client_without_a_valid_certificate_is_rejected_with_a_reason() {
 async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
     let [certificate, key] = own.issue("n5.shop", YEAR);
     let trusted = format!("{}{}", own.certificate, known.certificate);
-    let files = write(files.path(), NodeId(5), &trusted, &certificate, &key);
-    shop(LOOPBACK).await.tls(files)
+    let files = write(files.path(), NodeId(5), [&trusted, &certificate, &key]);
+    shop().await.tls(files)
 }
 
 #[test]
@@ -115,34 +105,21 @@ fn nodes_with_mismatched_tls_settings_receive_the_reason() {
         let mut cluster = cluster(&authority, files.path()).await;
         let address = cluster.address;
 
-        let plain = build(NodeId(5), shop(LOOPBACK).await.peer(ONE, address));
+        let plain = build(NodeId(5), shop().await.peer(ONE, address));
         let reason = "the listening node uses TLS, the connecting one does not";
         rejected_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
 
         let unknown = foreign_node(&files, &other, &authority).await;
         let unknown = build(NodeId(5), unknown.peer(ONE, address));
-        send_until_logged(
-            &mut cluster,
-            log,
-            &unknown,
-            "does not trust the certificate authority",
-        )
-        .await;
-        cluster
-            .until(
-                log,
-                &["link.peer_refused", "an unknown certificate authority"],
-            )
-            .await;
+        while log.count(&["link.unusable", "does not trust the certificate authority"]) == 0 {
+            let sent = unknown.send(ONE, PORT, b"wrong".to_vec());
+            sent.unwrap_or_default();
+            cluster.step().await;
+        }
+        let refused = ["link.peer_refused", "an unknown certificate authority"];
+        cluster.until(log, &refused).await;
         cluster.check().await;
     });
-}
-
-async fn send_until_logged(cluster: &mut Exchange, log: &Log, node: &TokioRuntime, reason: &str) {
-    while log.count(&["link.unusable", reason]) == 0 {
-        node.send(ONE, PORT, b"wrong".to_vec()).unwrap_or_default();
-        cluster.step().await;
-    }
 }
 
 #[test]
@@ -154,35 +131,26 @@ fn mismatched_tls_files_fail_the_build() {
         let [certificate, key] = authority.issue("n1.shop", YEAR);
         let [expired, its_key] = authority.issue("n1.shop", 2000);
         let [_, other_key] = authority.issue("n1.shop", YEAR);
+        let (ours, theirs) = (&authority.certificate, &other.certificate);
         let cases = [
             (
-                [&other.certificate, &certificate, &key],
+                [theirs, &certificate, &key],
                 "an unknown certificate authority",
             ),
-            (
-                [&authority.certificate, &expired, &its_key],
-                "the certificate has expired",
-            ),
-            (
-                [&authority.certificate, &certificate, &other_key],
-                "does not belong to",
-            ),
-            (
-                [&authority.certificate, &key, &key],
-                "the file contains no certificate",
-            ),
+            ([ours, &expired, &its_key], "the certificate has expired"),
+            ([ours, &certificate, &other_key], "does not belong to"),
+            ([ours, &key, &key], "the file contains no certificate"),
         ];
         let start = async |files: TlsFiles, node| {
-            let network = shop(LOOPBACK).await.tls(files);
+            let network = shop().await.tls(files);
             let built = TokioRuntime::builder(node).tcp_network(network).build();
             match built {
                 Err(BuildError::Certificate { problem, .. }) => problem,
                 other => panic!("{other:?}"),
             }
         };
-        for ([authority, certificate, key], expected) in cases {
-            let files = write(files.path(), ONE, authority, certificate, key);
-            let problem = start(files, ONE).await;
+        for (contents, expected) in cases {
+            let problem = start(write(files.path(), ONE, contents), ONE).await;
             assert!(problem.contains(expected), "{problem}");
         }
         let of_one = authority.files(files.path(), ONE);
@@ -202,29 +170,22 @@ fn certificates_are_replaced_while_the_nodes_run() {
         let new = Authority::new("new");
         let mut cluster = cluster(&old, files.path()).await;
         // Invalid files have no effect.
-        let broken = write(files.path(), ONE, &old.certificate, "nothing", "nothing");
-        cluster
-            .until(
-                log,
-                &[
-                    "link.certificates_unusable",
-                    "the file contains no certificate",
-                ],
-            )
-            .await;
-        drop(broken);
+        old.install(files.path(), ONE, &["nothing", "nothing"].map(String::from));
+        let unusable = [
+            "link.certificates_unusable",
+            "the file contains no certificate",
+        ];
+        cluster.until(log, &unusable).await;
         // First all nodes trust both CAs, then the certificates are rotated.
         let both = format!("{}{}", old.certificate, new.certificate);
         for (trusted, issuer) in [(&both, &old), (&both, &new), (&new.certificate, &new)] {
             for node in [ONE, TWO] {
                 let [certificate, key] = issuer.issue(&format!("{node}.shop"), YEAR);
-                write(files.path(), node, trusted, &certificate, &key);
+                write(files.path(), node, [trusted, &certificate, &key]);
             }
             // Each node reconnects, at the latest on request.
-            let renewed = || {
-                log.count(&["link.renewed", "peer=n1"])
-                    .min(log.count(&["link.renewed", "peer=n2"]))
-            };
+            let renewals = |peer| log.count(&["link.renewed", peer]);
+            let renewed = || renewals("peer=n1").min(renewals("peer=n2"));
             let before = renewed();
             let begin = cluster.one.now();
             while renewed() == before {
@@ -242,18 +203,12 @@ fn certificate_that_expires_soon_logs_a_warning() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");
-        let now = build(TWO, shop(LOOPBACK).await).unix_time();
+        let now = build(TWO, shop().await).unix_time();
         let day = Duration::from_secs(24 * 60 * 60);
         for (days, warned) in [(20, 0), (10, 1)] {
-            let [certificate, key] = authority.issue_until("n1.shop", now + day * days);
-            let files = write(
-                files.path(),
-                ONE,
-                &authority.certificate,
-                &certificate,
-                &key,
-            );
-            let node = build(ONE, shop(LOOPBACK).await.tls(files));
+            let issued = authority.issue_until("n1.shop", now + day * days);
+            let files = authority.install(files.path(), ONE, &issued);
+            let node = build(ONE, shop().await.tls(files));
             // Wait for several expiry checks.
             node.sleep(Duration::from_millis(500)).await;
             assert_eq!(log.count(&["link.certificate_expires"]), warned);
@@ -279,18 +234,11 @@ fn cluster_migrates_to_tls_node_by_node() {
             (tls(ONE, false), tls(TWO, false)),
         ];
         for (one, two) in steps {
-            let network = async |files: Option<TlsFiles>| {
-                let network = shop(LOOPBACK).await;
-                match files {
-                    None => network,
-                    Some(files) => network.tls(files),
-                }
+            let network = async |files: Option<TlsFiles>| match files {
+                None => shop().await,
+                Some(files) => shop().await.tls(files),
             };
-            let one = network(one).await;
-            let two = network(two).await;
-            let addresses = [one.local_address(), two.local_address()];
-            let one = build(ONE, one.peer(TWO, addresses[1]));
-            let two = build(TWO, two.peer(ONE, addresses[0]));
+            let (one, two, _) = pair_on(network(one).await, network(two).await);
             let mut inboxes = [&one, &two].map(|node| node.bind(PORT, 64).unwrap());
             send_until_received(&one, TWO, &mut inboxes[1]).await;
             send_until_received(&two, ONE, &mut inboxes[0]).await;
