@@ -57,11 +57,8 @@ impl Program {
     /// Sends `SIGTERM` and returns whether the program exited successfully.
     fn terminate(mut self) -> bool {
         let process = self.0.id().to_string();
-        let signalled = Command::new("kill")
-            .args(["-TERM", &process])
-            .status()
-            .unwrap();
-        signalled.success() && self.0.wait().unwrap().success()
+        let signalled = Command::new("kill").args(["-TERM", &process]).status();
+        signalled.unwrap().success() && self.0.wait().unwrap().success()
     }
 }
 

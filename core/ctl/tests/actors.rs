@@ -38,21 +38,16 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     let directory = tempfile::tempdir()?;
     let path = |name| directory.path().join(name);
     let run = |line| finish(command(directory.path(), line).env("STEADFAST_SOCKET", "control"));
-    fs::copy(
-        package.join("../../tests/released/b4793d89/backup"),
-        path("backup"),
-    )?;
+    let released = package.join("../../tests/released/b4793d89/backup");
+    fs::copy(released, path("backup"))?;
     run("restore backup --node 1 --data data").expect(0, "");
-    let builder = System::builder()
-        .data(path("data"))
-        .control(path("control"));
-    let system = builder.actors::<Wallet>().start().await?;
+    let builder = System::builder().data(path("data"));
+    let builder = builder.control(path("control")).actors::<Wallet>();
+    let system = builder.start().await?;
+    let wallet = |number: u64| system.actor::<Wallet>(format!("w{number}"));
     // This waits for the leases of the hosts in the backup to expire.
     for number in (0..60).step_by(2) {
-        system
-            .actor::<Wallet>(format!("w{number}"))?
-            .call(())
-            .await?;
+        wallet(number)?.call(()).await?;
     }
 
     let report = || run("actor check --format json").json()["wallet"].clone();
@@ -65,18 +60,13 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     run("actor convert wallet -y").expect(0, "none is outdated");
     assert_eq!(report()["current"], 60);
     for number in 0..60 {
-        let balance = system
-            .actor::<Wallet>(format!("w{number}"))?
-            .call(())
-            .await?;
+        let balance = wallet(number)?.call(()).await?;
         // The backup has 1,000 + `number` in each wallet, less 7 in the first 20.
         assert_eq!(balance, if number < 20 { 993 } else { 1_000 } + number);
     }
 
-    system
-        .store()?
-        .put("steadfast-actors/wallet/odd", "?")
-        .await?;
+    let store = system.store()?;
+    store.put("steadfast-actors/wallet/odd", "?").await?;
     run("actor check").expect(1, "wallet/odd: it has an unknown format");
     run("actor convert -y").expect(1, "could not convert 1 state");
     assert!(system.stop().await);

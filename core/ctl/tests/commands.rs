@@ -50,6 +50,12 @@ impl Node {
         finish(&mut self.command(line))
     }
 
+    /// Runs a command, and asserts its exit code and a part of its output.
+    #[track_caller]
+    fn check(&self, line: &str, code: i32, part: &str) {
+        self.run(line).expect(code, part);
+    }
+
     /// Runs a command on a terminal. Once it asks, runs `meanwhile` and types the answer.
     async fn answer(&self, line: &str, meanwhile: impl Future<Output = ()>, answer: &str) -> Run {
         let terminal = nix::pty::openpty(None, None).unwrap();
@@ -84,11 +90,10 @@ async fn arbitrary_bytes_are_written_watched_and_read_back() {
     let value: Vec<u8> = (0..=255).cycle().take(256 << 10).collect();
     fs::write(node.directory.path().join("value"), &value).unwrap();
     let key = r"a\x00\xff\x1b[2J";
-    node.run(&format!("key put --escaped {key} --file value"))
-        .expect(0, "wrote");
+    node.check(&format!("key put --escaped {key} --file value"), 0, "wrote");
     assert_eq!(node.run(&format!("key get --escaped {key}")).stdout, value);
-    node.run("key list a").expect(0, key);
-    node.run(&format!("key get {key}")).expect(3, "not exist");
+    node.check("key list a", 0, key);
+    node.check(&format!("key get {key}"), 3, "not exist");
     node.run(&format!("key delete --yes --escaped {key}"))
         .expect(0, "deleted 1 key");
 
@@ -118,30 +123,27 @@ async fn list_pages_through_many_and_large_values() {
     let entries = listed["entries"].as_array().unwrap().iter();
     let expected = (0..2_500).map(|number| json!(format!("k/{number:04}")));
     assert!(entries.map(|entry| entry["key"].clone()).eq(expected));
-    node.run("key list k/")
-        .expect(0, "Listed 1000 of 2500 keys");
+    node.check("key list k/", 0, "Listed 1000 of 2500 keys");
     assert!(node.system.stop().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn destructive_commands_ask_and_unsafe_ones_are_refused() {
     let node = Node::start(|builder| builder).await;
-    node.run("key put a 1").expect(0, "wrote");
-    node.run("key put a 2").expect(4, "replaces the value");
-    node.run("key delete --prefix a").expect(4, "currently 1");
+    node.check("key put a 1", 0, "wrote");
+    node.check("key put a 2", 4, "replaces the value");
+    node.check("key delete --prefix a", 4, "currently 1");
     let store = node.system.store().unwrap();
     let lease = store.grant(TIMEOUT).await.unwrap();
     let leased = Transaction::of([Operation::put_leased("ab", "", lease.lease)]);
     store.transact(leased).await.unwrap();
-    node.run("key delete --prefix a").expect(4, "has a lease");
-    node.answer("key delete a", async {}, "")
-        .await
-        .expect(4, "not confirmed");
+    node.check("key delete --prefix a", 4, "has a lease");
+    let declined = node.answer("key delete a", async {}, "").await;
+    declined.expect(4, "not confirmed");
     assert_eq!(node.run("key get a").stdout, b"1");
-    node.answer("key delete a", async {}, "y")
-        .await
-        .expect(0, "Continue?");
-    node.run("key get a").expect(3, "does not exist");
+    let confirmed = node.answer("key delete a", async {}, "y").await;
+    confirmed.expect(0, "Continue?");
+    node.check("key get a", 3, "does not exist");
 
     let guard = node.system.lock("a", TIMEOUT).await.unwrap();
     for refused in [
@@ -151,16 +153,15 @@ async fn destructive_commands_ask_and_unsafe_ones_are_refused() {
         "key delete --yes --prefix stead",
         "key delete --yes --prefix ",
     ] {
-        node.run(refused).expect(4, "belong to Steadfast");
+        node.check(refused, 4, "belong to Steadfast");
     }
     guard.release().await.unwrap();
-    node.run("status")
-        .expect(0, "cannot survive the loss of a voter");
-    node.run("member remove --yes 1").expect(4, "only voter");
-    node.run("member remove --yes 7").expect(3, "not a member");
-    node.run("child list").expect(4, "no messaging");
+    node.check("status", 0, "cannot survive the loss of a voter");
+    node.check("member remove --yes 1", 4, "only voter");
+    node.check("member remove --yes 7", 3, "not a member");
+    node.check("child list", 4, "no messaging");
     assert!(node.system.stop().await);
-    node.run("status").expect(5, "cannot connect to control");
+    node.check("status", 5, "cannot connect to control");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,22 +182,16 @@ async fn breaking_a_lock_fences_its_holder_and_spares_a_later_one() {
     let election = Election::new(&session, "e");
     let leadership = election.campaign("me", TIMEOUT).await.unwrap();
     let locks = node.run("lock list a --format json").json();
-    assert_eq!(
-        locks["locks"][0]["holders"][0]["token"],
-        json!(second.token())
-    );
-    node.run("election list").expect(0, "leads");
-    node.run("lock break e").expect(3, "not held");
+    let holder = &locks["locks"][0]["holders"][0];
+    assert_eq!(holder["token"], json!(second.token()));
+    node.check("election list", 0, "leads");
+    node.check("lock break e", 3, "not held");
     node.run("lock break a")
         .expect(4, r#"loses the election "e", the mutex "a"."#);
-    leadership
-        .transact([Operation::put("k", "1")])
-        .await
-        .unwrap();
-    node.run("lock break a --yes")
-        .expect(0, "ended the session");
-    let fenced = leadership.transact([Operation::put("k", "2")]).await;
-    assert!(fenced.is_err());
+    let put = |value| leadership.transact([Operation::put("k", value)]);
+    put("1").await.unwrap();
+    node.check("lock break a --yes", 0, "ended the session");
+    assert!(put("2").await.is_err());
     let third = system.lock("a", TIMEOUT).await.unwrap();
     assert!(third.token() > second.token());
     second.lost().await;
@@ -222,30 +217,25 @@ async fn any_child_is_listed_found_and_restarted() {
     let cluster = node.system.cluster().unwrap();
     let names = (0..250).map(|number| format!("c{number:03}"));
     for name in names.chain(["z\x1b[2J".to_owned()]) {
-        cluster
-            .start_child("idle", name, TIMEOUT, ())
-            .await
-            .unwrap();
+        let started = cluster.start_child("idle", name, TIMEOUT, ()).await;
+        started.unwrap();
     }
     until("all run", || {
         node.run("child list --node 1 --format json").json()["total"] == 251
     });
-    node.run("child list z").expect(0, r"z\x1b[2J");
-    node.run("child list c24 --limit 3").expect(0, "3 of 10");
-    node.run("child restart idle c249").expect(4, "If it hangs");
-    node.run("child restart idle c249 -y")
-        .expect(0, "restarted");
-    node.run("child find idle c249").expect(0, "n1");
-    node.run("child find idle c250").expect(3, "neither");
-    node.run("child move idle c249 2 -y")
-        .expect(4, "n2 cannot run");
-    node.run("drain 2").expect(3, "not a known node");
-    node.run("drain 1")
-        .expect(1, "until another node can run it");
-    node.run("member list").expect(0, "251 (drained)");
-    node.run("undrain 2").expect(3, "not a known node");
-    node.run("undrain n1").expect(0, "accepts children");
-    node.run("tree").expect(0, "    messaging");
+    node.check("child list z", 0, r"z\x1b[2J");
+    node.check("child list c24 --limit 3", 0, "3 of 10");
+    node.check("child restart idle c249", 4, "If it hangs");
+    node.check("child restart idle c249 -y", 0, "restarted");
+    node.check("child find idle c249", 0, "n1");
+    node.check("child find idle c250", 3, "neither");
+    node.check("child move idle c249 2 -y", 4, "n2 cannot run");
+    node.check("drain 2", 3, "not a known node");
+    node.check("drain 1", 1, "until another node can run it");
+    node.check("member list", 0, "251 (drained)");
+    node.check("undrain 2", 3, "not a known node");
+    node.check("undrain n1", 0, "accepts children");
+    node.check("tree", 0, "    messaging");
     assert!(node.system.stop().await);
 }
 
@@ -255,36 +245,30 @@ async fn verify_accepts_only_complete_backups_and_directories() {
     let path = |name| node.directory.path().join(name);
     for key in 0..12 {
         let store = node.system.store().unwrap();
-        store
-            .put(key.to_string(), vec![key; 250_000])
-            .await
-            .unwrap();
+        let value = vec![key; 250_000];
+        store.put(key.to_string(), value).await.unwrap();
     }
-    node.run("backup b").expect(0, "backed up revision 13");
-    node.run("backup b").expect(4, "This replaces b");
-    node.run("backup data --yes")
-        .expect(2, "not a regular file");
+    node.check("backup b", 0, "backed up revision 13");
+    node.check("backup b", 4, "This replaces b");
+    node.check("backup data --yes", 2, "not a regular file");
     let mode = fs::metadata(path("b")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    node.run("verify b").expect(0, "revision 13, 12 keys");
-    node.run("verify data").expect(4, "in use");
-    node.run("verify .").expect(3, "no files of a Raft store");
+    node.check("verify b", 0, "revision 13, 12 keys");
+    node.check("verify data", 4, "in use");
+    node.check("verify .", 3, "no files of a Raft store");
     let backup = fs::read(path("b")).unwrap();
     fs::write(path("cut"), &backup[..backup.len() / 2]).unwrap();
-    node.run("verify cut").expect(1, "damaged");
-    node.run("restore cut --node 1 --data new")
-        .expect(1, "damaged");
+    node.check("verify cut", 1, "damaged");
+    node.check("restore cut --node 1 --data new", 1, "damaged");
     assert!(!path("new").exists());
 
     assert!(node.system.stop().await);
-    node.run("verify data").expect(0, "revision 13, 12 keys");
-    node.run("restore b --node 1 --data data")
-        .expect(4, "has data of cluster");
+    node.check("verify data", 0, "revision 13, 12 keys");
+    node.check("restore b --node 1 --data data", 4, "has data of cluster");
     fs::write(path("data/store+cluster"), "?").unwrap();
-    node.run("verify data")
-        .expect(0, "store+cluster is damaged");
+    node.check("verify data", 0, "store+cluster is damaged");
     fs::write(path("data/store+log"), "").unwrap();
-    node.run("verify data").expect(1, "cannot be used");
+    node.check("verify data", 1, "cannot be used");
 }
 
 #[test]
@@ -296,10 +280,8 @@ fn interrupted_backup_leaves_the_previous_file_and_no_other() {
         let mut backup = command(directory.path(), "-s control backup b --yes");
         let mut backup = backup.stderr(Stdio::null()).spawn().unwrap();
         let (mut node, _) = listener.accept().unwrap();
-        for response in [
-            Response::BackupStarted(9),
-            Response::Data("sfbackup".into()),
-        ] {
+        let data = Response::Data("sfbackup".into());
+        for response in [Response::BackupStarted(9), data] {
             node.write_all(&encode(&response).unwrap()).unwrap();
         }
         match signal {

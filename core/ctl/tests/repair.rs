@@ -15,6 +15,7 @@ use steadfast::actor::{
 use steadfast::coordination::FencingToken;
 use steadfast::{System, SystemBuilder};
 use tempfile::TempDir;
+use tokio::task::JoinHandle;
 
 use crate::harness::{Run, command, finish, until};
 
@@ -174,9 +175,27 @@ impl Site {
         finish(command(self.directory.path(), line).env("STEADFAST_SOCKET", "control"))
     }
 
+    /// Runs a command, and asserts its exit code and a part of its output.
+    #[track_caller]
+    fn check(&self, line: &str, code: i32, part: &str) {
+        self.run(line).expect(code, part);
+    }
+
     fn replace(&self, arguments: &str, document: impl AsRef<[u8]>) -> Run {
         fs::write(self.directory.path().join("state"), document).unwrap();
         self.run(&format!("actor replace {arguments} --file state -y"))
+    }
+
+    /// Waits on another thread until `hot` blocks, replaces its state, and then unblocks it.
+    fn replace_once_blocked(self: &Arc<Self>, arguments: &'static str) -> JoinHandle<Run> {
+        let site = self.clone();
+        tokio::runtime::Handle::current().spawn_blocking(move || {
+            let is_blocking = &site.census.is_blocking;
+            until("it blocks", || is_blocking.load(Ordering::SeqCst));
+            let run = site.replace(arguments, wallet(MILLION));
+            is_blocking.store(false, Ordering::SeqCst);
+            run
+        })
     }
 
     fn names(&self, arguments: &str) -> (Vec<String>, Value) {
@@ -247,19 +266,17 @@ async fn stuck_actor_is_reset_and_the_printed_state_undoes_that() -> ActorResult
         until("it is listed", || {
             site.run("actor top").text.contains("wallet/hot")
         });
-        site.run("actor delete wallet hot").expect(4, "is killed");
-        site.run("actor show wallet/hot")
-            .expect(0, "\"balance\": 7");
+        site.check("actor delete wallet hot", 4, "is killed");
+        site.check("actor show wallet/hot", 0, "\"balance\": 7");
         let deleted = site.run("actor delete wallet/hot -y --timeout 20s");
         deleted.expect(0, "deleted the state");
-        site.run("actor show wallet/hot").expect(3, "no stored");
+        site.check("actor show wallet/hot", 3, "no stored");
         assert_eq!(add(&system, "hot", 1).await?, 1);
         let undone = site.replace("wallet/hot --format json", deleted.stdout);
         assert_eq!(undone.json()["previous"]["state"]["balance"], 1);
         assert_eq!(add(&system, "hot", 0).await?, 7);
         assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
-        site.run("actor delete wallet/typo -y")
-            .expect(3, "no stored");
+        site.check("actor delete wallet/typo -y", 3, "no stored");
         assert_eq!(site.names("wallet").0, ["hot"]);
         system.stop().await;
     }
@@ -268,23 +285,11 @@ async fn stuck_actor_is_reset_and_the_printed_state_undoes_that() -> ActorResult
 
 #[tokio::test(flavor = "multi_thread")]
 async fn instance_that_outlives_a_replacement_acknowledges_no_checkpoint() -> ActorResult {
-    for (table, amount) in [
-        (None, 0),
-        (None, 1),
-        (Some(Table::default()), 0),
-        (Some(Table::default()), 1),
-    ] {
+    for (has_table, amount) in [(false, 0), (false, 1), (true, 0), (true, 1)] {
         let site = Arc::new(Site::new());
-        let system = site.start(table).await;
+        let system = site.start(has_table.then(Table::default)).await;
         add(&system, "hot", 7).await?;
-        let operator = site.clone();
-        let operator = tokio::runtime::Handle::current().spawn_blocking(move || {
-            let is_blocking = &operator.census.is_blocking;
-            until("it blocks", || is_blocking.load(Ordering::SeqCst));
-            let run = operator.replace("wallet/hot --timeout 2s", wallet(MILLION));
-            is_blocking.store(false, Ordering::SeqCst);
-            run
-        });
+        let operator = site.replace_once_blocked("wallet/hot --timeout 2s");
         let hot = system.actor::<Wallet>("hot")?;
         assert!(hot.call(Order::BlockAndAdd(amount)).await.is_err());
         let run = operator.await?;
@@ -311,15 +316,8 @@ async fn blocked_instance_on_another_node_is_fenced_and_delays_its_successor() -
     until("it runs on n2", || {
         site.run("child move wallet/hot n2 -y").code == 0
     });
-    let operator = site.clone();
-    let operator = tokio::runtime::Handle::current().spawn_blocking(move || {
-        let is_blocking = &operator.census.is_blocking;
-        until("it blocks", || is_blocking.load(Ordering::SeqCst));
-        // This exceeds the time after which n1 claims an actor that n2 does not start.
-        let run = operator.replace("wallet/hot --timeout 6s", wallet(MILLION));
-        is_blocking.store(false, Ordering::SeqCst);
-        run
-    });
+    // This exceeds the time after which n1 claims an actor that n2 does not start.
+    let operator = site.replace_once_blocked("wallet/hot --timeout 6s");
     let hot = first.actor::<Wallet>("hot")?;
     assert!(hot.call(Order::BlockAndAdd(1)).await.is_err());
     let run = operator.await?;
@@ -344,10 +342,8 @@ async fn list_continues_across_pages_and_names_are_accepted_as_printed() -> Acto
             add(&system, key, 5).await?;
             if index % 10 != 0 {
                 let limit = Duration::from_secs(30);
-                system
-                    .cluster()?
-                    .stop_child("wallet", &**key, limit)
-                    .await?;
+                let cluster = system.cluster()?;
+                cluster.stop_child("wallet", &**key, limit).await?;
             }
         }
         let (all, next) = site.names("wallet --limit 71");
@@ -360,23 +356,22 @@ async fn list_continues_across_pages_and_names_are_accepted_as_printed() -> Acto
         }
         assert_eq!(names, all);
         assert_eq!(BTreeSet::from_iter(names), keys);
-        site.run("actor list wallet").expect(0, r"wallet/x/y:\n");
+        site.check("actor list wallet", 0, r"wallet/x/y:\n");
         for name in [r"wallet/x/y:\n --escaped", "wallet:B3", "wallet a68"] {
-            site.run(&format!("actor show {name}")).expect(0, ": 5");
+            site.check(&format!("actor show {name}"), 0, ": 5");
         }
-        site.run("actor show wallet/b3").expect(3, "no stored");
-        site.run("actor show wallet").expect(2, "lacks a name");
-        site.run("actor list wallets").expect(0, "[\"wallet\"]");
-        site.run("child list wallet").expect(0, "--type one of");
-        site.run("child list wallet/B1").expect(0, "running");
-        site.run("child move wallet/B1 n1 -y").expect(0, "moved");
-        site.run("child move wallet B1").expect(2, "TYPE NAME NODE");
-        site.run("child stop wallet:B1")
-            .expect(4, "keeps its state");
-        site.run("child stop wallet:B1 -y").expect(0, "stopped");
-        site.run("child restart wallet/B1 -y").expect(3, "inactive");
+        site.check("actor show wallet/b3", 3, "no stored");
+        site.check("actor show wallet", 2, "lacks a name");
+        site.check("actor list wallets", 0, "[\"wallet\"]");
+        site.check("child list wallet", 0, "--type one of");
+        site.check("child list wallet/B1", 0, "running");
+        site.check("child move wallet/B1 n1 -y", 0, "moved");
+        site.check("child move wallet B1", 2, "TYPE NAME NODE");
+        site.check("child stop wallet:B1", 4, "keeps its state");
+        site.check("child stop wallet:B1 -y", 0, "stopped");
+        site.check("child restart wallet/B1 -y", 3, "inactive");
         site.replace("wallet/B1", wallet(9)).expect(0, "replaced");
-        site.run("child find wallet/B1").expect(3, "inactive");
+        site.check("child find wallet/B1", 3, "inactive");
         assert_eq!(add(&system, "B1", 0).await?, 9);
         system.stop().await;
     }
@@ -488,7 +483,7 @@ async fn shown_state_is_replaced_without_loss_and_an_altered_one_is_refused() ->
 
     let nested = system.actor::<Nested>("n")?;
     nested.call(Some(Nested(Some(None)))).await?;
-    site.run("actor show nested/n").expect(1, "by position");
+    site.check("actor show nested/n", 1, "by position");
     let previous = site.replace("nested/n", r#"{"version":1,"state":null}"#);
     assert_eq!(nested.call(None).await?, Nested(None));
     site.replace("nested/n", previous.stdout).expect(0, "");
@@ -521,27 +516,24 @@ async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -
         .expect(2, "balance");
     site.replace("wallet/ann", wallet(10)).expect(0, "\"ten\"");
     assert_eq!(add(&system, "ann", 1).await?, 11);
-    site.run("actor retire wallet -y").expect(4, "n1 still has");
+    site.check("actor retire wallet -y", 4, "n1 still has");
     site.run("key delete steadfast-actors/wallet/bob -y")
         .expect(4, "actor delete");
     system.stop().await;
 
     let system = site.builder().actors::<Nested>().start().await?;
-    site.run("actor show wallet/ann").expect(0, ": 11");
-    site.run("actor delete wallet/ann -y").expect(4, "not run");
-    site.run("child stop wallet bob -y").expect(0, "stopped");
-    site.run("actor retire wallets -y").expect(3, "neither");
-    site.run("actor retire wallet/ann -y")
-        .expect(2, "not a type");
-    site.run("actor retire wallet").expect(4, "keeps 3 states");
-    site.run("actor retire wallet -y")
-        .expect(0, "2 actors and 0");
+    site.check("actor show wallet/ann", 0, ": 11");
+    site.check("actor delete wallet/ann -y", 4, "not run");
+    site.check("child stop wallet bob -y", 0, "stopped");
+    site.check("actor retire wallets -y", 3, "neither");
+    site.check("actor retire wallet/ann -y", 2, "not a type");
+    site.check("actor retire wallet", 4, "keeps 3 states");
+    site.check("actor retire wallet -y", 0, "2 actors and 0");
     until("no actor is pending", || {
         site.run("child list").text.contains("Found no child")
     });
     assert_eq!(site.names("wallet").0, ["ann", "bob", "eve"]);
-    site.run("actor retire wallet --states -y")
-        .expect(0, "3 states");
+    site.check("actor retire wallet --states -y", 0, "3 states");
     assert!(site.names("wallet").0.is_empty());
     system.stop().await;
     Ok(())
@@ -587,8 +579,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
         let effects = site.run("actor retire witness").text;
         effects.contains("currently 2")
     });
-    site.run("actor retire witness -y")
-        .expect(0, "2 actors and 0");
+    site.check("actor retire witness -y", 0, "2 actors and 0");
     system.stop().await;
 
     let system = site.builder().actors::<Witness>().start().await?;
@@ -596,7 +587,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
     let lossy = system.actor::<Witness>("lossy")?;
     assert_eq!(clean.call(()).await?, "Handover");
     assert_eq!(lossy.call(()).await?, "Checkpoint");
-    site.run("child stop witness lossy -y").expect(0, "stopped");
+    site.check("child stop witness lossy -y", 0, "stopped");
     assert_eq!(lossy.call(()).await?, "Handover");
     assert!(system.stop().await);
     Ok(())
@@ -605,7 +596,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
 #[test]
 fn offline_commands_warn_of_a_default_name_and_of_other_files() {
     let site = Site::new();
-    site.run("certificates --nodes n6,7").expect(0, "n6");
+    site.check("certificates --nodes n6,7", 0, "n6");
     let run = site.run("bootstrap --node n1 --data certificates");
     run.expect(0, "Without --cluster");
     run.expect(0, "was not empty");
@@ -619,27 +610,19 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
     for table in [None, Some(Table::default())] {
         let site = Site::new();
         let system = site.start(table).await;
-        system
-            .actor::<Wallet>("ann")?
-            .call(Order::AddTomorrow(7))
-            .await?;
+        let ann = system.actor::<Wallet>("ann")?;
+        ann.call(Order::AddTomorrow(7)).await?;
         let has_reminder = async || {
             let listed = site.run("actor reminders wallet/ann --format json").json();
             let alarm = system.store()?.get(ALARM).await?;
-            assert_eq!(
-                listed["reminders"][0]["name"] == "interest",
-                alarm.is_some()
-            );
+            let is_listed = listed["reminders"][0]["name"] == "interest";
+            assert_eq!(is_listed, alarm.is_some());
             ActorResult::Ok(alarm.is_some())
         };
-        site.run("actor reminders wallet/ann")
-            .expect(0, r#"{"Add":7}"#);
+        site.check("actor reminders wallet/ann", 0, r#"{"Add":7}"#);
         site.replace("wallet/ann", wallet(5)).expect(0, "");
-        let cancel = |name| {
-            site.run(&format!(
-                "actor cancel-reminder wallet/ann --reminder {name} -y"
-            ))
-        };
+        let command = "actor cancel-reminder wallet/ann --reminder";
+        let cancel = |name| site.run(&format!("{command} {name} -y"));
         cancel("rent").expect(3, "no reminder");
         assert!(has_reminder().await?);
         let cancelled = cancel("interest");
@@ -647,7 +630,7 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
         site.replace("wallet/ann", &cancelled.stdout).expect(0, "");
         assert!(has_reminder().await?);
         assert_eq!(add(&system, "ann", 0).await?, 5);
-        site.run("actor delete wallet/ann -y").expect(0, "");
+        site.check("actor delete wallet/ann -y", 0, "");
         assert_eq!(system.store()?.get(ALARM).await?, None);
         system.stop().await;
     }

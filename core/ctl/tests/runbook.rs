@@ -106,9 +106,8 @@ impl Service {
     /// Returns the totals that a node has reported since it started.
     fn totals(&self, node: u64) -> Vec<u64> {
         let log = self.log(node);
-        let lines = log
-            .lines()
-            .filter_map(|line| line.strip_suffix(" in total"));
+        let lines = log.lines();
+        let lines = lines.filter_map(|line| line.strip_suffix(" in total"));
         let totals = lines.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap());
         totals.collect()
     }
@@ -145,10 +144,8 @@ impl Service {
             leader = self.query(node, "election list")["elections"][0]["leader"].clone();
             leader["node"].is_u64()
         });
-        (
-            leader["node"].as_u64().unwrap(),
-            leader["token"].as_u64().unwrap(),
-        )
+        let number = |field: &str| leader[field].as_u64().unwrap();
+        (number("node"), number("token"))
     }
 }
 
@@ -176,16 +173,13 @@ fn replace_a_node(service: &mut Service) {
     service.succeeds(&format!("-s {own}.sock status"), "ready");
     let remove = |node| format!("-s {own}.sock member remove {node}");
     service.run(&(remove(other) + " --yes")).expect(4, "quorum");
-    service
-        .run(&remove(lost))
-        .expect(4, "2 voters, and tolerate 0 failures");
+    let unconfirmed = service.run(&remove(lost));
+    unconfirmed.expect(4, "2 voters, and tolerate 0 failures");
     service.succeeds(&(remove(lost) + " --yes"), "removed");
     let audit = service.log(own);
     let uid = std::os::unix::fs::MetadataExt::uid(&service.path("").metadata().unwrap());
-    assert!(
-        audit.contains(&format!("event=\"control.completed\" node=n{own}")),
-        "{audit}"
-    );
+    let completed = format!("event=\"control.completed\" node=n{own}");
+    assert!(audit.contains(&completed), "{audit}");
     assert!(audit.contains(&format!(" uid={uid} ")), "{audit}");
     service.start(lost);
     service.await_health();
@@ -208,14 +202,10 @@ fn break_a_lock(service: &Service) {
         lock["holders"][0]["node"] == 3 && lock["waiting"][1].is_object()
     });
     service.succeeds("-s 1.sock lock list", "app/worker");
-    service
-        .run("-s 1.sock lock break journal")
-        .expect(4, "app/worker on n3");
+    let line = "-s 1.sock lock break journal";
+    service.run(line).expect(4, "app/worker on n3");
     let token = &lock["holders"][0]["token"];
-    service.succeeds(
-        &format!("-s 1.sock lock break journal --token {token} --yes"),
-        "ended",
-    );
+    service.succeeds(&format!("{line} --token {token} --yes"), "ended");
     service.await_job(1);
     service.await_job(2);
     println!("# the journal of n3 recovers");
@@ -229,10 +219,8 @@ fn upgrade_a_node(service: &mut Service) {
     service.succeeds("-s 1.sock child move tally worker-1 2 --yes", "moved");
     service.succeeds("-s 1.sock child list", "worker-3");
     let leader = service.leader();
-    service.succeeds(
-        &format!("-s {leader}.sock member transfer 1"),
-        "n1 is the leader",
-    );
+    let transfer = format!("-s {leader}.sock member transfer 1");
+    service.succeeds(&transfer, "n1 is the leader");
     service.succeeds("-s 1.sock drain 2", "drained n2");
     assert_eq!(service.query(1, "child list --node 2")["total"], 0);
     assert!(service.signal(2, Signal::SIGTERM));
@@ -244,10 +232,8 @@ fn upgrade_a_node(service: &mut Service) {
         service.query(1, "child find tally worker-1")["node"] == 2
     });
     let totals = service.totals(1);
-    assert!(
-        totals.is_sorted_by(|earlier, later| earlier < later),
-        "{totals:?}"
-    );
+    let is_increasing = totals.is_sorted_by(|earlier, later| earlier < later);
+    assert!(is_increasing, "{totals:?}");
 }
 
 #[test]

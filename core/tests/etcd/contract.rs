@@ -82,11 +82,8 @@ fn check_contract(prefix: &str) {
         for share in 0..CONCURRENCY {
             let broken = &broken;
             scope.spawn(move || {
-                for case in cases::<EtcdHarness>()
-                    .iter()
-                    .skip(share)
-                    .step_by(CONCURRENCY)
-                {
+                let cases = cases::<EtcdHarness>();
+                for case in cases.iter().skip(share).step_by(CONCURRENCY) {
                     let verdict =
                         run(async { case.run(Arc::new(EtcdHarness::start(prefix).await)).await });
                     if let Err(found) = verdict {

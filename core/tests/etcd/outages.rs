@@ -14,23 +14,24 @@ use steadfast::{System, SystemBuilder, SystemConfig};
 use tokio::sync::{Notify, mpsc};
 
 use super::server::{
-    Server, assert_not_ready, connect, is_etcdctl_missing, node, wait_until_serving, with_etcd,
+    Server, assert_not_ready, connect, node, wait_until_serving, with_etcd, with_etcdctl,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const SESSION_TTL: Duration = Duration::from_secs(4);
 
-/// Starts a cluster. The first member is a follower.
-async fn cluster(node: &Node<TokioRuntime>) -> Vec<Server> {
-    let mut servers = Server::cluster(3);
+/// Starts a client node and a cluster. The first member is a follower.
+async fn cluster() -> (Node<TokioRuntime>, Vec<Server>) {
+    let node = node();
+    let mut servers = Server::cluster(3, &[]);
     for server in &servers {
-        wait_until_serving(node, &connect(node, [server])).await;
+        wait_until_serving(&node, &connect(&node, [server])).await;
     }
     let status = servers[0].client().await.status().await.unwrap();
     if status.leader() == status.header().unwrap().member_id() {
         servers.swap(0, 1);
     }
-    servers
+    (node, servers)
 }
 
 fn builder(servers: &[Server], session_ttl: Duration) -> SystemBuilder {
@@ -74,8 +75,7 @@ impl Singleton {
 #[test]
 fn watch_leaves_a_hung_member_without_other_requests() {
     with_etcd(async {
-        let node = node();
-        let servers = cluster(&node).await;
+        let (node, servers) = cluster().await;
         let watch = connect(&node, &servers).watch(KeyRange::key("a")).await;
         let mut watch = watch.unwrap();
         servers[0].hang();
@@ -91,8 +91,7 @@ fn watch_leaves_a_hung_member_without_other_requests() {
 #[test]
 fn hung_member_does_not_restart_healthy_children() {
     with_etcd(async {
-        let node = node();
-        let servers = cluster(&node).await;
+        let (node, servers) = cluster().await;
         let (builder, mut healthy) = Singleton::add(builder(&servers, SESSION_TTL), "healthy");
         let (builder, mut failing) = Singleton::add(builder, "failing");
         let system = builder.start().await.unwrap();
@@ -133,12 +132,8 @@ fn restore(servers: &mut [Server], snapshot: &tempfile::TempDir) {
 
 #[test]
 fn restore_ends_watches_and_sessions_and_blocks_restarted_nodes() {
-    if is_etcdctl_missing() {
-        return;
-    }
-    with_etcd(async {
-        let node = node();
-        let mut servers = cluster(&node).await;
+    with_etcdctl(async {
+        let (node, mut servers) = cluster().await;
         // The session outlives the outage, and the snapshot contains its lease.
         let system = builder(&servers, TIMEOUT * 10).start().await.unwrap();
         let session = system.session().await.unwrap();
@@ -198,12 +193,8 @@ async fn bump_revision(node: &Node<TokioRuntime>, servers: &mut [Server], revisi
 
 #[test]
 fn running_node_continues_with_higher_tokens_after_a_safe_restore() {
-    if is_etcdctl_missing() {
-        return;
-    }
-    with_etcd(async {
-        let node = node();
-        let mut servers = cluster(&node).await;
+    with_etcdctl(async {
+        let (node, mut servers) = cluster().await;
         let (builder, mut child) = Singleton::add(builder(&servers, SESSION_TTL), "child");
         let system = builder.start().await.unwrap();
         child.next_token(&node).await;
@@ -230,8 +221,7 @@ fn running_node_continues_with_higher_tokens_after_a_safe_restore() {
 #[test]
 fn transaction_with_only_comparisons_needs_a_quorum() {
     with_etcd(async {
-        let node = node();
-        let servers = cluster(&node).await;
+        let (node, servers) = cluster().await;
         let store = connect(&node, [&servers[0]]).within(SESSION_TTL / 2);
         let failed = store.transact(Transaction::when([Compare::exists("key")]));
         let failed = failed.await.unwrap();

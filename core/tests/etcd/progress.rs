@@ -11,7 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with etcd's default interval of progress notifications.
 fn default_server() -> Server {
-    Server::cluster_with(1, &["--experimental-watch-progress-notify-interval", "10m"]).remove(0)
+    Server::cluster(1, &["--experimental-watch-progress-notify-interval", "10m"]).remove(0)
 }
 
 #[test]

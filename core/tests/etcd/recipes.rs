@@ -5,16 +5,15 @@ use std::time::Duration;
 use steadfast::coordination::{Counter, Election, LockError, Mutex, SessionOptions};
 use steadfast::runtime::Clock as _;
 
-use super::server::{Server, connect, coordinator, node, serving, session, with_etcd};
+use super::server::{Server, connect, coordinator, node, session, with_etcd, with_serving};
 use crate::etcd_lock::report;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn lock_has_one_holder_and_increasing_tokens() {
-    with_etcd(async {
-        let server = Server::start();
-        let nodes = [serving(&server).await.0, node()];
+    with_serving(async |server, first_node, _| {
+        let nodes = [first_node, node()];
         let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT).await;
         let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT).await;
         let first = Mutex::new(&one, "a");
@@ -34,9 +33,8 @@ fn lock_has_one_holder_and_increasing_tokens() {
 
 #[test]
 fn lock_survives_a_server_restart() {
-    with_etcd(async {
-        let mut server = Server::start();
-        let nodes = [serving(&server).await.0, node()];
+    with_serving(async |mut server, first_node, _| {
+        let nodes = [first_node, node()];
         let ttl = Duration::from_secs(2);
         let one = session(&nodes[0], connect(&nodes[0], [&server]), ttl).await;
         let two = session(&nodes[1], connect(&nodes[1], [&server]), ttl).await;
@@ -59,9 +57,7 @@ fn lock_survives_a_server_restart() {
 
 #[test]
 fn election_and_counter_work() {
-    with_etcd(async {
-        let server = Server::start();
-        let (node, store) = serving(&server).await;
+    with_serving(async |_server, node, store| {
         let coordinator = coordinator(&node, store).await;
         let options = SessionOptions::ttl(TIMEOUT);
         let session = coordinator.session(options).await.unwrap();

@@ -8,10 +8,11 @@ use steadfast::System;
 use steadfast::coordination::Mutex;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
-use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
+use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, Unknown};
 
 use super::server::{
     Server, assert_not_ready, connect, node, serving, session, wait_until_serving, with_etcd,
+    with_serving,
 };
 use super::sharing::{Account, configured};
 
@@ -19,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with a small storage quota.
 fn small() -> Server {
-    Server::cluster_with(1, &["--quota-backend-bytes", "1000000"]).remove(0)
+    Server::cluster(1, &["--quota-backend-bytes", "1000000"]).remove(0)
 }
 
 /// Writes concurrently until the store rejects a put. Returns the rejected keys.
@@ -48,6 +49,15 @@ async fn fill(store: &Store) -> Vec<String> {
     panic!("the store is never full")
 }
 
+/// Compacts the history through a member, and defragments that member.
+async fn defragment(server: &Server, revision: Revision) {
+    let options = CompactionOptions::new().with_physical();
+    let mut client = server.client().await;
+    let compacted = client.compact(revision.0 as i64, Some(options));
+    compacted.await.unwrap();
+    client.defragment().await.unwrap();
+}
+
 /// Applies the remedy that the error message recommends.
 async fn free_space(servers: &[Server], store: &Store) {
     store.delete(KeyRange::prefix("fill/")).await.unwrap();
@@ -57,11 +67,7 @@ async fn free_space(servers: &[Server], store: &Store) {
         let spare = KeyRange::key(format!("spare/{member}"));
         store.delete(spare).await.unwrap();
         let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
-        let options = CompactionOptions::new().with_physical();
-        let mut client = server.client().await;
-        let compacted = client.compact(present.revision.0 as i64, Some(options));
-        compacted.await.unwrap();
-        client.defragment().await.unwrap();
+        defragment(server, present.revision).await;
     }
     let mut client = servers[0].client().await;
     let alarms = client.alarm(AlarmAction::Get, AlarmType::Nospace, None);
@@ -97,7 +103,7 @@ fn full_store_reports_an_unknown_outcome_and_the_remedy() {
 #[test]
 fn node_is_not_ready_while_the_cluster_is_full() {
     with_etcd(async {
-        let servers = Server::cluster_with(3, &["--quota-backend-bytes", "1000000"]);
+        let servers = Server::cluster(3, &["--quota-backend-bytes", "1000000"]);
         let node = node();
         let store = connect(&node, &servers);
         wait_until_serving(&node, &store).await;
@@ -132,15 +138,14 @@ fn full_store_admits_its_own_cluster_and_refuses_another() {
 
 async fn count_usage_incidents(system: &System) -> usize {
     let incidents = system.status().await.incidents.into_iter();
-    incidents
-        .filter(|incident| incident.what.contains("--auto-compaction-retention"))
-        .count()
+    let usage = incidents.filter(|incident| incident.what.contains("--auto-compaction-retention"));
+    usage.count()
 }
 
 #[test]
 fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
     with_etcd(async {
-        let server = Server::cluster_with(1, &["--quota-backend-bytes", "10000000"]).remove(0);
+        let server = Server::cluster(1, &["--quota-backend-bytes", "10000000"]).remove(0);
         let builder = configured(&server, "quota_bytes = 10_000_000").etcd_prefix("shop/");
         let system = builder.start().await.unwrap();
         let store = system.store().unwrap();
@@ -156,13 +161,7 @@ fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
             assert!(system.ready().await.ok);
 
             let revision = store.put("state", "").await.unwrap();
-            let mut client = server.client().await;
-            let options = CompactionOptions::new().with_physical();
-            client
-                .compact(revision.0 as i64, Some(options))
-                .await
-                .unwrap();
-            client.defragment().await.unwrap();
+            defragment(&server, revision).await;
         }
         system.stop().await;
     });
@@ -172,9 +171,8 @@ fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
 fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
     with_etcd(async {
         let server = small();
-        let nodes = [node(), node()];
-        let store = connect(&nodes[0], [&server]);
-        wait_until_serving(&nodes[0], &store).await;
+        let (first_node, store) = serving(&server).await;
+        let nodes = [first_node, node()];
         let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT / 4).await;
         let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT / 4).await;
         let held = Mutex::new(&one, "held").lock(TIMEOUT).await.unwrap();
@@ -197,9 +195,7 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
 
 #[test]
 fn learner_endpoint_is_skipped() {
-    with_etcd(async {
-        let server = Server::start();
-        let (node, _) = serving(&server).await;
+    with_serving(async |server, node, _| {
         let learner = Server::learner_of(&server).await;
         // Until the learner is running, it is skipped for a different reason.
         let follows = timeout(node.runtime(), TIMEOUT, async {
@@ -223,9 +219,7 @@ fn learner_endpoint_is_skipped() {
 
 #[test]
 fn maximal_timeouts_do_not_break_connections() {
-    with_etcd(async {
-        let server = Server::start();
-        let (node, _) = serving(&server).await;
+    with_serving(async |server, node, _| {
         let cluster = EtcdCluster::new([server.address()])
             .connect_limit(Duration::MAX)
             .probe(Duration::MAX, Duration::MAX);

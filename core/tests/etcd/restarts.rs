@@ -10,7 +10,7 @@ use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
-use super::server::{Server, connect, node, serving, wait_until_serving, with_etcd};
+use super::server::{Server, connect, node, wait_until_serving, with_etcd, with_serving};
 
 /// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
@@ -57,9 +57,8 @@ async fn write_all(store: &Store, workload: &Workload) -> BTreeMap<String, Revis
 
 /// Collects the events of a single watch, without recreating it, up to the key `w/end`.
 async fn follow(store: Store) -> Result<Vec<(String, Revision)>, WatchError> {
-    let mut watch = store
-        .watch_from(KeyRange::prefix("w/"), Revision(1))
-        .await?;
+    let range = KeyRange::prefix("w/");
+    let mut watch = store.watch_from(range, Revision(1)).await?;
     let mut events = Vec::new();
     loop {
         let changes = watch.next().await?;
@@ -110,11 +109,8 @@ async fn run_workload(
         put
     };
     let followed = async { follow(store.clone()).await.unwrap() };
-    let all = Box::pin(join3(
-        restart_servers(node, servers, times, &workload),
-        written,
-        followed,
-    ));
+    let restarted = restart_servers(node, servers, times, &workload);
+    let all = Box::pin(join3(restarted, written, followed));
     let limit = Duration::from_secs(120);
     let ((), put, events) = timeout(node.runtime(), limit, all).await.unwrap();
     (put, events)
@@ -130,22 +126,14 @@ async fn check_restarts(mut servers: Vec<Server>, times: usize) {
     let read = Read::new(KeyRange::between("w/0", "w/:"));
     let reading = store.read(read).await.unwrap();
     assert!(!reading.more, "too many to compare");
-    let mut present: Vec<_> = reading
-        .entries
-        .iter()
-        .map(|entry| (entry.key.to_string(), entry.mod_revision))
-        .collect();
+    let entries = reading.entries.iter();
+    let mut present =
+        Vec::from_iter(entries.map(|entry| (entry.key.to_string(), entry.mod_revision)));
     present.sort_unstable_by_key(|(_, revision)| *revision);
-    let first = events
-        .iter()
-        .zip(&present)
-        .find(|(event, stored)| event != stored);
+    let mut pairs = events.iter().zip(&present);
+    let first = pairs.find(|(event, stored)| event != stored);
     assert_eq!(first, None, "the watch differs from the store");
-    assert_eq!(
-        events.len(),
-        present.len(),
-        "the watch differs from the store"
-    );
+    assert_eq!(events.len(), present.len(), "the counts differ");
     let present: BTreeMap<_, _> = present.into_iter().collect();
     for (key, revision) in put {
         assert_eq!(present.get(&key), Some(&revision), "{key}");
@@ -159,14 +147,12 @@ fn watch_misses_nothing_across_restarts() {
 
 #[test]
 fn store_fails_over_to_another_member() {
-    with_etcd(async { check_restarts(Server::cluster(3), 4).await });
+    with_etcd(async { check_restarts(Server::cluster(3, &[]), 4).await });
 }
 
 #[test]
 fn store_without_a_server_reports_the_cause() {
-    with_etcd(async {
-        let mut server = Server::start();
-        let (_node, store) = serving(&server).await;
+    with_serving(async |mut server, _node, store| {
         server.kill();
         let store = store.within(Duration::from_millis(500));
         // The first request may be in flight when the connection breaks.
@@ -188,10 +174,8 @@ fn lease_is_renewed_while_the_first_executor_is_blocked() {
         let store = connect(&node, [&server]);
         // The store is first used on an executor that then stops being driven.
         let using = || {
-            let blocked = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .unwrap();
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            let blocked = builder.enable_all().build().unwrap();
             let lease = blocked.block_on(async {
                 wait_until_serving(&node, &store).await;
                 store.grant(ttl).await.unwrap().lease

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::pin::pin;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, Permission};
@@ -17,11 +17,13 @@ use steadfast::store::{
 };
 
 use super::server::{
-    Server, connect, is_openssl_missing, node, serving, session, wait_until_serving, with_etcd,
+    Server, node, serving, session, succeed, wait_until_serving, with_etcd, with_openssl,
+    with_serving,
 };
 use super::sharing::configured;
 
 const PASSWORD: &str = "of a test";
+const REJECTED: &str = "login to etcd was rejected";
 
 /// Enables password authentication.
 async fn enable_users(server: &Server) {
@@ -34,16 +36,11 @@ async fn enable_users(server: &Server) {
 /// Connects as `root`. Each change to users invalidates this client's token.
 async fn operator(server: &Server) -> Client {
     let options = ConnectOptions::new().with_user("root", PASSWORD);
-    Client::connect([server.address()], Some(options))
-        .await
-        .unwrap()
+    let client = Client::connect([server.address()], Some(options));
+    client.await.unwrap()
 }
 
-fn as_user(server: &Server, password: &str) -> Store {
-    as_named(server, "root", password)
-}
-
-fn as_named(server: &Server, name: &str, password: &str) -> Store {
+fn as_user(server: &Server, name: &str, password: &str) -> Store {
     let cluster = EtcdCluster::new([server.address()]).user(name, password);
     let runtime = node().runtime().clone();
     EtcdStore::connect(runtime, cluster, EtcdOptions::default())
@@ -58,22 +55,20 @@ fn is_forbidden(error: &TransactError) -> bool {
 
 #[test]
 fn password_authenticates_also_after_a_restart() {
-    with_etcd(async {
-        let mut server = Server::start();
-        let (node, anonymous) = serving(&server).await;
+    with_serving(async |mut server, node, anonymous| {
         enable_users(&server).await;
-        for store in [&anonymous, &as_user(&server, "another one")] {
+        for store in [&anonymous, &as_user(&server, "root", "another one")] {
             let error = store.put("a", "1").await.unwrap_err();
             assert!(is_forbidden(&error), "{error:?}");
         }
-        let store = as_user(&server, PASSWORD);
+        let store = as_user(&server, "root", PASSWORD);
         let first = store.put("a", "1").await.unwrap();
         let mut watch = store.watch_from(KeyRange::all(), first).await.unwrap();
         assert_eq!(watch.next().await.unwrap().revision, first);
         // The restart invalidates the auth token. The watch detects this first.
         server.kill();
         server.run();
-        let another = as_user(&server, PASSWORD);
+        let another = as_user(&server, "root", PASSWORD);
         wait_until_serving(&node, &another).await;
         let second = another.put("a", "2").await.unwrap();
         let events = timeout(node.runtime(), Duration::from_secs(20), watch.next());
@@ -96,9 +91,7 @@ fn logins(server: &Server) -> u32 {
 
 #[test]
 fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
-    with_etcd(async {
-        let server = Server::start();
-        let (node, _) = serving(&server).await;
+    with_serving(async |server, node, _| {
         enable_users(&server).await;
         let cluster = EtcdCluster::new([server.address()]).user("root", PASSWORD);
         let options = EtcdOptions::default().attempt(Duration::from_millis(10));
@@ -118,20 +111,18 @@ fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
         wait_until_serving(&node, &store).await;
         store.put("b", "").await.unwrap();
         assert_eq!(logins(&server), 1);
-        assert_eq!(as_user(&server, PASSWORD).get("a").await, Ok(None));
+        assert_eq!(as_user(&server, "root", PASSWORD).get("a").await, Ok(None));
     });
 }
 
 #[test]
 fn wrong_password_is_not_sent_for_every_request() {
-    with_etcd(async {
-        let server = Server::start();
-        serving(&server).await;
+    with_serving(async |server, _, _| {
         enable_users(&server).await;
-        let store = as_user(&server, "another one").within(Duration::from_secs(30));
+        let store = as_user(&server, "root", "another one").within(Duration::from_secs(30));
         for _ in 0..40 {
             let error = store.put("a", "").await.unwrap_err().to_string();
-            assert!(error.contains("login to etcd was rejected"), "{error}");
+            assert!(error.contains(REJECTED), "{error}");
         }
         // Ten logins are separated by over 20 s of backoff.
         assert!(logins(&server) < 10);
@@ -140,9 +131,7 @@ fn wrong_password_is_not_sent_for_every_request() {
 
 #[test]
 fn configured_credentials_authenticate_and_are_never_shown() {
-    with_etcd(async {
-        let server = Server::start();
-        serving(&server).await;
+    with_serving(async |server, _, _| {
         let name = "name-of-a-test";
         let mut client = server.client().await;
         client.user_add(name, PASSWORD, None).await.unwrap();
@@ -156,10 +145,7 @@ fn configured_credentials_authenticate_and_are_never_shown() {
 
         std::fs::write(&password, format!("not {PASSWORD}")).unwrap();
         let rejected = format!("{:?}", builder.clone().start().await.unwrap_err());
-        assert!(
-            rejected.contains("login to etcd was rejected"),
-            "{rejected}"
-        );
+        assert!(rejected.contains(REJECTED), "{rejected}");
 
         std::fs::write(&password, format!("{PASSWORD}\n")).unwrap();
         let system = builder.clone().start().await.unwrap();
@@ -177,36 +163,24 @@ fn configured_credentials_authenticate_and_are_never_shown() {
 
 /// Runs `openssl` with space-separated arguments.
 fn openssl(directory: &Path, arguments: &str) {
-    let made = Command::new("openssl")
-        .args(arguments.split(' '))
-        .current_dir(directory)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status()
-        .unwrap();
-    assert!(made.success(), "openssl {arguments}");
+    let mut command = Command::new("openssl");
+    succeed(command.args(arguments.split(' ')).current_dir(directory));
 }
 
 #[test]
 fn tokens_invalidated_by_a_user_change_are_refreshed() {
-    if is_openssl_missing() {
-        return;
-    }
-    with_etcd(async {
+    with_openssl(async {
         let directory = tempfile::tempdir().unwrap();
         openssl(directory.path(), "genrsa -out key 2048");
         openssl(directory.path(), "rsa -in key -pubout -out public");
-        let file = |name: &str| directory.path().join(name).display().to_string();
+        let [public, key] =
+            ["public", "key"].map(|name| directory.path().join(name).display().to_string());
         // JWT tokens contain the auth revision.
-        let token = format!(
-            "jwt,pub-key={},priv-key={},sign-method=RS256,ttl=10m",
-            file("public"),
-            file("key")
-        );
-        let server = Server::cluster_with(1, &["--auth-token", &token]).remove(0);
+        let token = format!("jwt,pub-key={public},priv-key={key},sign-method=RS256,ttl=10m");
+        let server = Server::cluster(1, &["--auth-token", &token]).remove(0);
         serving(&server).await;
         enable_users(&server).await;
-        let store = as_user(&server, PASSWORD);
+        let store = as_user(&server, "root", PASSWORD);
         let mut last = store.put("a", "").await.unwrap();
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
         for name in ["one", "two"] {
@@ -230,14 +204,14 @@ fn password_is_used_only_while_authentication_is_enabled() {
     with_etcd(async {
         let server = Server::start();
         let node = node();
-        let store = as_user(&server, PASSWORD);
+        let store = as_user(&server, "root", PASSWORD);
         wait_until_serving(&node, &store).await;
         store.put("a", "before there are users").await.unwrap();
         enable_users(&server).await;
         store.put("a", "with users").await.unwrap();
         operator(&server).await.auth_disable().await.unwrap();
         store.put("a", "without users").await.unwrap();
-        let another = as_user(&server, PASSWORD);
+        let another = as_user(&server, "root", PASSWORD);
         another.put("a", "without users").await.unwrap();
         server.client().await.auth_enable().await.unwrap();
         store.put("a", "with users again").await.unwrap();
@@ -247,9 +221,7 @@ fn password_is_used_only_while_authentication_is_enabled() {
 
 #[test]
 fn user_of_a_prefix_needs_no_other_permission() {
-    with_etcd(async {
-        let server = Server::start();
-        let (node, _) = serving(&server).await;
+    with_serving(async |server, node, _| {
         let mut client = server.client().await;
         client.role_add("mine").await.unwrap();
         let mine = Permission::read_write("mine/").with_prefix();
@@ -258,7 +230,7 @@ fn user_of_a_prefix_needs_no_other_permission() {
         client.user_grant_role("me", "mine").await.unwrap();
         enable_users(&server).await;
 
-        let store = as_named(&server, "me", PASSWORD);
+        let store = as_user(&server, "me", PASSWORD);
         let mine = KeyRange::prefix("mine/");
         let denied = store.put("other", "").await.unwrap_err();
         assert!(is_forbidden(&denied), "{denied:?}");
@@ -270,9 +242,8 @@ fn user_of_a_prefix_needs_no_other_permission() {
 
         let second = store.put("mine/a", "2").await.unwrap();
         store.compact(second).await.unwrap();
-        let requested = first;
+        let (requested, compacted) = (first, second);
         let past = store.read(Read::new(mine.clone()).at(requested)).await;
-        let compacted = second;
         let expected = ReadError::Compacted {
             requested,
             compacted,
@@ -284,8 +255,7 @@ fn user_of_a_prefix_needs_no_other_permission() {
             compacted,
         };
         assert_eq!(store.compact(requested).await, Err(expected));
-        let requested = Revision(99);
-        let current = second;
+        let (requested, current) = (Revision(99), second);
         let later = store.read(Read::new(mine).at(requested)).await;
         assert_eq!(later, Err(ReadError::Future { requested, current }));
         let later = store.compact(requested).await;
@@ -308,33 +278,23 @@ fn certificates() -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
-    openssl(
-        path,
-        &format!("req -x509 {key} -keyout ca.key -out ca.pem -subj /CN=authority -days 2"),
-    );
+    let authority = "-keyout ca.key -out ca.pem -subj /CN=authority -days 2";
+    openssl(path, &format!("req -x509 {key} {authority}"));
     std::fs::write(path.join("names"), "subjectAltName=IP:127.0.0.1").unwrap();
+    let signer = "-CA ca.pem -CAkey ca.key -CAcreateserial";
     for name in ["server", "client"] {
-        openssl(
-            path,
-            &format!("req {key} -keyout {name}.key -out {name}.csr -subj /CN={name}"),
-        );
-        openssl(
-            path,
-            &format!(
-                "x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -CAcreateserial \
-                 -out {name}.pem -days 2 -extfile names"
-            ),
-        );
+        let request = format!("req {key} -keyout {name}.key -out {name}.csr -subj /CN={name}");
+        openssl(path, &request);
+        let sign =
+            format!("x509 -req -in {name}.csr {signer} -out {name}.pem -days 2 -extfile names");
+        openssl(path, &sign);
     }
     directory
 }
 
 #[test]
 fn tls_rejects_a_server_of_another_ca() {
-    if is_openssl_missing() {
-        return;
-    }
-    with_etcd(async {
+    with_openssl(async {
         let ours = certificates();
         let theirs = certificates();
         let read = |directory: &tempfile::TempDir, name: &str| {
@@ -363,10 +323,7 @@ fn tls_rejects_a_server_of_another_ca() {
 
 #[test]
 fn configured_certificates_authenticate_both_sides() {
-    if is_openssl_missing() {
-        return;
-    }
-    with_etcd(async {
+    with_openssl(async {
         let directory = certificates();
         let server = Server::with_certificates(directory.path());
         let [authority, certificate, key] =
@@ -383,15 +340,12 @@ fn configured_certificates_authenticate_both_sides() {
 
 #[test]
 fn campaign_continues_when_a_restart_invalidates_the_token() {
-    with_etcd(async {
-        let mut server = Server::start();
-        let nodes = [node(), node()];
-        let anonymous = connect(&nodes[0], [&server]);
-        wait_until_serving(&nodes[0], &anonymous).await;
+    with_serving(async |mut server, first_node, _anonymous| {
+        let nodes = [first_node, node()];
         enable_users(&server).await;
         let mut elections = Vec::new();
         for node in &nodes {
-            let store = as_user(&server, PASSWORD);
+            let store = as_user(&server, "root", PASSWORD);
             let session = session(node, store, Duration::from_secs(3)).await;
             elections.push(Election::new(&session, "leader"));
         }

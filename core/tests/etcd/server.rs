@@ -11,7 +11,7 @@ use steadfast::System;
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
-use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
@@ -21,23 +21,9 @@ pub(crate) fn is_etcd_missing() -> bool {
     is_missing("etcd", "--version", "etcd-server")
 }
 
-/// Like [`is_etcd_missing`], for `openssl`.
-pub(crate) fn is_openssl_missing() -> bool {
-    is_missing("openssl", "version", "openssl")
-}
-
-/// Like [`is_etcd_missing`], for `etcdctl`.
-pub(crate) fn is_etcdctl_missing() -> bool {
-    is_missing("etcdctl", "version", "etcd-client")
-}
-
 fn is_missing(program: &str, argument: &str, package: &str) -> bool {
-    let found = Command::new(program)
-        .arg(argument)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    if found.is_ok_and(|status| status.success()) {
+    let found = Command::new(program).arg(argument).output();
+    if found.is_ok_and(|output| output.status.success()) {
         return false;
     }
     let what = format!("{program} was not found; install it with `sudo apt-get install {package}`");
@@ -54,12 +40,9 @@ fn is_missing(program: &str, argument: &str, package: &str) -> bool {
 
 /// Runs one test on an executor of its own.
 pub(crate) fn run<F: Future>(test: F) -> F::Output {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    executor.block_on(test)
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let executor = builder.worker_threads(2).enable_all().build();
+    executor.unwrap().block_on(test)
 }
 
 /// Like [`run`], but skips the test if etcd is not installed.
@@ -67,6 +50,29 @@ pub(crate) fn with_etcd(test: impl Future<Output = ()>) {
     if !is_etcd_missing() {
         run(test);
     }
+}
+
+/// Like [`with_etcd`], but also skips the test if `openssl` is not installed.
+pub(crate) fn with_openssl(test: impl Future<Output = ()>) {
+    if !is_missing("openssl", "version", "openssl") {
+        with_etcd(test);
+    }
+}
+
+/// Like [`with_etcd`], but also skips the test if `etcdctl` is not installed.
+pub(crate) fn with_etcdctl(test: impl Future<Output = ()>) {
+    if !is_missing("etcdctl", "version", "etcd-client") {
+        with_etcd(test);
+    }
+}
+
+/// Like [`with_etcd`], with a single server that is serving, and a client node and its store.
+pub(crate) fn with_serving(test: impl AsyncFnOnce(Server, Client, Store)) {
+    with_etcd(async {
+        let server = Server::start();
+        let (node, store) = serving(&server).await;
+        test(server, node, store).await;
+    });
 }
 
 type Client = Node<TokioRuntime>;
@@ -119,7 +125,7 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a single-member cluster.
     pub(crate) fn start() -> Self {
-        Self::cluster(1).remove(0)
+        Self::cluster(1, &[]).remove(0)
     }
 
     /// Adds a learner to the cluster of `first` and starts it. Learners do not serve
@@ -138,18 +144,12 @@ impl Server {
 
     /// Connects an unauthenticated admin client.
     pub(crate) async fn client(&self) -> etcd_client::Client {
-        etcd_client::Client::connect([self.address()], None)
-            .await
-            .unwrap()
+        let client = etcd_client::Client::connect([self.address()], None);
+        client.await.unwrap()
     }
 
-    /// Starts a cluster and returns its members.
-    pub(crate) fn cluster(members: usize) -> Vec<Self> {
-        Self::cluster_with(members, &[])
-    }
-
-    /// Starts a cluster with extra arguments.
-    pub(crate) fn cluster_with(members: usize, more: &[&str]) -> Vec<Self> {
+    /// Starts a cluster with extra arguments, and returns its members.
+    pub(crate) fn cluster(members: usize, more: &[&str]) -> Vec<Self> {
         let more: Vec<_> = more.iter().map(ToString::to_string).collect();
         let mut servers: Vec<_> = (0..members)
             .map(|number| Self::new(format!("m{number}"), "http", more.clone()))
@@ -165,12 +165,9 @@ impl Server {
     /// Starts a single-member TLS cluster with the certificates in `directory`.
     pub(crate) fn with_certificates(directory: &Path) -> Self {
         let file = |name: &str| directory.join(name).display().to_string();
-        let more = [
-            ["--cert-file".to_owned(), file("server.pem")],
-            ["--key-file".to_owned(), file("server.key")],
-            ["--trusted-ca-file".to_owned(), file("ca.pem")],
-        ];
-        let mut more = more.concat();
+        let mut more = vec!["--cert-file".to_owned(), file("server.pem")];
+        more.extend(["--key-file".to_owned(), file("server.key")]);
+        more.extend(["--trusted-ca-file".to_owned(), file("ca.pem")]);
         more.push("--client-cert-auth".to_owned());
         let mut server = Self::new("m0".to_owned(), "https", more);
         server.cluster = server.peer();
@@ -220,14 +217,10 @@ impl Server {
             ("--log-level", "error"),
         ];
         let arguments = arguments.iter().flat_map(|(name, value)| [*name, *value]);
-        let child = Command::new("etcd")
-            .args(arguments)
-            .args(&self.more)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        self.running = Some(child);
+        let mut etcd = Command::new("etcd");
+        etcd.args(arguments).args(&self.more);
+        etcd.stdout(Stdio::null()).stderr(Stdio::null());
+        self.running = Some(etcd.spawn().unwrap());
     }
 
     /// Selects another client port for the next start, and returns the previous one.
@@ -253,11 +246,9 @@ impl Server {
     /// Saves a snapshot in a new directory.
     pub(crate) fn snapshot(&self) -> tempfile::TempDir {
         let directory = tempfile::tempdir().unwrap();
-        succeed(
-            Command::new("etcdctl")
-                .args(["--endpoints", &self.address(), "snapshot", "save"])
-                .arg(directory.path().join("snapshot")),
-        );
+        let mut save = Command::new("etcdctl");
+        save.args(["--endpoints", &self.address(), "snapshot", "save"]);
+        succeed(save.arg(directory.path().join("snapshot")));
         directory
     }
 
@@ -268,14 +259,12 @@ impl Server {
         let peer = format!("http://127.0.0.1:{}", self.peer_port);
         // From etcd 3.6, only `etcdutl` restores snapshots.
         let has_etcdutl = Command::new("etcdutl").arg("version").output().is_ok();
-        succeed(
-            Command::new(if has_etcdutl { "etcdutl" } else { "etcdctl" })
-                .args(["snapshot", "restore"])
-                .arg(snapshot.path().join("snapshot"))
-                .args(["--name", &self.name, "--initial-cluster", &self.cluster])
-                .args(["--initial-advertise-peer-urls", &peer, "--data-dir"])
-                .arg(data),
-        );
+        let mut restore = Command::new(if has_etcdutl { "etcdutl" } else { "etcdctl" });
+        let snapshot = snapshot.path().join("snapshot");
+        restore.args(["snapshot", "restore"]).arg(snapshot);
+        restore.args(["--name", &self.name, "--initial-cluster", &self.cluster]);
+        restore.args(["--initial-advertise-peer-urls", &peer]);
+        succeed(restore.arg("--data-dir").arg(data));
     }
 
     /// Kills the server abruptly, as the OOM killer would.
@@ -287,7 +276,7 @@ impl Server {
     }
 }
 
-fn succeed(command: &mut Command) {
+pub(crate) fn succeed(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
@@ -305,9 +294,8 @@ pub(crate) async fn wait_until_serving(node: &Client, store: &Store) {
             node.runtime().sleep(Duration::from_millis(20)).await;
         }
     };
-    steadfast::runtime::timeout(node.runtime(), Duration::from_secs(30), serving)
-        .await
-        .unwrap();
+    let limit = Duration::from_secs(30);
+    timeout(node.runtime(), limit, serving).await.unwrap();
 }
 
 /// Returns a client node and its store, once the server serves requests.

@@ -100,12 +100,11 @@ fn clusters_with_different_prefixes_share_no_keys() {
                 EtcdStore::connect(node.runtime().clone(), members.clone(), options.clone())
             })
         };
+        let prefixed = System::builder().etcd_prefix("app/2/");
         let mut running = Vec::new();
         for builder in [
             configured(&server, "cluster = 'shop'\netcd_prefix = 'app/1/'"),
-            System::builder()
-                .etcd_prefix("app/2/")
-                .etcd([server.address()]),
+            prefixed.etcd([server.address()]),
             custom(EtcdOptions::default()).etcd_prefix("app/3/"),
             custom(EtcdOptions::default().prefix("app/4/")),
         ] {

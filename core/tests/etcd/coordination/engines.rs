@@ -76,10 +76,7 @@ pub(super) fn run_cases(cases: &[(&str, fn())]) {
     let mut broken = Vec::new();
     for some in cases.chunks(CONCURRENCY) {
         std::thread::scope(|scope| {
-            let running = some
-                .iter()
-                .map(|(name, case)| (name, scope.spawn(case)))
-                .collect::<Vec<_>>();
+            let running = Vec::from_iter(some.iter().map(|(name, case)| (name, scope.spawn(case))));
             for (name, case) in running {
                 if case.join().is_err() {
                     broken.push(name);
