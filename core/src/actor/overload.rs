@@ -261,10 +261,8 @@ mod tests {
     #[test]
     fn rejections_grow_with_the_calls_that_were_late() {
         let rejected = |overload: &mut _| 100 - kept(overload, false, &[5_010; 100]).len();
-        assert_eq!(
-            [0, 1, 2].map(|late| rejected(&mut after(4, late))),
-            [0, 8, 64]
-        );
+        let by_late_calls = [0, 1, 2].map(|late| rejected(&mut after(4, late)));
+        assert_eq!(by_late_calls, [0, 8, 64]);
         let mut overload = after(4, 0);
         assert_eq!(kept(&mut overload, false, &[4_000, 5_000, 5_010]), [5_010]);
         assert_eq!(rejected(&mut overload), 2);

@@ -12,15 +12,15 @@ use super::{Change, Command, FailureKind, REQUEST_LEN_MAX, Request, Response, de
 use crate::cluster::{Child, ChildType};
 use crate::process::{Context, ExitReason};
 use crate::store::{Consistency, KeyRange};
-use crate::system::System;
+use crate::system::{System, SystemBuilder};
 use crate::testing::assert_matches;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn start() -> (System, PathBuf, tempfile::TempDir) {
+async fn start(builder: SystemBuilder) -> (System, PathBuf, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("run/control");
-    let system = System::builder().store().control(&path).start().await;
+    let system = builder.control(&path).start().await;
     (system.unwrap(), path, directory)
 }
 
@@ -66,7 +66,7 @@ fn assert_serves(path: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn socket_is_private_and_replaces_only_a_stale_socket() {
-    let (system, path, _directory) = start().await;
+    let (system, path, _directory) = start(System::builder().store()).await;
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&path), mode(path.parent().unwrap())), (0o600, 0o700));
     let second = || System::builder().control(&path).start();
@@ -90,7 +90,7 @@ async fn socket_is_private_and_replaces_only_a_stale_socket() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_requests_are_rejected_with_the_reason() {
-    let (system, path, _directory) = start().await;
+    let (system, path, _directory) = start(System::builder().store()).await;
     let too_long = u32::try_from(REQUEST_LEN_MAX + 1).unwrap().to_be_bytes();
     assert_fails(send(&path, &too_long), FailureKind::Invalid, "the limit is");
     // An unknown field that holds 100,000 nested arrays.
@@ -106,7 +106,7 @@ async fn malformed_requests_are_rejected_with_the_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_and_slow_clients_are_bounded_and_do_not_delay_others() {
-    let (system, path, _directory) = start().await;
+    let (system, path, _directory) = start(System::builder().store()).await;
     let watch = request(Command::Watch {
         range: KeyRange::all(),
         revision: None,
@@ -123,9 +123,7 @@ async fn idle_and_slow_clients_are_bounded_and_do_not_delay_others() {
     }
     assert_serves(&path);
 
-    let idle: Vec<_> = (WATCHES_MAX..CONNECTIONS_MAX)
-        .map(|_| send(&path, &[0]))
-        .collect();
+    let idle = Vec::from_iter((WATCHES_MAX..CONNECTIONS_MAX).map(|_| send(&path, &[0])));
     assert_fails(send(&path, &[]), FailureKind::Unavailable, "connections");
     for stream in idle {
         assert_fails(stream, FailureKind::Unavailable, "no request arrived");
@@ -137,7 +135,7 @@ async fn idle_and_slow_clients_are_bounded_and_do_not_delay_others() {
 /// The node shares this test's thread, so it is paused until the test awaits.
 #[tokio::test]
 async fn change_of_a_client_that_has_given_up_is_not_applied() {
-    let (system, path, _directory) = start().await;
+    let (system, path, _directory) = start(System::builder().store()).await;
     let put = |key: &str| {
         request(Command::Apply(Change::Put {
             key: key.into(),
@@ -166,10 +164,8 @@ async fn job(_: Context, mut child: Child<(), bool>) -> Result<bool, ExitReason>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn child_restart_fails_only_if_the_ended_instance_has_lost_work() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("run/control");
     let builder = System::builder().child_type(ChildType::new("jobs", job));
-    let system = builder.control(&path).start().await.unwrap();
+    let (system, path, _directory) = start(builder).await;
     let cluster = system.cluster().unwrap();
     for (name, fails) in [("clean", false), ("lossy", true)] {
         let started = cluster.start_child("jobs", name, TIMEOUT, fails).await;

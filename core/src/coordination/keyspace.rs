@@ -61,16 +61,8 @@ mod tests {
 
     #[test]
     fn keyspaces_are_disjoint_if_one_name_is_a_prefix_of_another() {
-        let names = [
-            "a",
-            "a/",
-            "a/b",
-            "ab",
-            "",
-            "1:a",
-            "a/1:b",
-            "a/0000000000000001",
-        ];
+        let like_an_entry = "a/0000000000000001";
+        let names = ["a", "a/", "a/b", "ab", "", "1:a", "a/1:b", like_an_entry];
         let spaces = names.map(|name| Keyspace::new("root", "lock", &name.into()));
         for (index, space) in spaces.iter().enumerate() {
             let key = space.entry_key(LeaseId(1), 1);

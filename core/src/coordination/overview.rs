@@ -187,12 +187,9 @@ mod tests {
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::start(&node, "coordination", store, options);
             let coordinator = coordinator.await.unwrap();
-            let session = async || {
-                let session = coordinator.session(SessionOptions::default());
-                session.await.unwrap()
-            };
-            let first = session().await;
-            let second = session().await;
+            let session = || coordinator.session(SessionOptions::default());
+            let first = session().await.unwrap();
+            let second = session().await.unwrap();
             let held = Mutex::new(&first, "a/1:b").lock(LIMIT).await.unwrap();
             let read = ReadWriteLock::new(&first, "rw").read(LIMIT).await.unwrap();
             let leadership = Election::new(&first, "shop").campaign("tea", LIMIT).await;
@@ -220,9 +217,8 @@ mod tests {
             assert_eq!(overview.queues[2].holders[0].value, "tea");
             let owner = |id| {
                 let mut sessions = overview.sessions.iter();
-                sessions
-                    .find(|session| Some(session.session) == id)
-                    .unwrap()
+                let found = sessions.find(|session| Some(session.session) == id);
+                found.unwrap()
             };
             let waiter = owner(mutex.waiting[0].session);
             assert_eq!(waiter.process.as_deref(), Some("waiter"));

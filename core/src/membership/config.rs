@@ -327,27 +327,18 @@ mod tests {
 
     #[test]
     fn other_invalid_settings_have_their_own_errors() {
+        use MembershipConfigError::*;
         let lan = || MembershipConfig::lan("c");
-        assert_eq!(
-            MembershipConfig::lan("").validate(),
-            Err(MembershipConfigError::NamelessCluster)
-        );
+        assert_eq!(MembershipConfig::lan("").validate(), Err(NamelessCluster));
         let seeds = MembershipConfig::SEEDS_MAX + 1;
-        assert_eq!(
-            lan().seeds((0..seeds as u32).map(NodeId)).validate(),
-            Err(MembershipConfigError::TooManySeeds { seeds })
-        );
-        let period = Duration::from_secs(1);
-        let timeout = Duration::from_millis(501);
-        assert_eq!(
-            lan().probe(period, timeout).validate(),
-            Err(MembershipConfigError::ProbeTimeoutTooLong { timeout, period })
-        );
+        let result = lan().seeds((0..seeds as u32).map(NodeId)).validate();
+        assert_eq!(result, Err(TooManySeeds { seeds }));
+        let (period, timeout) = (Duration::from_secs(1), Duration::from_millis(501));
+        let result = lan().probe(period, timeout).validate();
+        assert_eq!(result, Err(ProbeTimeoutTooLong { timeout, period }));
         let len = MembershipConfig::MESSAGE_LEN_MIN - 1;
-        assert_eq!(
-            lan().message_len_max(len).validate(),
-            Err(MembershipConfigError::MessageLenOutOfRange { len })
-        );
+        let result = lan().message_len_max(len).validate();
+        assert_eq!(result, Err(MessageLenOutOfRange { len }));
         assert_eq!(lan().message_len_max(len + 1).validate(), Ok(()));
     }
 }

@@ -85,8 +85,7 @@ mod tests {
     #[test]
     fn problem_is_reported_once_until_the_peer_sends_a_valid_message() {
         let mut reports = ReportOnce::default();
-        let two = NodeId(2);
-        let three = NodeId(3);
+        let [two, three] = [2, 3].map(NodeId);
         assert!(reports.raise(Problem::Foreign(two)));
         assert!(!reports.raise(Problem::Foreign(two)));
         assert!(reports.raise(Problem::Foreign(three)));

@@ -236,96 +236,73 @@ mod tests {
         identity(node, incarnation, 0).member()
     }
 
-    fn row(identity: Identity, state: State) -> foca::Member<Identity> {
-        foca::Member::new(identity, 0, state)
+    /// Applies a table with one row, and returns the changes.
+    fn update(roster: &mut Roster, identity: Identity, state: State) -> Vec<MemberChange> {
+        roster.update(&[&foca::Member::new(identity, 0, state)])
     }
 
-    /// Applies the tables in order and returns the changes of each.
-    fn changes_of(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
+    /// Returns a roster whose table has one row.
+    fn knowing(identity: Identity, state: State) -> Roster {
         let mut roster = Roster::new(OWN);
-        let changes = tables
-            .iter()
-            .map(|table| roster.update(&table.iter().collect::<Vec<_>>()));
-        changes.collect()
+        update(&mut roster, identity, state);
+        roster
     }
 
     #[test]
     fn suspicion_and_refutation_are_derived_from_the_table() {
-        let two = identity(2, 1, 0);
-        let changes = changes_of(&[
-            &[row(two, State::Alive)],
-            &[row(two, State::Suspect)],
-            &[row(two, State::Suspect)],
-            &[row(two, State::Alive)],
-            &[row(two, State::Down)],
-        ]);
+        let mut roster = Roster::new(OWN);
+        let mut change = |state| update(&mut roster, identity(2, 1, 0), state);
         let two = member(2, 1);
-        assert_eq!(
-            changes,
-            vec![
-                vec![MemberChange::Up(two)],
-                vec![MemberChange::Suspected(two)],
-                vec![],
-                vec![MemberChange::Refuted(two)],
-                vec![MemberChange::Down(two)],
-            ]
-        );
+        assert_eq!(change(State::Alive), [MemberChange::Up(two)]);
+        assert_eq!(change(State::Suspect), [MemberChange::Suspected(two)]);
+        assert_eq!(change(State::Suspect), []);
+        assert_eq!(change(State::Alive), [MemberChange::Refuted(two)]);
+        assert_eq!(change(State::Down), [MemberChange::Down(two)]);
     }
 
     #[test]
     fn restart_replaces_the_old_incarnation_immediately() {
-        let changes = changes_of(&[
-            &[row(identity(2, 1, 3), State::Suspect)],
-            &[row(identity(2, 2, 0), State::Alive)],
-        ]);
-        let expected = vec![
-            MemberChange::Down(member(2, 1)),
-            MemberChange::Up(member(2, 2)),
-        ];
-        assert_eq!(changes[1], expected);
+        let mut roster = knowing(identity(2, 1, 3), State::Suspect);
+        let changes = update(&mut roster, identity(2, 2, 0), State::Alive);
+        let (old, new) = (member(2, 1), member(2, 2));
+        assert_eq!(changes, [MemberChange::Down(old), MemberChange::Up(new)]);
     }
 
     #[test]
     fn renewal_is_reported_only_if_the_member_was_down() {
-        let renewed = row(identity(2, 1, 1), State::Alive);
-        let alive = changes_of(&[
-            &[row(identity(2, 1, 0), State::Alive)],
-            std::slice::from_ref(&renewed),
-        ]);
-        assert_eq!(alive[1], vec![]);
-        let down = changes_of(&[&[row(identity(2, 1, 0), State::Down)], &[renewed]]);
-        assert_eq!(down[1], vec![MemberChange::Up(member(2, 1))]);
+        let (old, renewed) = (identity(2, 1, 0), identity(2, 1, 1));
+        let renew = |state| update(&mut knowing(old, state), renewed, State::Alive);
+        assert_eq!(renew(State::Alive), []);
+        assert_eq!(renew(State::Down), [MemberChange::Up(member(2, 1))]);
     }
 
     #[test]
     fn graceful_leave_is_reported_as_left() {
         let two = identity(2, 1, 0);
-        let changes = changes_of(&[
-            &[row(two, State::Alive)],
-            &[row(two.departing(), State::Down)],
-        ]);
-        assert_eq!(changes[1], vec![MemberChange::Left(member(2, 1))]);
+        let changes = update(
+            &mut knowing(two, State::Alive),
+            two.departing(),
+            State::Down,
+        );
+        assert_eq!(changes, [MemberChange::Left(member(2, 1))]);
     }
 
     #[test]
     fn member_that_was_never_up_is_not_reported_down() {
-        let two = identity(2, 1, 0);
-        assert_eq!(
-            changes_of(&[&[row(two, State::Down)], &[]]),
-            vec![vec![], vec![]]
-        );
+        let mut roster = Roster::new(OWN);
+        assert_eq!(update(&mut roster, identity(2, 1, 0), State::Down), []);
+        assert_eq!(roster.update(&[]), []);
     }
 
     #[test]
     fn local_node_is_not_a_peer() {
         let own = Identity::new(OWN, Incarnation(1), 0);
-        assert_eq!(changes_of(&[&[row(own, State::Down)]]), vec![vec![]]);
+        assert_eq!(update(&mut Roster::new(OWN), own, State::Down), []);
     }
 
     #[test]
     fn earlier_incarnation_stays_outdated_after_the_node_is_forgotten() {
-        let mut roster = Roster::new(OWN);
-        roster.update(&[&row(identity(2, 3, 5), State::Suspect)]);
+        let mut roster = knowing(identity(2, 3, 5), State::Suspect);
         let later = |roster: &Roster, node, incarnation| {
             let later = roster.superseding(identity(node, incarnation, 7));
             later.map(|later| (later.id().member(), later.state()))
@@ -339,14 +316,12 @@ mod tests {
 
     #[test]
     fn earlier_incarnation_with_a_higher_rank_replaces_the_later_one() {
-        let mut roster = Roster::new(OWN);
-        let early = identity(2, 3, 0);
-        let late = identity(2, 9, 4);
-        roster.update(&[&row(late, State::Alive)]);
-        roster.update(&[&row(late, State::Down)]);
+        let (early, late) = (identity(2, 3, 0), identity(2, 9, 4));
+        let mut roster = knowing(late, State::Alive);
+        update(&mut roster, late, State::Down);
         assert!(roster.superseding(early).is_some());
         let early = early.outrank(late).unwrap();
-        let changes = roster.update(&[&row(early, State::Alive)]);
+        let changes = update(&mut roster, early, State::Alive);
         assert_eq!(changes, [MemberChange::Up(member(2, 3))]);
         assert!(roster.superseding(early).is_none());
         assert!(roster.superseding(late).is_some());

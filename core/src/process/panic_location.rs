@@ -44,10 +44,8 @@ mod tests {
         let caught = std::panic::catch_unwind(|| panic!("no tea")).unwrap_err();
         let text = panic_text(&*caught);
         let location = take(&text).unwrap();
-        assert!(
-            location.ends_with(&format!("panic_location.rs:{line}")),
-            "{location}"
-        );
+        let expected = format!("panic_location.rs:{line}");
+        assert!(location.ends_with(&expected), "{location}");
         assert_eq!(take(&text), None);
     }
 }

@@ -163,9 +163,7 @@ mod tests {
             problem: Some("repairing".into()),
             ..empty("raft")
         };
-        assert_eq!(
-            StoreHealth::assess(Some(status), None).failures,
-            ["repairing"]
-        );
+        let health = StoreHealth::assess(Some(status), None);
+        assert_eq!(health.failures, ["repairing"]);
     }
 }

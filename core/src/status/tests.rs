@@ -20,10 +20,8 @@ async fn shop(context: Context) -> Result<(), SystemError> {
 
 async fn waiter(context: Context) -> Result<(), SystemError> {
     let system = context.system()?;
-    system
-        .registry()?
-        .await_registered("shops", "tea", LIMIT)
-        .await?;
+    let names = system.registry()?;
+    names.await_registered("shops", "tea", LIMIT).await?;
     drop(system.lock("archive", Duration::MAX).await?);
     Ok(())
 }
@@ -89,18 +87,14 @@ async fn failed_application_is_not_ready_and_has_incidents() {
     assert!(!ready.ok);
     assert_eq!(ready.reasons, ["the application has exited"]);
     let incidents = system.status().await.incidents;
-    let was_reported = |event: &str, what: &str| {
-        let mut incidents = incidents.iter();
-        incidents.any(|incident| incident.event == event && incident.what.contains(what))
-    };
-    assert!(
-        was_reported("child.exited", "`shop` ended: error: no tea"),
-        "{incidents:#?}"
-    );
-    assert!(
-        was_reported("supervisor.intensity_exceeded", "`shop`"),
-        "{incidents:#?}"
-    );
+    for (event, what) in [
+        ("child.exited", "`shop` ended: error: no tea"),
+        ("supervisor.intensity_exceeded", "`shop`"),
+    ] {
+        let mut of_event = incidents.iter().filter(|incident| incident.event == event);
+        let is_reported = of_event.any(|incident| incident.what.contains(what));
+        assert!(is_reported, "{event}: {incidents:#?}");
+    }
     system.stop().await;
 }
 
@@ -126,14 +120,10 @@ async fn almost_full_store_warns_and_full_store_is_not_ready() {
         assert_eq!(store.bytes_max, Some(QUOTA as u64));
         let ready = system.ready().await;
         assert_eq!((ready.ok, &ready), (is_ready, &status.ready));
-        let found = ready
-            .reasons
-            .first()
-            .and_then(|reason| reason.split([',', ':']).next());
-        assert_eq!(
-            found.and_then(|clause| clause.strip_prefix("the store ")),
-            reason
-        );
+        let first = ready.reasons.first();
+        let clause = first.and_then(|reason| reason.split([',', ':']).next());
+        let found = clause.and_then(|clause| clause.strip_prefix("the store "));
+        assert_eq!(found, reason);
     }
     system.stop().await;
 }
@@ -146,12 +136,8 @@ async fn leader_and_follower_without_a_quorum_report_no_leader() {
     let addresses = ports.map(|port| port.local_addr().unwrap().to_string());
     let start = |id: u32| {
         let builder = System::builder().id(id).peers((1..).zip(addresses.clone()));
-        Box::pin(
-            builder
-                .data(files.path().join(id.to_string()))
-                .store()
-                .start(),
-        )
+        let data = files.path().join(id.to_string());
+        Box::pin(builder.data(data).store().start())
     };
     let started = tokio::try_join!(start(1), start(2), start(3), start(4));
     let mut systems = <[System; 4]>::from(started.unwrap());

@@ -103,8 +103,7 @@ mod tests {
 
     /// Returns the number of kills and the severities of the incidents.
     fn outcome(node: &Node<TestRuntime>) -> (usize, Vec<Severity>) {
-        let mut kills = 0;
-        let mut incidents = Vec::new();
+        let (mut kills, mut incidents) = (0, Vec::new());
         for event in node.runtime().events() {
             if let Event::Failure(FailureEvent::Incident { severity, .. }) = event {
                 incidents.push(severity);
@@ -135,13 +134,11 @@ mod tests {
         testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let options = TaskSupervisorOptions::default().shutdown(IMMEDIATE);
             let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
-            let caller = node.start(ProcessSpec::new("caller"), {
-                let tasks = tasks.clone();
-                |context| async move {
-                    for _ in 0..MANY {
-                        let started = tasks.start_child(&context, "idle", |_| pending::<()>());
-                        started.unwrap();
-                    }
+            let shared = tasks.clone();
+            let caller = node.start(ProcessSpec::new("caller"), |context| async move {
+                for _ in 0..MANY {
+                    let started = shared.start_child(&context, "idle", |_| pending::<()>());
+                    started.unwrap();
                 }
             });
             node.exited(caller.unwrap()).await;
@@ -168,11 +165,8 @@ mod tests {
         async fn child(context: Context<TestRuntime>) {
             let mut signal = pin!(context.signal());
             let signal = poll_fn(|task| {
-                let slow = Slow {
-                    runtime: context.runtime().clone(),
-                    inner: task.waker().clone(),
-                };
-                let waker = Waker::from(Arc::new(slow));
+                let (runtime, inner) = (context.runtime().clone(), task.waker().clone());
+                let waker = Waker::from(Arc::new(Slow { runtime, inner }));
                 signal.as_mut().poll(&mut task::Context::from_waker(&waker))
             });
             context.ready();

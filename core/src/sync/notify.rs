@@ -112,10 +112,8 @@ mod tests {
         let woken = Arc::new(Mutex::default());
         let wait = |number| {
             let mut waiting = Box::pin(latch.wait());
-            let waker = Waker::from(Arc::new(Waiter {
-                number,
-                woken: woken.clone(),
-            }));
+            let woken = woken.clone();
+            let waker = Waker::from(Arc::new(Waiter { number, woken }));
             let mut task = Context::from_waker(&waker);
             assert!(waiting.as_mut().poll(&mut task).is_pending());
             waiting

@@ -104,15 +104,12 @@ mod tests {
             assert!(error.contains(expected), "{error}");
 
             let file = FileName::new("identity").unwrap();
-            let theirs = (NodeId(2), shop.cluster.clone());
-            storage
-                .replace(&file, &file_format::encode(VERSION, &theirs))
-                .await
-                .unwrap();
+            let theirs = file_format::encode(VERSION, &(NodeId(2), shop.cluster.clone()));
+            storage.replace(&file, &theirs).await.unwrap();
             let error = claim(storage, &shop).await.unwrap_err().to_string();
             assert!(error.contains("belongs to n2 of cluster"), "{error}");
 
-            let mut damaged = file_format::encode(VERSION, &theirs);
+            let mut damaged = theirs;
             damaged[9] ^= 1;
             storage.replace(&file, &damaged).await.unwrap();
             assert_eq!(claim(storage, &shop).await, Ok(Some(Repaired)));

@@ -164,26 +164,20 @@ fn registry(event: &RegistryEvent) -> Option<(Severity, &'static str, Label)> {
 mod tests {
     use super::*;
 
-    fn incident(number: u64) -> Incident {
-        Incident {
-            at: Timestamp(number),
-            severity: Severity::Warning,
-            event: "failure.incident",
-            what: "n2 is unreachable".into(),
-        }
-    }
-
     #[test]
     fn only_the_most_recent_incidents_are_retained() {
         let incidents = Incidents::default();
         for number in 0..250 {
-            incidents.add(incident(number));
+            incidents.add(Incident {
+                at: Timestamp(number),
+                severity: Severity::Warning,
+                event: "failure.incident",
+                what: "n2 is unreachable".into(),
+            });
         }
         let retained = incidents.list();
         assert_eq!(retained.len(), HISTORY_LEN);
-        assert_eq!(
-            (retained[0].at.0, retained[HISTORY_LEN - 1].at.0),
-            (150, 249)
-        );
+        assert_eq!(retained[0].at.0, 150);
+        assert_eq!(retained[HISTORY_LEN - 1].at.0, 249);
     }
 }

@@ -244,6 +244,7 @@ fn end_outage(outage: Outage, now: Timestamp) -> EndedOutage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::at;
     use crate::types::Member;
 
     const PEER: NodeId = NodeId(3);
@@ -251,25 +252,18 @@ mod tests {
         node: PEER,
         incarnation: Incarnation(1),
     };
-
-    fn at(seconds: u64) -> Timestamp {
-        Timestamp::ZERO + Duration::from_secs(seconds)
-    }
+    const UP: MembershipEvent = MembershipEvent::MemberUp { member: MEMBER };
 
     #[test]
     fn outage_is_logged_once_with_periodic_reminders() {
         let peers = Peers::default();
         assert_eq!(peers.unreachable(PEER, at(1)), Some(0));
-        assert_eq!(
-            [2, 30, 61].map(|second| peers.unreachable(PEER, at(second))),
-            [None; 3]
-        );
+        let fail = |second| peers.unreachable(PEER, at(second));
+        assert_eq!([2, 30, 61].map(fail), [None; 3]);
         assert_eq!(peers.unreachable(NodeId(4), at(61)), Some(0));
         // There was no incident for more than a minute.
         assert_eq!(peers.unreachable(PEER, at(122)), Some(3));
-        let reminded: Vec<_> = (123..1_400)
-            .filter_map(|second| peers.unreachable(PEER, at(second)))
-            .collect();
+        let reminded: Vec<_> = (123..1_400).filter_map(fail).collect();
         assert_eq!(reminded, [599, 599]);
         let (ended, logged) = peers.record_contact(PEER, || at(1_400)).unwrap();
         assert!(logged);
@@ -281,9 +275,8 @@ mod tests {
     #[test]
     fn outage_of_a_member_is_logged_by_membership_events() {
         let peers = Peers::default();
-        let up = MembershipEvent::MemberUp { member: MEMBER };
         let down = MembershipEvent::MemberDown { member: MEMBER };
-        assert_eq!(peers.membership(&up, at(0)), None);
+        assert_eq!(peers.membership(&UP, at(0)), None);
         assert_eq!(peers.unreachable(PEER, at(10)), None);
         assert_eq!(peers.membership(&down, at(15)), None);
         assert_eq!(peers.unreachable(PEER, at(16)), None);
@@ -296,31 +289,24 @@ mod tests {
             duration: Duration::from_secs(20),
             suppressed: 1,
         };
-        assert_eq!(peers.membership(&up, at(30)), Some(ended));
+        assert_eq!(peers.membership(&UP, at(30)), Some(ended));
         assert_eq!(peers.view(at(30))[0].unreachable_since, None);
     }
 
     #[test]
     fn outage_of_a_node_that_left_is_not_logged() {
         let peers = Peers::default();
-        for event in [
-            MembershipEvent::MemberUp { member: MEMBER },
-            MembershipEvent::MemberLeft { member: MEMBER },
-        ] {
-            peers.membership(&event, at(0));
-        }
+        peers.membership(&UP, at(0));
+        peers.membership(&MembershipEvent::MemberLeft { member: MEMBER }, at(0));
         assert!((1..2_000).all(|second| peers.unreachable(PEER, at(second)).is_none()));
     }
 
     #[test]
     fn unreachable_member_that_stays_up_is_logged_after_the_grace_period() {
         let peers = Peers::default();
-        let up = MembershipEvent::MemberUp { member: MEMBER };
-        peers.membership(&up, at(0));
-        let logged: Vec<_> = (10..30)
-            .filter(|second| peers.unreachable(PEER, at(*second)).is_some())
-            .collect();
-        assert_eq!(logged, [25]);
+        peers.membership(&UP, at(0));
+        let logged = (10..30).filter(|second| peers.unreachable(PEER, at(*second)).is_some());
+        assert_eq!(Vec::from_iter(logged), [25]);
         assert!(peers.record_contact(PEER, || at(30)).unwrap().1);
     }
 }

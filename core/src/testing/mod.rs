@@ -89,13 +89,12 @@ where
 
 /// Asserts that no child exit is reported twice.
 pub(crate) fn assert_exits_reported_once(events: &[Event]) {
-    let mut seen = SortedMap::new();
+    let mut seen = SortedSet::new();
     for event in events {
         if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
-            *seen.entry(*process).or_insert(0) += 1;
+            assert!(seen.insert(*process), "{process} was reported twice");
         }
     }
-    assert!(seen.values().all(|times| *times == 1), "{seen:?}");
 }
 
 /// Runs `body` on a fresh node, then drops whatever is left.
@@ -108,7 +107,8 @@ where
     B: FnOnce(Node<TestRuntime>) -> F,
     F: Future<Output = T>,
 {
-    let runtime = TestRuntime::new(seed);
+    let shared = Arc::default();
+    let runtime = TestRuntime { seed, shared };
     let mut order = runtime.stream("order of tasks");
     let mut main = pin!(body(Node::new(runtime.clone())));
     let waker = runtime.waker(MAIN);
@@ -179,6 +179,13 @@ macro_rules! assert_matches {
 }
 pub(crate) use assert_matches;
 
+/// Asserts that the text of a value contains `part`, and prints the text otherwise.
+#[track_caller]
+pub(crate) fn assert_contains(value: impl std::fmt::Display, part: &str) {
+    let text = value.to_string();
+    assert!(text.contains(part), "{part:?} is not in: {text}");
+}
+
 /// Returns the ID of a process in the first incarnation of node 1.
 pub(crate) const fn process(local: u64) -> ProcessId {
     ProcessId {
@@ -190,6 +197,11 @@ pub(crate) const fn process(local: u64) -> ProcessId {
 
 pub(crate) const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
+}
+
+/// Returns the time `seconds` after the start of the clock.
+pub(crate) fn at(seconds: u64) -> Timestamp {
+    Timestamp::ZERO + Duration::from_secs(seconds)
 }
 
 pub(crate) const fn millis(millis: u64) -> Duration {
@@ -208,13 +220,6 @@ pub(crate) fn incidents(node: &Node<TestRuntime>) -> Vec<(Severity, String)> {
 }
 
 impl TestRuntime {
-    fn new(seed: u64) -> Self {
-        Self {
-            seed,
-            shared: Arc::default(),
-        }
-    }
-
     /// Advances time without running other tasks, as code that blocks its thread does.
     pub(crate) fn block(&self, time: Duration) {
         let mut shared = self.shared.lock();
@@ -244,25 +249,14 @@ impl TestRuntime {
     fn next_ready(&self, order: &mut EntropyStream) -> Option<u64> {
         let mut shared = self.shared.lock();
         let chosen = order.below(shared.ready.len() as u64);
-        let task = shared
-            .ready
-            .iter()
-            .nth(usize::try_from(chosen).ok()?)
-            .copied()?;
+        let task = *shared.ready.iter().nth(usize::try_from(chosen).ok()?)?;
         shared.ready.remove(&task);
         Some(task)
     }
 
     fn poll_task(&self, number: u64) {
-        let Some(mut task) = self
-            .shared
-            .lock()
-            .tasks
-            .get_mut(&number)
-            .and_then(Option::take)
-        else {
-            return;
-        };
+        let task = self.shared.lock().tasks.get_mut(&number).map(Option::take);
+        let Some(Some(mut task)) = task else { return };
         let waker = self.waker(number);
         let polled = task.as_mut().poll(&mut Context::from_waker(&waker));
         let mut shared = self.shared.lock();
@@ -276,18 +270,13 @@ impl TestRuntime {
     }
 
     fn advance(&self) {
-        let waker = {
-            let mut shared = self.shared.lock();
-            let Some(((due, _), waker)) = shared.timers.pop_first() else {
-                drop(shared);
-                panic!(
-                    "seed {}: deadlock: no task is ready and no timer is set",
-                    self.seed
-                );
-            };
-            shared.now = shared.now.max(due);
-            waker
+        let timer = self.shared.lock().timers.pop_first();
+        let Some(((due, _), waker)) = timer else {
+            let seed = self.seed;
+            panic!("seed {seed}: deadlock: no task is ready and no timer is set");
         };
+        let now = self.now().max(due);
+        self.shared.lock().now = now;
         waker.wake();
     }
 
@@ -353,9 +342,8 @@ impl Future for Sleep {
             shared.timers_started += 1;
             shared.timers_started
         });
-        shared
-            .timers
-            .insert((this.deadline, timer), context.waker().clone());
+        let waker = context.waker().clone();
+        shared.timers.insert((this.deadline, timer), waker);
         Poll::Pending
     }
 }

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::*;
 use crate::actor::{Actor, ActorContext, ActorResult};
 use crate::cluster::{Encoding, encode_loadable, wire};
+use crate::testing::assert_contains;
 
 pub(super) trait Data:
     Serialize + DeserializeOwned + Default + Debug + PartialEq + Send + 'static
@@ -153,16 +154,28 @@ data! {
     struct Pet { name: String }
     struct Plant { name: String }
     #[serde(untagged)] enum Owned { #[default] Neither, Pet(Pet), Plant(Plant) }
+    struct Order { id: String, line: Adjacent<Replaced, Renamed> }
+    struct Counted(#[serde(deserialize_with = "lower_case")] String);
+    struct Index { keys: BTreeMap<Counted, u8>, #[serde(default = "next_number")] id: u64 }
     struct Chain { previous: Option<Box<Self>> }
     enum Door { #[default] #[serde(alias = "Ajar")] Open, Shut }
     enum Gate { #[default] Shut, Open }
     enum Status { #[default] #[serde(skip)] Charging, Paid, Refunded }
 }
 
-const FIRST: First = First {
-    credit: 1_000,
-    debt: 7,
-};
+const fn first(credit: u64, debt: u64) -> First {
+    First { credit, debt }
+}
+
+const FIRST: First = first(1_000, 7);
+
+/// Returns a chain with `len` links below its head.
+fn chain(len: usize) -> Chain {
+    let link = |previous, _| Chain {
+        previous: Some(Box::new(previous)),
+    };
+    (0..len).fold(Chain::default(), link)
+}
 
 fn reread<T: Data>(state: impl Data) -> Result<T, Label> {
     let value = encode(&State(state)).unwrap();
@@ -180,8 +193,13 @@ fn assert_kept<T: Data>(state: T, layout: Layout) {
 
 #[track_caller]
 fn assert_refused<T: Debug>(result: Result<T, Label>, text: &str) {
-    let problem = result.unwrap_err();
-    assert!(problem.contains(text), "{problem}");
+    assert_contains(result.unwrap_err(), text);
+}
+
+/// Asserts that a stored state is refused by the type `T`.
+#[track_caller]
+fn assert_unreadable_as<T: Data>(state: impl Data, text: &str) {
+    assert_refused(reread::<T>(state), text);
 }
 
 #[track_caller]
@@ -201,19 +219,14 @@ const fn flat<T>(inner: T) -> Flat<T> {
 #[test]
 fn all_versions_have_a_fixed_encoding() {
     let state = State(FIRST);
-    assert_eq!(
-        *encode(&state).unwrap(),
-        *b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07"
-    );
+    let named = b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07";
+    assert_eq!(*encode(&state).unwrap(), *named);
     let legacy = super::encode(&state, Readers::Legacy).unwrap();
     assert_eq!(*legacy, [1, 0xe8, 7, 7]);
     let (copy, layout) = decode::<State<First>>(&legacy).unwrap();
     assert_eq!((copy.0, layout), (FIRST, Layout::Legacy));
-    let positional = State((
-        vec![FIRST],
-        Some(()),
-        BTreeMap::from([('a', Ok::<_, ()>(1))]),
-    ));
+    let map = BTreeMap::from([('a', Ok::<_, ()>(1))]);
+    let positional = State((vec![FIRST], Some(()), map));
     let header = [2, 1, 2, 1, 174, 155, 145, 225, 194, 177, 254, 151, 207, 1];
     let body = [1, 0xe8, 7, 7, 1, 1, 1, b'a', 0, 2];
     assert_eq!(*encode(&positional).unwrap(), [&header[..], &body].concat());
@@ -242,15 +255,9 @@ fn ordinary_serde_types_and_attributes_are_kept() {
 
 #[test]
 fn fields_can_be_reordered_widened_added_and_renamed() {
-    let email = String::new();
-    assert_eq!(
-        reread(FIRST),
-        Ok(Swapped {
-            debt: 7,
-            credit: 1_000,
-            email
-        })
-    );
+    let swapped = reread::<Swapped>(FIRST).unwrap();
+    assert_eq!((swapped.debt, swapped.credit), (7, 1_000));
+    assert_eq!(swapped.email, "");
     let renamed = Renamed {
         points: 1_000,
         debt: 7,
@@ -263,31 +270,22 @@ fn fields_can_be_reordered_widened_added_and_renamed() {
 #[test]
 fn unknown_or_mistyped_field_is_refused_by_name_at_any_depth() {
     let text = "field \"credit\" would be dropped";
-    assert_refused(reread::<Replaced>(FIRST), text);
-    assert_refused(reread::<Flat<Replaced>>(flat(FIRST)), text);
-    assert_refused(
-        reread::<BTreeMap<Replaced, ()>>(BTreeMap::from([(FIRST, ())])),
-        text,
-    );
-    assert_refused(
-        reread::<(First, Replaced, First)>((FIRST, FIRST, FIRST)),
-        text,
-    );
+    assert_unreadable_as::<Replaced>(FIRST, text);
+    assert_unreadable_as::<Flat<Replaced>>(flat(FIRST), text);
+    assert_unreadable_as::<BTreeMap<Replaced, ()>>(BTreeMap::from([(FIRST, ())]), text);
+    assert_unreadable_as::<(First, Replaced, First)>((FIRST, FIRST, FIRST), text);
     let mut payments = vec![Tagged::Card(FIRST); 300];
     payments[150] = Tagged::Invoice(FIRST);
-    assert_refused(reread::<Vec<Tagged<Replaced>>>(payments), text);
-    assert_refused(reread::<First>(json!({ "credit": 1, "debt": -1 })), "debt");
-    assert_refused(reread::<(u8, u8)>((1, 2, 3)), "length");
+    assert_unreadable_as::<Vec<Tagged<Replaced>>>(payments, text);
+    assert_unreadable_as::<First>(json!({ "credit": 1, "debt": -1 }), "debt");
+    assert_unreadable_as::<(u8, u8)>((1, 2, 3), "length");
 }
 
 #[test]
 fn state_at_the_limit_keeps_its_names_and_a_larger_one_is_refused() {
     let line = |number: u64| {
         let random = xxh3_64(&number.to_le_bytes());
-        First {
-            credit: random % 128,
-            debt: random >> 57,
-        }
+        first(random % 128, random >> 57)
     };
     let mut lines = Vec::from_iter((0..65_534).map(line));
     assert_current(lines.clone());
@@ -299,25 +297,16 @@ fn state_at_the_limit_keeps_its_names_and_a_larger_one_is_refused() {
 fn nested_option_is_kept_by_position_and_refused_by_a_changed_type() {
     let state = (FIRST, Some(None::<u8>));
     assert_kept(state.clone(), Layout::Positional);
-    assert_refused(
-        reread::<(Reversed, Option<Option<u8>>)>(state),
-        "by position",
-    );
+    assert_unreadable_as::<(Reversed, Option<Option<u8>>)>(state, "by position");
 }
 
 #[test]
 fn state_that_would_change_when_it_is_loaded_is_not_encoded() {
     assert_unstorable(Untagged::Long(FIRST), "credit");
     assert_unstorable(Some(json!(null)), "would be `None`");
-    assert_unstorable(
-        Clamped { level: 10 },
-        "field \"level\" would decode to another",
-    );
-    let inner = Quota { used: Size(7) };
-    assert_unstorable(
-        Flat { id: 1, inner },
-        "field \"used\" would decode to another",
-    );
+    let (clamped, quota) = (Clamped { level: 10 }, flat(Quota { used: Size(7) }));
+    assert_unstorable(clamped, "field \"level\" would decode to another");
+    assert_unstorable(quota, "field \"used\" would decode to another");
     assert_unstorable(Owned::Plant(Plant::default()), "another value");
     assert_refused(encode_loadable(&Status::Paid), "a variant would change");
     assert_refused(encode_loadable(&Sparse::default()), "omits `address`");
@@ -328,16 +317,10 @@ fn state_that_would_change_when_it_is_loaded_is_not_encoded() {
 fn field_that_one_variant_has_lost_is_found_among_others_that_have_it() {
     let mut entries = vec![Adjacent::Out(FIRST); 300];
     entries[150] = Adjacent::In(FIRST);
-    assert_refused(
-        reread::<Vec<Adjacent<Replaced, First>>>(entries.clone()),
-        "credit",
-    );
-    assert_refused(
-        reread::<Vec<Adjacent<Replaced, Renamed>>>(entries),
-        "credit",
-    );
+    assert_unreadable_as::<Vec<Adjacent<Replaced, First>>>(entries.clone(), "credit");
+    assert_unreadable_as::<Vec<Adjacent<Replaced, Renamed>>>(entries, "credit");
     let moved = json!([{ "t": "In", "c": { "points": 9 } }, { "t": "Out", "c": { "debt": 1 } }]);
-    assert_refused(reread::<Vec<Adjacent<Sparse, Replaced>>>(moved), "points");
+    assert_unreadable_as::<Vec<Adjacent<Sparse, Replaced>>>(moved, "points");
     assert_unstorable(flat(Loose::Y { y: 5 }), "\"y\"");
 }
 
@@ -350,12 +333,9 @@ fn state_with_a_renamed_variant_is_outdated() {
 #[test]
 fn positions_of_variants_and_nested_options_are_distinguished() {
     let doors = (vec![Door::Open, Door::Shut], Some(()));
-    assert_refused(reread::<(Vec<Gate>, Option<()>)>(doors), "by position");
-    let fingerprint = |options| draft(&State(options)).unwrap().fingerprint();
-    assert_ne!(
-        fingerprint(vec![Some(()), None]),
-        fingerprint(vec![None, Some(())])
-    );
+    assert_unreadable_as::<(Vec<Gate>, Option<()>)>(doors, "by position");
+    let fingerprint = |options: [_; 2]| draft(&State(options.to_vec())).unwrap().fingerprint();
+    assert_ne!(fingerprint([Some(()), None]), fingerprint([None, Some(())]));
 }
 
 #[test]
@@ -377,10 +357,8 @@ fn compact_state_is_unchanged_after_it_is_shown_and_replaced() {
     let (version, bytes) = edit::stored_names(&value).unwrap().unwrap();
     let (version, bytes) = (Some(version), bytes.into());
     let replacement = edit::Replacement { version, bytes };
-    assert_eq!(
-        edit::accept::<State<Quota>>(&replacement, Readers::All),
-        Ok(value)
-    );
+    let accepted = edit::accept::<State<Quota>>(&replacement, Readers::All);
+    assert_eq!(accepted, Ok(value));
 }
 
 #[test]
@@ -392,81 +370,48 @@ fn field_that_is_only_written_makes_a_state_neither_unstorable_nor_outdated() {
     let value = encode(&State(vec![Flat { id: 1, inner }; 40])).unwrap();
     let (copy, layout) = decode::<State<Vec<Flat<Sparse>>>>(&value).unwrap();
     assert_eq!((copy.0[39].inner.derived, layout), (0, Layout::Current));
-    assert_eq!(
-        reread::<Stamped>(Stamped {
-            saved_at: 0,
-            debt: 7
-        })
-        .unwrap()
-        .debt,
-        7
-    );
+    let (saved_at, debt) = (0, 7);
+    let copy: Stamped = reread(Stamped { saved_at, debt }).unwrap();
+    assert_eq!(copy.debt, debt);
 }
 
 #[test]
 fn removed_field_is_refused_beside_a_default_that_differs_each_time() {
-    assert_refused(reread::<Numbered>(FIRST), "credit");
+    assert_unreadable_as::<Numbered>(FIRST, "credit");
 }
 
 #[test]
 fn removed_field_is_found_among_many_that_an_alias_keeps() {
     let order = |number: u64| {
-        let credit = number;
-        let line = First {
-            credit,
-            debt: 1_000,
-        };
-        let line = if number == 150 {
-            Adjacent::In(line)
-        } else {
-            Adjacent::Out(line)
+        let line = match number {
+            150 => Adjacent::In(first(number, 1_000)),
+            _ => Adjacent::Out(first(number, 1_000)),
         };
         json!({ "id": number.to_string(), "line": line })
     };
-    data!(
-        struct Order {
-            id: String,
-            line: Adjacent<Replaced, Renamed>,
-        }
-    );
-    assert_refused(
-        reread::<Vec<Order>>(Vec::from_iter((1..300).map(order))),
-        "credit",
-    );
+    assert_unreadable_as::<Vec<Order>>(Vec::from_iter((1..300).map(order)), "credit");
 }
 
 #[test]
 fn deep_state_is_stored_up_to_the_limit_and_refused_beyond_it() {
-    let chain = |len| {
-        let link = |previous, _| Chain {
-            previous: Some(Box::new(previous)),
-        };
-        State((0..len).fold(Chain::default(), link))
-    };
-    let value = encode(&chain(4_095)).unwrap();
+    let value = encode(&State(chain(4_095))).unwrap();
     let (copy, _) = decode::<State<Chain>>(&value).unwrap();
     let links = std::iter::successors(Some(&copy.0), |link| link.previous.as_deref());
     assert_eq!(links.count(), 4_096);
-    assert_refused(encode(&chain(4_096)), "nested more than 8192 deep");
+    assert_unstorable(chain(4_096), "nested more than 8192 deep");
     let hostile = [&[FORMAT_V2, 1, 0][..], &[0x91; 100_000]].concat();
-    assert_refused(
-        decode::<State<serde_json::Value>>(&hostile).map(drop),
-        "nested more than",
-    );
+    let decoded = decode::<State<serde_json::Value>>(&hostile);
+    assert_refused(decoded.map(drop), "nested more than");
 }
 
 #[test]
 fn field_that_is_not_compared_hides_no_other_difference() {
     let quota = Quota { used: Size(1_234) };
     let used = BTreeMap::from([("alice".to_owned(), 1)]);
-    let folder = Folder {
-        used,
-        files: vec![quota.clone()],
-    };
-    assert_eq!(
-        reread::<Folder>(folder.clone()).unwrap().files,
-        folder.files
-    );
+    let files = vec![quota.clone()];
+    let folder = Folder { used, files };
+    let copy: Folder = reread(folder.clone()).unwrap();
+    assert_eq!(copy.files, folder.files);
     let stamps = BTreeMap::from_iter((0..300).map(|it| (it.to_string(), Stamped::default())));
     let state = (stamps, quota.clone(), Some(None::<u8>));
     let copy: (BTreeMap<String, Stamped>, Quota, Option<Option<u8>>) = reread(state).unwrap();
@@ -484,10 +429,7 @@ fn difference_without_a_meaning_is_stored_with_names_unlike_a_similar_one() {
 
 #[test]
 fn deep_message_is_decoded_on_an_ordinary_stack() {
-    let link = |previous, _| Chain {
-        previous: Some(Box::new(previous)),
-    };
-    let body = wire::encode_named(&(0..4_000).fold(Chain::default(), link), 0).unwrap();
+    let body = wire::encode_named(&chain(4_000), 0).unwrap();
     assert!(wire::decode::<Chain>(&body, Encoding::Named).is_ok());
 }
 
@@ -499,32 +441,17 @@ fn part_that_differs_each_time_is_stored_anywhere_and_excuses_no_neighbour() {
         Vec<(Sealed, Size)>,
     );
     let by_address = BTreeMap::from([([10, 0, 0, 1].into(), Sealed(0))]);
-    let state: Mixed = (
-        vec![Ok(Sealed(0))],
-        by_address,
-        vec![(Sealed(0), Size(1_234))],
-    );
+    let sizes = vec![(Sealed(0), Size(1_234))];
+    let state: Mixed = (vec![Ok(Sealed(0))], by_address, sizes);
     assert_eq!(reread::<Mixed>(state).unwrap().2[0].1, Size(1_234));
     assert_unstorable((Sealed(0), Clamped { level: 10 }), "another value");
 }
 
 #[test]
 fn converted_keys_of_a_large_map_take_a_bounded_number_of_probes() {
-    data!(
-        struct Counted(#[serde(deserialize_with = "lower_case")] String);
-    );
-    data!(
-        struct Index {
-            keys: BTreeMap<Counted, u8>,
-            #[serde(default = "next_number")]
-            id: u64,
-        }
-    );
     let keys = BTreeMap::from_iter((0..600).map(|number| (format!("K{number}"), 1)));
-    assert_eq!(
-        reread::<Index>(json!({ "keys": keys })).unwrap().keys.len(),
-        600
-    );
+    let index: Index = reread(json!({ "keys": keys })).unwrap();
+    assert_eq!(index.keys.len(), 600);
     // Each successful decoding has taken a number.
     assert!(next_number() < 300);
 }
@@ -532,10 +459,8 @@ fn converted_keys_of_a_large_map_take_a_bounded_number_of_probes() {
 #[test]
 fn message_that_normalizes_itself_is_sent_as_it_is_by_position() {
     let body = wire::encode_named(&Clamped { level: 10 }, 0).unwrap();
-    assert_eq!(
-        wire::decode(&body, Encoding::Named),
-        Ok(Clamped { level: 9 })
-    );
+    let decoded = wire::decode(&body, Encoding::Named);
+    assert_eq!(decoded, Ok(Clamped { level: 9 }));
 }
 
 #[test]

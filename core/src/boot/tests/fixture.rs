@@ -54,10 +54,8 @@ impl ServiceControl {
 
     /// Crashes the service once.
     pub(super) fn crash(&self, name: &str) {
-        self.set(
-            &format!("{name} once"),
-            Action::Exit(ExitReason::failed("crash")),
-        );
+        let exit = Action::Exit(ExitReason::failed("crash"));
+        self.set(&format!("{name} once"), exit);
     }
 
     fn action(&self, name: &str) -> Option<Action> {
@@ -147,7 +145,7 @@ pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
 }
 
 /// A [`BootEvent`] without its process, detail or exit reason.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) enum Step<'a> {
     Planned(Vec<&'a str>),
     Phase(&'a str),

@@ -76,10 +76,8 @@ fn degraded_service_reports_its_detail_and_degrades_the_boot() {
         control.set("mail?", Action::Degraded("queue of 7,000"));
         node.runtime().sleep(seconds(5)).await;
         let mail = boot.service("mail").unwrap();
-        assert_eq!(
-            (mail.health, &*mail.detail),
-            (HealthStatus::Degraded, "queue of 7,000")
-        );
+        assert_eq!(mail.health, HealthStatus::Degraded);
+        assert_eq!(mail.detail, "queue of 7,000");
         assert_eq!(boot.service("web").unwrap().health, HealthStatus::Healthy);
         assert_eq!(boot.status().overall(), HealthStatus::Degraded);
         let degraded = Step::HealthChanged("mail", HealthStatus::Healthy, HealthStatus::Degraded);

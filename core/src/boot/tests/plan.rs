@@ -6,11 +6,11 @@ use crate::boot::error::PlanError;
 use crate::boot::plan::{BootPlan, PlannedService};
 use crate::label::Label;
 
-fn labels(names: &[&str]) -> Vec<Label> {
+pub(super) fn labels(names: &[&str]) -> Vec<Label> {
     names.iter().map(|name| Label::from(*name)).collect()
 }
 
-fn service(name: &str, phase: &str, dependencies: &[&str]) -> PlannedService {
+pub(super) fn service(name: &str, phase: &str, dependencies: &[&str]) -> PlannedService {
     PlannedService {
         name: name.into(),
         phase: phase.into(),
@@ -31,15 +31,10 @@ fn duplicate_names_and_unknown_phases_are_rejected() {
     let twice = vec![service("web", "late", &[]), service("web", "early", &[])];
     assert_eq!(error_text(twice), "service `web` is declared twice");
     let nowhere = vec![service("web", "never", &[])];
-    assert_eq!(
-        error_text(nowhere),
-        "service `web` is in the unknown phase `never`"
-    );
-    let phases = BootPlan::new(labels(&["early", "early"]), Vec::new());
-    assert_eq!(
-        phases.unwrap_err().to_string(),
-        "phase `early` is declared twice"
-    );
+    let expected = "service `web` is in the unknown phase `never`";
+    assert_eq!(error_text(nowhere), expected);
+    let error = BootPlan::new(labels(&["early", "early"]), Vec::new()).unwrap_err();
+    assert_eq!(error.to_string(), "phase `early` is declared twice");
 }
 
 #[test]

@@ -14,41 +14,31 @@ async fn booted(node: &Node<Rt>, control: &ServiceControl) -> (BootRef<Rt>, usiz
     (boot, node.runtime().events().len())
 }
 
+/// The starts of `disk` and its dependents, after all three have stopped.
+const CHAIN_STARTS: [Step<'_>; 5] = [
+    Started("disk"),
+    RestartedWith("store", "disk"),
+    Started("store"),
+    RestartedWith("web", "store"),
+    Started("web"),
+];
+
 #[test]
 fn dependents_are_restarted_with_their_dependency_in_order() {
-    for (victim, expected) in [
-        (
-            "disk",
-            vec![
-                Stopped("disk"),
-                Stopped("web"),
-                Stopped("store"),
-                Started("disk"),
-                RestartedWith("store", "disk"),
-                Started("store"),
-                RestartedWith("web", "store"),
-                Started("web"),
-            ],
-        ),
-        (
-            "store",
-            vec![
-                Stopped("store"),
-                Stopped("web"),
-                Started("store"),
-                RestartedWith("web", "store"),
-                Started("web"),
-            ],
-        ),
-        ("web", vec![Stopped("web"), Started("web")]),
-        ("mail", vec![Stopped("mail"), Started("mail")]),
+    for (stops, starts) in [
+        (&["disk", "web", "store"][..], &CHAIN_STARTS[..]),
+        (&["store", "web"], &CHAIN_STARTS[2..]),
+        (&["web"], &[Started("web")]),
+        (&["mail"], &[Started("mail")]),
     ] {
-        let expected = expected.as_slice();
+        let victim = stops[0];
+        let stops = stops.iter().map(|service| Stopped(service));
+        let expected = &Vec::from_iter(stops.chain(starts.to_vec()));
         for_all_seeds(|node, control| async move {
             let (_boot, before) = booted(&node, &control).await;
             control.crash(victim);
             node.runtime().sleep(seconds(1)).await;
-            assert_eq!(lifecycle(&node.runtime().events()[before..]), expected);
+            assert_eq!(lifecycle(&node.runtime().events()[before..]), *expected);
         });
     }
 }
@@ -59,16 +49,8 @@ fn requested_restart_includes_the_dependents() {
         let (boot, before) = booted(&node, &control).await;
         let bystander = boot.service("mail").unwrap().process;
         assert_eq!(boot.restart_service("disk", seconds(60)).await, Ok(()));
-        let expected = [
-            Stopped("web"),
-            Stopped("store"),
-            Stopped("disk"),
-            Started("disk"),
-            RestartedWith("store", "disk"),
-            Started("store"),
-            RestartedWith("web", "store"),
-            Started("web"),
-        ];
+        let stops = ["web", "store", "disk"].map(Stopped);
+        let expected = [&stops[..], &CHAIN_STARTS].concat();
         assert_eq!(lifecycle(&node.runtime().events()[before..]), expected);
         assert_eq!(boot.service("disk").unwrap().starts, 2);
         assert_eq!(boot.service("mail").unwrap().process, bystander);
@@ -163,10 +145,8 @@ fn service_that_exceeds_its_own_limit_stays_down_alone() {
             intensity: 3,
             period: seconds(60),
         };
-        let spec = shop(&control).service(ServiceSpec::new(
-            "rest",
-            control.child("flapping").limit(own),
-        ));
+        let flapping = control.child("flapping").limit(own);
+        let spec = shop(&control).service(ServiceSpec::new("rest", flapping));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
         for _ in 0..4 {
             control.crash("flapping");

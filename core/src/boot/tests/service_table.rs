@@ -1,10 +1,10 @@
 //! Tests of how the service table handles individual events.
 
+use super::plan::{labels, service};
 use crate::boot::health::{Observation, Thresholds};
-use crate::boot::plan::{BootPlan, PlannedService};
+use crate::boot::plan::BootPlan;
 use crate::boot::service_table::{ServiceOptions, ServiceTable};
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
-use crate::label::Label;
 use crate::process::ExitReason;
 use crate::runtime::Timestamp;
 use crate::testing::process;
@@ -30,13 +30,9 @@ fn exited(child: &str, local: u64) -> SupervisionEvent {
 
 /// `web` needs `disk`; both run, as processes 2 and 3.
 fn booted() -> ServiceTable {
-    let service = |name: &str, dependencies: &[&str]| PlannedService {
-        name: name.into(),
-        phase: "base".into(),
-        dependencies: dependencies.iter().map(|need| Label::from(*need)).collect(),
-    };
-    let services = vec![service("disk", &[]), service("web", &["disk"])];
-    let plan = BootPlan::new(vec!["base".into()], services).unwrap();
+    let disk = service("disk", "base", &[]);
+    let web = service("web", "base", &["disk"]);
+    let plan = BootPlan::new(labels(&["base"]), vec![disk, web]).unwrap();
     let options = ServiceOptions {
         transient: false,
         thresholds: Thresholds {

@@ -5,7 +5,7 @@ use super::fixture::*;
 use crate::boot::*;
 use crate::event::HealthStatus;
 use crate::process::{ExitReason, Node};
-use crate::runtime::Clock;
+use crate::runtime::{Clock, timeout};
 use crate::supervision::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
 
 #[track_caller]
@@ -24,25 +24,17 @@ fn hanging_service_is_killed_and_the_others_stop_in_order() {
         let before = node.runtime().now();
         boot.stop(seconds(60)).await.unwrap();
         assert_eq!(node.runtime().now().since(before), seconds(2));
-        let expected = [
-            Stopped("web"),
-            Stopped("store"),
-            Stopped("mail"),
-            Stopped("clock"),
-            Stopped("disk"),
-        ];
+        let expected = ["web", "store", "mail", "clock", "disk"].map(Stopped);
         assert_ends_with(&node, &expected);
     });
 }
 
 #[test]
 fn panicking_or_hanging_start_fails_the_boot() {
+    let timed_out = "error: the start was not acknowledged in time";
     for (action, reason) in [
         (Action::Panic, "panic: injected"),
-        (
-            Action::Hang,
-            "error: the start was not acknowledged in time",
-        ),
+        (Action::Hang, timed_out),
     ] {
         let action = &action;
         for_all_seeds(|node, control| async move {
@@ -60,18 +52,11 @@ fn panicking_or_hanging_start_fails_the_boot() {
 fn cancelled_boot_stops_its_services_in_reverse() {
     for_all_seeds(|node, control| async move {
         control.set("store", Action::Hang);
-        let spec = shop(&control);
-        let start =
-            crate::runtime::timeout(node.runtime(), seconds(1), Boot::start(&node, "shop", spec));
-        assert!(start.await.is_err());
+        let start = Boot::start(&node, "shop", shop(&control));
+        assert!(timeout(node.runtime(), seconds(1), start).await.is_err());
         node.runtime().sleep(seconds(3)).await;
-        let expected = [
-            Phase("rest"),
-            Started("mail"),
-            Stopped("mail"),
-            Stopped("clock"),
-            Stopped("disk"),
-        ];
+        let mut expected = vec![Phase("rest"), Started("mail")];
+        expected.extend(["mail", "clock", "disk"].map(Stopped));
         assert_ends_with(&node, &expected);
         assert_eq!(node.process_count(), 0);
     });
@@ -111,9 +96,8 @@ fn empty_phases_begin_and_an_empty_boot_completes() {
             Completed,
         ];
         assert_eq!(steps(&node.runtime().events()), expected);
-        Boot::start(&node, "none", BootSpec::new(["x"]))
-            .await
-            .unwrap();
+        let empty = BootSpec::new(["x"]);
+        Boot::start(&node, "none", empty).await.unwrap();
         assert_ends_with(&node, &[Completed, Planned(vec![]), Phase("x"), Completed]);
     });
 }
@@ -123,12 +107,8 @@ fn invalid_spec_is_rejected_before_anything_starts() {
     for_all_seeds(|node, control| async move {
         let temporary = control.child("job").restart(Restart::Temporary);
         let check = control.check("web").limit(seconds(0));
-        let twice = ChildSpec::supervisor(
-            "pool",
-            SupervisorSpec::new(Strategy::OneForOne)
-                .child(control.child("a"))
-                .child(control.child("a")),
-        );
+        let pool = SupervisorSpec::new(Strategy::OneForOne).child(control.child("a"));
+        let twice = ChildSpec::supervisor("pool", pool.child(control.child("a")));
         let empty = || BootSpec::new(["base"]);
         for (spec, text) in [
             (
@@ -169,31 +149,18 @@ fn nested_boot_restarts_from_the_first_service() {
         let spec = shop(&control).intensity(0, seconds(60));
         let (child, boot) = Boot::child_spec("shop", spec).unwrap();
         assert_eq!(boot.status().state, BootState::Waiting);
-        assert_eq!(
-            boot.restart_service("web", seconds(1)).await,
-            Err(RestartServiceError::NotRunning)
-        );
+        let early = boot.restart_service("web", seconds(1)).await;
+        assert_eq!(early, Err(RestartServiceError::NotRunning));
         let top = SupervisorSpec::new(Strategy::OneForOne).child(child);
         Supervisor::start(&node, "node", top).await.unwrap();
         let first = boot.service("clock").unwrap().process;
         control.crash("mail");
         node.runtime().sleep(seconds(1)).await;
-        let expected = [
-            Stopped("mail"),
-            Stopped("web"),
-            Stopped("store"),
-            Stopped("clock"),
-            Stopped("disk"),
-            Planned(vec!["disk", "clock", "mail", "store", "web"]),
-            Phase("base"),
-            Started("disk"),
-            Started("clock"),
-            Phase("rest"),
-            Started("mail"),
-            Started("store"),
-            Started("web"),
-            Completed,
-        ];
+        let mut expected = Vec::from(["mail", "web", "store", "clock", "disk"].map(Stopped));
+        expected.push(Planned(vec!["disk", "clock", "mail", "store", "web"]));
+        expected.extend([Phase("base"), Started("disk"), Started("clock")]);
+        expected.extend([Phase("rest"), Started("mail"), Started("store")]);
+        expected.extend([Started("web"), Completed]);
         let events = node.runtime().events();
         let steps = lifecycle(&events);
         assert!(steps.ends_with(&expected), "{steps:?}");

@@ -74,11 +74,8 @@ fn assert_refused<T: Serialize + DeserializeOwned>(value: &T) {
 
 #[test]
 fn only_shifted_variants_are_refused() {
-    for order in [
-        Order::Open { id: 1, cache: 0 },
-        Order::Close,
-        Order::Unknown,
-    ] {
+    let open = Order::Open { id: 1, cache: 0 };
+    for order in [open, Order::Close, Order::Unknown] {
         assert_arrives(&vec![Some(order)]);
     }
     for order in [Order::Local(1), Order::Deposit(1), Order::Audit] {
@@ -92,18 +89,9 @@ fn shifted_field_is_refused_after_a_value_that_arrived() {
     assert_arrives(&one_way(0));
     assert_refused(&one_way(1));
     let rest = || vec![0];
-    assert_arrives(&Sparse {
-        first: Some(1),
-        rest: rest(),
-    });
-    assert_refused(&(
-        Sparse {
-            first: None,
-            rest: rest(),
-        },
-        0_u8,
-        rest(),
-    ));
+    let sparse = |first, rest| Sparse { first, rest };
+    assert_arrives(&sparse(Some(1), rest()));
+    assert_refused(&(sparse(None, rest()), 0_u8, rest()));
     assert_arrives(&(Pair(Some(1), rest()), 0_u8, rest()));
     assert_refused(&(Pair(None, rest()), 0_u8, rest()));
 }

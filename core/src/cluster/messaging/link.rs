@@ -400,12 +400,9 @@ mod tests {
         let mut new = Link::new(Epoch(Incarnation(1), 3), now);
         b.transmit(later, drop);
         for packet in &recorded {
-            b.receive(
-                later + HEARTBEAT,
-                &Packet::parse(packet).unwrap(),
-                &mut stream,
-            );
-            new.receive(later, &Packet::parse(packet).unwrap(), &mut stream);
+            let packet = Packet::parse(packet).unwrap();
+            b.receive(later + HEARTBEAT, &packet, &mut stream);
+            new.receive(later, &packet, &mut stream);
         }
         assert_eq!((stream, new.established()), (vec![7], None));
         // The first heartbeat is still unacknowledged.

@@ -200,14 +200,9 @@ mod tests {
     fn alarms(last: u64) -> Alarms {
         let mut alarms = Alarms::default();
         for second in 1..=last {
-            let time = AlarmTime(second * 1_000);
-            alarms.set(
-                key(second),
-                Some(Alarm {
-                    time,
-                    ..Alarm::NONE
-                }),
-            );
+            let mut alarm = Alarm::NONE;
+            alarm.time = AlarmTime(second * 1_000);
+            alarms.set(key(second), Some(alarm));
         }
         alarms
     }

@@ -125,10 +125,8 @@ mod tests {
             let mut voter = LastVoter::new(limits, Timestamp::ZERO, Revision(0));
             let end = (0..1_000).find_map(|time| {
                 let now = Timestamp::ZERO + Duration::from_secs(time);
-                Some((
-                    time,
-                    voter.step(now, Revision(time * writes_per_second), true, quorum)?,
-                ))
+                let revision = Revision(time * writes_per_second);
+                Some((time, voter.step(now, revision, true, quorum)?))
             });
             assert_eq!(end, Some(expected), "{quorum:?}");
         }

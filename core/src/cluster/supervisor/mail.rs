@@ -100,10 +100,8 @@ mod tests {
         let sends = [note(1), Note::Local, note(20), note(0)];
         let Packed { mail, is_complete } = Mail::pack(sends.iter(), 20).unwrap();
         assert!(!is_complete);
-        assert_eq!(
-            postcard::to_stdvec(&mail).unwrap(),
-            [7, 0, 2, 3, 0, 1, 9, 2, 0, 0]
-        );
+        let bytes = postcard::to_stdvec(&mail).unwrap();
+        assert_eq!(bytes, [7, 0, 2, 3, 0, 1, 9, 2, 0, 0]);
         assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
         assert_eq!(mail.unpack::<Note<8>>(), []);
     }

@@ -123,30 +123,26 @@ impl Moves {
 mod tests {
     use super::*;
 
+    fn at(millis: u64) -> Timestamp {
+        Timestamp::ZERO + Duration::from_millis(millis)
+    }
+
     #[test]
     fn wave_of_a_backlogged_host_waits_only_for_earlier_waves() {
-        let at = |millis| Timestamp::ZERO + Duration::from_millis(millis);
+        let wave =
+            |moves: &mut Moves, millis| moves.take(at(millis), 1, WAVE_INTERVAL, STALL_MAX, true);
         let [other, first, second, third] = ["0", "1", "2", "3"].map(|name| Key::new("a", name));
         let mut moves = Moves::default();
         for key in [&first, &second, &third] {
             moves.require(key.clone());
         }
-        assert_eq!(
-            moves.take(at(0), 1, WAVE_INTERVAL, STALL_MAX, true),
-            [(first.clone(), false)]
-        );
-        assert_eq!(moves.take(at(50), 1, WAVE_INTERVAL, STALL_MAX, true), []);
+        assert_eq!(wave(&mut moves, 0), [(first.clone(), false)]);
+        assert_eq!(wave(&mut moves, 50), []);
         moves.settle(&first, at(100));
         moves.require(first);
-        assert_eq!(
-            moves.take(at(100), 1, WAVE_INTERVAL, STALL_MAX, true),
-            [(second, false)]
-        );
+        assert_eq!(wave(&mut moves, 100), [(second, false)]);
         moves.settle(&other, at(500));
-        assert_eq!(
-            moves.take(at(600), 1, WAVE_INTERVAL, STALL_MAX, true),
-            [(third, false)]
-        );
+        assert_eq!(wave(&mut moves, 600), [(third, false)]);
     }
 
     #[test]
@@ -158,13 +154,8 @@ mod tests {
             for number in 0..5_000 {
                 moves.suggest(Key::new("a", number.to_string()), per_second);
             }
-            let times = (0..2_000).map(|millis| Timestamp::ZERO + Duration::from_millis(millis));
-            let moved = times.map(|now| {
-                moves
-                    .take(now, WAVE_LEN, WAVE_INTERVAL, STALL_MAX, is_backlogged)
-                    .len()
-            });
-            assert_eq!(moved.sum::<usize>(), expected);
+            let take = |now| moves.take(now, WAVE_LEN, WAVE_INTERVAL, STALL_MAX, is_backlogged);
+            assert_eq!((0..2_000).map(at).flat_map(take).count(), expected);
         }
     }
 }

@@ -304,10 +304,8 @@ pub(super) mod tests {
                 extension: HostExtension {
                     reads_compact: true,
                     reads_reminders: true,
-                    is_starting: false,
-                    survived: Vec::new(),
-                    without_database: None,
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),
+                    ..HostExtension::default()
                 },
             };
             let host = StoredHost {

@@ -487,13 +487,8 @@ mod tests {
     fn child_that_crashes_its_nodes_is_given_up_almost_alone() {
         let hosts = hosts(&[(1, &[]), (2, &[]), (3, &[])]);
         let nodes = [1, 2, 3].map(NodeId);
-        let new = |number: u32| {
-            (
-                Key::new("a", number.to_string()),
-                Record::new(vec![].into()),
-            )
-        };
-        let mut suspects: Vec<_> = (0..10_000).map(new).collect();
+        let keys = (0..10_000_u32).map(|number| Key::new("a", number.to_string()));
+        let mut suspects = Vec::from_iter(keys.map(|key| (key, Record::new(vec![].into()))));
         let mut crashes = 0;
         // The first child crashes each node just before the end of its period.
         while suspects[0].1.phase == Phase::Active {

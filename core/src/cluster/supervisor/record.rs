@@ -342,10 +342,8 @@ mod tests {
         let bytes = [1, 2, 1, b'x', 1, 7, 5, 4, 1, 1, 9];
         assert_eq!(*record.encode(), bytes);
         assert_eq!(Record::read(&bytes), record);
-        assert_eq!(
-            Record::read(&[2, 0, 0, 0, 0, 0, 0]).phase,
-            Phase::Unreadable
-        );
+        let later_version = Record::read(&[2, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(later_version.phase, Phase::Unreadable);
         let host = HostRecord {
             node: NodeId(3),
             child_types: vec!["a".into()],
@@ -390,10 +388,8 @@ mod tests {
         let released = Record::read(&bytes[..17]).extension;
         assert_eq!((released.pinned, released.problem), (Some(NodeId(5)), None));
         let released = Record::read(&bytes[..22]).extension;
-        assert_eq!(
-            (released.problem, released.left),
-            (Some("x".into()), vec![])
-        );
+        assert_eq!(released.problem, Some("x".into()));
+        assert_eq!(released.left, []);
         let host = HostRecord::read(&[1, 3, 0, 1, 7, 1, 2]).unwrap();
         assert_eq!(host.extension.survived, [LeaseId(7)]);
         assert_eq!(host.extension.unreachable, [NodeId(2)].into());

@@ -155,15 +155,9 @@ mod tests {
 
     #[test]
     fn damaged_records_decode_without_a_panic() {
-        let generation = |phase| {
-            Generation {
-                expected: 300,
-                phase,
-            }
-            .encode()
-            .to_vec()
-        };
-        let valid = [generation(Phase::Gathering), generation(Phase::Inside)];
+        let expected = 300;
+        let encode = |phase| Generation { expected, phase }.encode().to_vec();
+        let valid = [Phase::Gathering, Phase::Inside].map(encode);
         read_damaged(&valid, |bytes| {
             let _read = Generation::decode(&Value::from(bytes));
         });

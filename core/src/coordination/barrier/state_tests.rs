@@ -13,10 +13,8 @@ fn keys() -> BarrierKeys {
 }
 
 fn id(session: u64) -> ParticipantId {
-    ParticipantId {
-        session: LeaseId(session),
-        attempt: 1,
-    }
+    let (session, attempt) = (LeaseId(session), 1);
+    ParticipantId { session, attempt }
 }
 
 fn entry_key(generation: Revision, session: u64) -> Key {
@@ -38,19 +36,24 @@ fn state(entries: Vec<Entry>) -> BarrierState {
     BarrierState::from_reading(&keys(), &reading(100, entries)).unwrap()
 }
 
+/// Returns the entries of one generation's sessions, each with whether it is leaving.
+fn participants(generation: Revision, sessions: &[(u64, bool)]) -> Vec<Entry> {
+    let entry = |&(session, leaving)| participant_entry(generation, session, leaving);
+    sessions.iter().map(entry).collect()
+}
+
+fn current(expected: u64, phase: Phase, sessions: &[(u64, bool)]) -> BarrierState {
+    let generation = vec![generation_entry(expected, phase)];
+    state([generation, participants(CURRENT, sessions)].concat())
+}
+
 fn gathering(expected: u64, sessions: &[u64]) -> BarrierState {
-    let entries = sessions
-        .iter()
-        .map(|session| participant_entry(CURRENT, *session, false));
-    let all = [generation_entry(expected, Phase::Gathering)].into_iter();
-    state(all.chain(entries).collect())
+    let sessions = Vec::from_iter(sessions.iter().map(|session| (*session, false)));
+    current(expected, Phase::Gathering, &sessions)
 }
 
 fn inside(expected: u64, sessions: &[(u64, bool)]) -> BarrierState {
-    let sessions = sessions.iter();
-    let entries = sessions.map(|(session, leaving)| participant_entry(CURRENT, *session, *leaving));
-    let all = [generation_entry(expected, Phase::Inside)].into_iter();
-    state(all.chain(entries).collect())
+    current(expected, Phase::Inside, sessions)
 }
 
 fn admission(state: &BarrierState, session: u64, expected: u64) -> Admission {
@@ -73,12 +76,8 @@ fn only_the_last_participant_completes_the_generation() {
     assert_eq!(second.stored.phase, Phase::Gathering);
     let last = conditions(&gathering(3, &[1, 2]), 3, 3);
     assert_eq!(last.stored.phase, Phase::Inside);
-    let others = [1, 2].map(|session| {
-        (
-            entry_key(CURRENT, session),
-            FencingToken(Revision(10 + session)),
-        )
-    });
+    let token = |session: u64| FencingToken(Revision(10 + session));
+    let others = [1, 2].map(|session| (entry_key(CURRENT, session), token(session)));
     assert_eq!(last.others, others);
     let alone = conditions(&gathering(1, &[]), 1, 1);
     assert_eq!(alone.stored.phase, Phase::Inside);
@@ -86,20 +85,13 @@ fn only_the_last_participant_completes_the_generation() {
 
 #[test]
 fn participant_passes_once_all_have_arrived() {
-    let own = entry_key(CURRENT, 1);
-    let waiting = gathering(2, &[1]);
-    assert_eq!(waiting.progress(CURRENT, &own), Progress::Gathering);
+    let progress = |state: BarrierState| state.progress(CURRENT, &entry_key(CURRENT, 1));
+    assert_eq!(progress(gathering(2, &[1])), Progress::Gathering);
     let all = inside(2, &[(1, false), (2, false)]);
-    assert_eq!(all.progress(CURRENT, &own), Progress::Passed);
+    assert_eq!(progress(all), Progress::Passed);
     // One participant has crashed or is already leaving.
-    assert_eq!(
-        inside(2, &[(1, false)]).progress(CURRENT, &own),
-        Progress::Passed
-    );
-    assert_eq!(
-        gathering(2, &[2]).progress(CURRENT, &own),
-        Progress::Missing
-    );
+    assert_eq!(progress(inside(2, &[(1, false)])), Progress::Passed);
+    assert_eq!(progress(gathering(2, &[2])), Progress::Missing);
 }
 
 #[test]
@@ -120,18 +112,12 @@ fn arrival_is_rejected_while_a_participant_is_inside() {
 
 #[test]
 fn different_count_is_rejected_until_the_others_are_gone() {
-    let found = 3;
-    assert_eq!(
-        admission(&gathering(3, &[1]), 2, 2),
-        Admission::Mismatch { found }
-    );
-    let all = inside(3, &[(1, false)]);
-    assert_eq!(admission(&all, 2, 2), Admission::Mismatch { found });
+    let mismatch = Admission::Mismatch { found: 3 };
+    assert_eq!(admission(&gathering(3, &[1]), 2, 2), mismatch);
+    assert_eq!(admission(&inside(3, &[(1, false)]), 2, 2), mismatch);
     let conditions = conditions(&gathering(3, &[]), 2, 2);
-    assert_eq!(
-        (conditions.stored.expected, conditions.changed),
-        (2, CURRENT)
-    );
+    assert_eq!(conditions.stored.expected, 2);
+    assert_eq!(conditions.changed, CURRENT);
 }
 
 #[test]
@@ -140,14 +126,9 @@ fn generation_ends_once_all_participants_are_leaving() {
     assert_eq!(admission(&over, 3, 2), Admission::End(CURRENT));
     assert_eq!(admission(&inside(2, &[]), 3, 2), Admission::End(CURRENT));
     let before = Revision(5);
-    let stale = vec![
-        participant_entry(before, 1, true),
-        participant_entry(before, 2, false),
-    ];
+    let stale = participants(before, &[(1, true), (2, false)]);
     assert_eq!(admission(&state(stale.clone()), 3, 2), Admission::Begin);
-    let mut next = stale;
-    next.push(generation_entry(2, Phase::Gathering));
-    let next = state(next);
+    let next = state([stale, vec![generation_entry(2, Phase::Gathering)]].concat());
     assert_eq!(conditions(&next, 3, 2).stored.phase, Phase::Gathering);
     assert_eq!(next.others(CURRENT, &entry_key(CURRENT, 3)), 0);
 }
@@ -155,18 +136,12 @@ fn generation_ends_once_all_participants_are_leaving() {
 #[test]
 fn participants_of_an_ended_generation_observe_a_reset() {
     let own = entry_key(CURRENT, 1);
-    let ended = state(vec![
-        participant_entry(CURRENT, 1, false),
-        participant_entry(CURRENT, 2, false),
-    ]);
+    let ended = state(participants(CURRENT, &[(1, false), (2, false)]));
     assert_eq!(ended.progress(CURRENT, &own), Progress::Reset);
     assert_eq!(ended.exit(CURRENT), Exit::Reset);
     let token = FencingToken(Revision(11));
     assert_eq!(admission(&ended, 1, 2), Admission::Reset(CURRENT, token));
-    let left = state(vec![
-        participant_entry(CURRENT, 1, true),
-        participant_entry(CURRENT, 2, true),
-    ]);
+    let left = state(participants(CURRENT, &[(1, true), (2, true)]));
     assert_eq!(left.exit(CURRENT), Exit::Open);
 }
 
@@ -175,10 +150,8 @@ fn successful_attempt_is_not_repeated() {
     let token = FencingToken(Revision(11));
     let counted = Admission::Entered(CURRENT, token);
     assert_eq!(admission(&gathering(2, &[1]), 1, 2), counted);
-    assert_eq!(
-        admission(&inside(2, &[(1, false), (2, true)]), 1, 2),
-        counted
-    );
+    let all = inside(2, &[(1, false), (2, true)]);
+    assert_eq!(admission(&all, 1, 2), counted);
 }
 
 #[test]
@@ -208,11 +181,8 @@ fn unrelated_arrival_or_departure_ends_no_wait() {
 
 #[test]
 fn malformed_or_truncated_read_has_no_state() {
-    let malformed = stored(keys().generation(), Value::from("?"), 1);
-    assert_eq!(
-        BarrierState::from_reading(&keys(), &reading(100, vec![malformed])),
-        None
-    );
+    let malformed = reading(100, vec![stored(keys().generation(), Value::from("?"), 1)]);
+    assert_eq!(BarrierState::from_reading(&keys(), &malformed), None);
     let mut truncated = reading(100, vec![generation_entry(1, Phase::Inside)]);
     truncated.more = true;
     assert_eq!(BarrierState::from_reading(&keys(), &truncated), None);

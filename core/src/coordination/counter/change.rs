@@ -89,25 +89,13 @@ impl Change {
 mod tests {
     use super::*;
     use crate::coordination::tests::samples::stored;
-    use crate::store::Value;
 
-    fn found(value: impl Into<Value>) -> Snapshot {
-        let entry = Some(stored("key", value, 2));
-        Snapshot { entry, ..MISSING }
-    }
-
-    fn number(value: i64) -> Snapshot {
+    /// Adds `by` to a stored counter.
+    fn add(value: i64, by: i64) -> Result<(Option<i64>, i64), CounterError> {
         let update_id = 7;
-        found(Record { value, update_id }.encode())
-    }
-
-    const MISSING: Snapshot = Snapshot {
-        revision: Revision(4),
-        entry: None,
-    };
-
-    fn apply(change: Change, found: &Snapshot) -> Result<(Option<i64>, i64), CounterError> {
-        change.apply(&"hits".into(), found)
+        let entry = Some(stored("key", Record { value, update_id }.encode(), 2));
+        let revision = Revision(4);
+        Change::Add(by).apply(&"hits".into(), &Snapshot { revision, entry })
     }
 
     #[test]
@@ -115,9 +103,8 @@ mod tests {
         for (value, by) in [(i64::MAX, 1), (i64::MIN, -1), (2, i64::MAX)] {
             let counter = "hits".into();
             let error = CounterError::Overflow { counter, value, by };
-            assert_eq!(apply(Change::Add(by), &number(value)), Err(error));
+            assert_eq!(add(value, by), Err(error));
         }
-        let low = apply(Change::Add(i64::MIN), &number(i64::MAX));
-        assert_eq!(low, Ok((Some(i64::MAX), -1)));
+        assert_eq!(add(i64::MAX, i64::MIN), Ok((Some(i64::MAX), -1)));
     }
 }

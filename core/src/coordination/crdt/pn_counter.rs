@@ -157,27 +157,21 @@ mod tests {
 
     type Count = PnCounter<u8>;
 
-    fn counter(changes: &[(u8, i64)]) -> Count {
-        let mut counter = Count::new();
-        for (participant, by) in changes {
-            counter.add(*participant, *by).unwrap();
-        }
-        counter
-    }
-
     fn merged(a: &Count, b: &Count) -> Count {
         let mut merged = a.clone();
         merged.merge(b);
         merged
     }
 
-    fn changes(by: std::ops::Range<u8>) -> impl Strategy<Value = Vec<(u8, i64)>> {
-        prop::collection::vec((by, -9..10_i64), 0..8)
-    }
-
     /// Generates replicas in which each participant's part may be arbitrarily stale.
     fn replica() -> impl Strategy<Value = Count> {
-        changes(0..3).prop_map(|changes| counter(&changes))
+        prop::collection::vec((0..3_u8, -9..10_i64), 0..8).prop_map(|changes| {
+            let mut counter = Count::new();
+            for (participant, by) in changes {
+                counter.add(participant, by).unwrap();
+            }
+            counter
+        })
     }
 
     #[test]
@@ -188,11 +182,8 @@ mod tests {
         }
         let full = counter.clone();
         assert_eq!(full.value(), 1 - (1 << 64));
-        let participant = "1".into();
-        let error = PnCounterError::Overflow {
-            participant,
-            by: -1,
-        };
+        let (participant, by) = ("1".into(), -1);
+        let error = PnCounterError::Overflow { participant, by };
         assert_eq!(counter.add(1, -1), Err(error));
         assert_eq!(counter, full);
         counter.add(1, i64::MAX).unwrap();

@@ -135,10 +135,8 @@ mod tests {
         assert_eq!(apply(&mut view, 12, deleted("a")), Some(Some(8)));
         assert_eq!(apply(&mut view, 13, deleted("c")), None);
         assert_eq!(apply(&mut view, 14, deleted("b")), Some(None));
-        assert_eq!(
-            apply(&mut view, 15, put(entry("a", 15, 15))),
-            Some(Some(15))
-        );
+        let returned = put(entry("a", 15, 15));
+        assert_eq!(apply(&mut view, 15, returned), Some(Some(15)));
     }
 
     #[test]

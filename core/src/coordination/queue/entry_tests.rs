@@ -52,14 +52,8 @@ fn mutex_waiters_watch_their_predecessor() {
 fn readers_share_the_lock_and_wait_for_an_earlier_writer() {
     use LockKind::{Read, Write};
     let found = positions(&[Read, Read, Write, Read, Read]);
-    let expected = [
-        Position::Granted,
-        Position::Granted,
-        behind(1),
-        behind(2),
-        behind(2),
-    ];
-    assert_eq!(found, expected);
+    assert_eq!(found[..2], [Position::Granted, Position::Granted]);
+    assert_eq!(found[2..], [behind(1), behind(2), behind(2)]);
 }
 
 #[test]
@@ -74,10 +68,8 @@ fn permits_are_granted_in_order_even_if_a_later_request_fits() {
 #[test]
 fn absent_entry_is_missing() {
     assert_eq!(queue(&[]).position(&key(0)), Position::Missing);
-    assert_eq!(
-        queue(&[LockKind::Mutex]).position(&key(1)),
-        Position::Missing
-    );
+    let held = queue(&[LockKind::Mutex]);
+    assert_eq!(held.position(&key(1)), Position::Missing);
 }
 
 #[test]

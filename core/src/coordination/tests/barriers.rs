@@ -8,8 +8,7 @@ use crate::coordination::{Barrier, BarrierError, SessionEnd};
 #[test]
 fn wait_fails_on_timeout_or_session_end() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let within = Duration::from_secs(2);
         let waited = Barrier::new(&b, "x").wait(within).await;
@@ -18,8 +17,7 @@ fn wait_fails_on_timeout_or_session_end() {
         let closing = b.clone();
         fixture.spawn(async move { closing.close().await.unwrap() });
         let waited = Barrier::new(&b, "x").wait(LONG).await;
-        let barrier = "x".into();
-        let end = SessionEnd::Closed;
+        let (barrier, end) = ("x".into(), SessionEnd::Closed);
         assert_eq!(waited, Err(BarrierError::SessionEnded { barrier, end }));
         held.release().await.unwrap();
         fixture.finish().await;

@@ -1,6 +1,5 @@
 //! Cancellation safety: dropping a future at any point leaks nothing.
 
-use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use crate::runtime::{Clock as _, timeout};
 
 /// Polls a future at most `polls` times, then drops it. Returns whether it completed.
 pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
-    let mut work: Pin<Box<F>> = Box::pin(work);
+    let mut work = Box::pin(work);
     for _ in 0..polls {
         let polled = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         if polled.is_ready() {
@@ -33,8 +32,7 @@ pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
 #[test]
 fn request_dropped_at_any_poll_leaves_no_key() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let c = fixture.session().await;
         for polls in 0..6 {
             for held in [false, true] {
@@ -66,8 +64,7 @@ fn request_dropped_at_any_poll_leaves_no_key() {
 #[test]
 fn release_dropped_at_any_poll_frees_the_lock() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         for polls in 0..4 {
             let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
             poll_and_drop(held.release(), polls).await;

@@ -17,8 +17,7 @@ fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
 
 /// Returns the sums of the confirmed and of the indeterminate additions.
 fn added(fixture: &Fixture) -> (i64, i64) {
-    let mut confirmed = 0;
-    let mut indeterminate = 0;
+    let (mut confirmed, mut indeterminate) = (0, 0);
     for event in events!(fixture, Counter) {
         match event {
             CounterEvent::Added { by, .. } => confirmed += by,
@@ -48,8 +47,7 @@ fn warnings(fixture: &Fixture) -> usize {
 fn addition_with_a_lost_response_is_applied_once() {
     for competitors in [0, 2] {
         for_all_seeds(async |fixture| {
-            let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-            let slow = over(&faulty);
+            let slow = over(&FaultyStore::scripted(&fixture, &[Fault::ResponseLost]));
             let competitor = counter(&fixture);
             competitor.add(10, LONG).await.unwrap();
             fixture.spawn_after(SECOND, async move {
@@ -70,8 +68,7 @@ fn addition_with_a_lost_response_is_applied_once() {
 #[test]
 fn lost_addition_is_retried_after_a_concurrent_one() {
     for_all_seeds(async |fixture| {
-        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let slow = over(&faulty);
+        let slow = over(&FaultyStore::scripted(&fixture, &[Fault::Late]));
         let competitor = counter(&fixture);
         fixture.spawn_after(SECOND, async move {
             competitor.add(100, LONG).await.unwrap();
@@ -97,18 +94,14 @@ fn late_request_does_not_count_twice() {
 #[test]
 fn lost_requests_return_unknown_at_the_timeout() {
     for_all_seeds(async |fixture| {
-        let faulty = FaultyStore::always(&fixture, Fault::RequestLost);
-        let slow = over(&faulty);
+        let slow = over(&FaultyStore::always(&fixture, Fault::RequestLost));
         let started_at = fixture.node.runtime().now();
         let result = slow.add(7, WITHIN).await;
         assert_matches!(result, Err(CounterError::Unknown { .. }));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
-        let counter = "hits".into();
-        let by = 7;
-        assert_eq!(
-            events!(fixture, Counter),
-            [CounterEvent::Unknown { counter, by }]
-        );
+        let (counter, by) = ("hits".into(), 7);
+        let expected = [CounterEvent::Unknown { counter, by }];
+        assert_eq!(events!(fixture, Counter), expected);
         fixture.finish().await;
     });
 }
@@ -116,8 +109,7 @@ fn lost_requests_return_unknown_at_the_timeout() {
 #[test]
 fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
-        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let slow = over(&faulty);
+        let slow = over(&FaultyStore::scripted(&fixture, &[Fault::ResponseLost]));
         let competitor = counter(&fixture);
         let store = fixture.store.clone();
         fixture.spawn_after(SECOND, async move {
@@ -136,8 +128,7 @@ fn compacted_history_makes_the_outcome_unknown() {
 #[test]
 fn addition_dropped_in_flight_is_reported_as_unknown() {
     for_all_seeds(async |fixture| {
-        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let slow = over(&faulty);
+        let slow = over(&FaultyStore::scripted(&fixture, &[Fault::ResponseLost]));
         let limit = Duration::from_millis(100);
         let adding = timeout(fixture.node.runtime(), limit, slow.add(1, WITHIN));
         assert!(adding.await.is_err());
@@ -173,8 +164,7 @@ fn rejected_addition_has_no_effect_and_is_reported() {
 fn starved_client_times_out_without_effect() {
     for_all_seeds(async |fixture| {
         let slow = Fault::Slow(Duration::from_millis(50));
-        let faulty = FaultyStore::always(&fixture, slow);
-        let slow = over(&faulty);
+        let slow = over(&FaultyStore::always(&fixture, slow));
         let quick = counter(&fixture);
         let clock = fixture.node.runtime().clone();
         fixture.spawn(async move {
@@ -185,13 +175,8 @@ fn starved_client_times_out_without_effect() {
         });
         let started_at = fixture.node.runtime().now();
         let result = slow.add(1_000_000, WITHIN).await;
-        let name = "hits".into();
-        let within = WITHIN;
-        let error = CounterError::TimedOut {
-            counter: name,
-            within,
-        };
-        assert_eq!(result, Err(error));
+        let timed_out = |counter, within| CounterError::TimedOut { counter, within };
+        assert_eq!(result, Err(timed_out("hits".into(), WITHIN)));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         fixture.sleep(LONG).await;
         assert_eq!(counter(&fixture).load(LONG).await, Ok(1_000));

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use super::cancel::poll_and_drop;
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
-use super::participants::{
-    JoinHandle, participant_keys, spawn_enter, spawn_enter_with, spawn_entrants,
-};
+use super::participants::{JoinHandle, participant_keys, spawn_enter_with, spawn_entrants};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 use crate::runtime::Clock as _;
 use crate::store::{Operation, Transaction};
@@ -18,9 +16,8 @@ fn maximum_number_of_participants_enter_together() {
         let fixture = Fixture::new(node).await;
         let session = fixture.session().await;
         let count = DoubleBarrier::new(&session, "x", 1).expected_max();
-        let waiting: Vec<_> = (1..count)
-            .map(|_| spawn_enter_with(&fixture, &session, count))
-            .collect();
+        let enter = |_| spawn_enter_with(&fixture, &session, count);
+        let waiting: Vec<_> = (1..count).map(enter).collect();
         fixture.settle().await;
         assert!(!waiting.iter().any(JoinHandle::is_done));
         let last = DoubleBarrier::new(&session, "x", count).enter(LONG).await;
@@ -34,12 +31,10 @@ fn maximum_number_of_participants_enter_together() {
 #[test]
 fn unrelated_writes_do_not_release_waiters() {
     for_all_seeds(async |fixture| {
-        let waiting = spawn_enter(&fixture, 3).await;
+        let waiting = spawn_entrants(&fixture, 1, 3).await.remove(0);
         fixture.settle().await;
         let keys = fixture.keys().await.into_iter();
-        let generation = keys
-            .filter(|key| key.ends_with("/generation"))
-            .collect::<String>();
+        let generation: String = keys.filter(|key| key.ends_with("/generation")).collect();
         for _ in 0..3 {
             let same = fixture.store.get(generation.as_str()).await.unwrap();
             let sibling = format!("{generation}-other");
@@ -88,8 +83,7 @@ fn arrival_at_the_deadline_admits_both_participants_or_neither() {
 #[test]
 fn participant_dropped_at_any_poll_leaves_no_key() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         for polls in 0..8 {
             let dropped = DoubleBarrier::new(&a, "x", 2);
             let alone = DoubleBarrier::new(&a, "y", 1);
@@ -126,9 +120,8 @@ fn concurrent_arrivals_admit_only_the_expected_count() {
         for_all_seeds_remote(lost, async |fixture| {
             let all = spawn_entrants(&fixture, 7, 3).await;
             fixture.sleep(SETTLE_REMOTE).await;
-            let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
-            let (inside, rejected): (Vec<_>, Vec<_>) =
-                outcomes.into_iter().partition(Result::is_ok);
+            let outcomes = all.iter().map(|one| one.take().unwrap());
+            let (inside, rejected): (Vec<_>, Vec<_>) = outcomes.partition(Result::is_ok);
             let rejected: Vec<_> = rejected.into_iter().filter_map(Result::err).collect();
             let too_many = |error: &BarrierError| matches!(error, BarrierError::TooMany { .. });
             assert!(rejected.iter().all(too_many), "{rejected:?}");
@@ -145,15 +138,13 @@ fn concurrent_arrivals_admit_only_the_expected_count() {
 fn timeout_admits_both_participants_or_neither() {
     for lost in [0, 15] {
         for_all_seeds_remote(lost, async |fixture| {
-            let a = fixture.session().await;
-            let b = fixture.session().await;
+            let [a, b] = fixture.two_sessions().await;
             for micros in (0..20_000).step_by(500) {
                 let within = Duration::from_micros(micros);
                 let short = DoubleBarrier::new(&a, "x", 2);
                 let long = DoubleBarrier::new(&b, "x", 2);
-                let long = JoinHandle::spawn(&fixture, async move {
-                    long.enter(Duration::from_millis(30)).await
-                });
+                let limit = Duration::from_millis(30);
+                let long = JoinHandle::spawn(&fixture, async move { long.enter(limit).await });
                 let short = short.enter(within).await;
                 if let Err(error) = &short {
                     assert_matches!(error, BarrierError::Incomplete { .. });

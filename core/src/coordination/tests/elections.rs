@@ -8,8 +8,7 @@ use crate::testing::assert_matches;
 #[test]
 fn session_cannot_campaign_twice() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let waiting = b.clone();
         fixture.spawn(async move {
@@ -27,8 +26,7 @@ fn session_cannot_campaign_twice() {
 #[test]
 fn deposed_leader_cannot_transact() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let put = |value: &str| [Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();

@@ -119,14 +119,10 @@ impl FaultyStore {
         self.isolated.load(Ordering::Relaxed)
     }
 
-    fn below(&self, bound: u64) -> u64 {
-        self.random.lock().unwrap().below(bound)
-    }
-
     /// Sleeps for the latency of one request or response.
     async fn latency(&self) {
         if let Some(max) = self.latency_max {
-            let time = Duration::from_micros(self.below(max));
+            let time = Duration::from_micros(self.random.lock().unwrap().below(max));
             self.node.runtime().sleep(time).await;
         }
     }
@@ -162,8 +158,7 @@ impl FaultyStore {
                 self.node.start(ProcessSpec::new("late"), apply).unwrap();
             }
             Fault::Rejected => {
-                let node = NodeId(2);
-                let leader = None;
+                let (node, leader) = (NodeId(2), None);
                 return Err(Unavailable::NotLeader { node, leader }.into());
             }
         }
@@ -200,11 +195,7 @@ impl Interceptor for FaultyStore {
             }
             self.latency().await;
             let late = std::mem::take(&mut *self.late.lock().unwrap());
-            let fault = {
-                let mut next_fault = self.next_fault.lock().unwrap();
-                let mut random = self.random.lock().unwrap();
-                next_fault(&mut random)
-            };
+            let fault = self.next_fault.lock().unwrap()(&mut self.random.lock().unwrap());
             let result = match fault {
                 Some(fault) => self.inject(fault, transaction, limit).await,
                 None => self.engine.transact(transaction, limit).await,

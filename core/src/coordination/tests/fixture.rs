@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::faulty_store::FaultyStore;
 use crate::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
-use crate::event::{CoordinationEvent, Event};
-use crate::process::{Node, ProcessId, ProcessSpec};
+use crate::process::{Node, ProcessSpec};
 use crate::runtime::Clock as _;
 use crate::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
@@ -24,11 +23,7 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) async fn new(node: Node<TestRuntime>) -> Self {
-        Self::with(node, CoordinatorOptions::default()).await
-    }
-
-    pub(super) async fn with(node: Node<TestRuntime>, options: CoordinatorOptions) -> Self {
-        Self::over(node, options, Store::clone).await
+        Self::over(node, CoordinatorOptions::default(), Store::clone).await
     }
 
     /// Creates a fixture with a wrapper around the coordinator's store.
@@ -51,15 +46,18 @@ impl Fixture {
 
     pub(super) async fn session(&self) -> Session<TestRuntime> {
         let options = SessionOptions::ttl(TTL);
-        let mut session = self.coordinator.session(options).await;
         // Behind a network several attempts may be lost.
         for _ in 0..10 {
-            if session.is_ok() {
-                break;
+            if let Ok(session) = self.coordinator.session(options).await {
+                return session;
             }
-            session = self.coordinator.session(options).await;
         }
-        session.unwrap()
+        self.coordinator.session(options).await.unwrap()
+    }
+
+    /// Opens two sessions, one after the other.
+    pub(super) async fn two_sessions(&self) -> [Session<TestRuntime>; 2] {
+        [self.session().await, self.session().await]
     }
 
     pub(super) async fn sleep(&self, time: Duration) {
@@ -84,24 +82,10 @@ impl Fixture {
         assert_eq!(self.keys().await, Vec::<String>::new());
     }
 
-    pub(super) fn events(&self) -> Vec<CoordinationEvent> {
-        let events = self.node.runtime().events().into_iter();
-        let events = events.filter_map(|event| {
-            let Event::Coordination(event) = event else {
-                return None;
-            };
-            Some(event)
-        });
-        events.collect()
-    }
-
     /// Runs `work` in a separate process.
-    pub(super) fn spawn<F>(&self, work: F) -> ProcessId
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let started = self.node.start(ProcessSpec::new("concurrent"), |_| work);
-        started.unwrap()
+        started.unwrap();
     }
 
     /// Runs `work` in a separate process after a delay.

@@ -3,9 +3,10 @@
 /// Returns a fixture's events of one variant of `CoordinationEvent`.
 macro_rules! events {
     ($fixture:expr, $variant:ident) => {{
+        use crate::event::{CoordinationEvent, Event};
         let mut events = Vec::new();
-        for event in $fixture.events() {
-            if let crate::event::CoordinationEvent::$variant(event) = event {
+        for event in $fixture.node.runtime().events() {
+            if let Event::Coordination(CoordinationEvent::$variant(event)) = event {
                 events.push(event);
             }
         }

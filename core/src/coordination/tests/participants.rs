@@ -1,14 +1,10 @@
 //! Concurrent double barrier participants.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use super::fixture::{Fixture, LONG};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard, Session};
 use crate::testing::TestRuntime;
-
-/// Long enough for all non-blocking work to finish.
-pub(super) const SETTLE: Duration = Duration::from_millis(1);
 
 /// The result of a call that runs concurrently.
 pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
@@ -44,10 +40,6 @@ pub(super) fn spawn_enter_with(
     JoinHandle::spawn(fixture, async move { barrier.enter(LONG).await })
 }
 
-pub(super) async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<Entered> {
-    spawn_enter_with(fixture, &fixture.session().await, expected)
-}
-
 /// Spawns `count` participants, each with its own session.
 pub(super) async fn spawn_entrants(
     fixture: &Fixture,
@@ -56,21 +48,10 @@ pub(super) async fn spawn_entrants(
 ) -> Vec<JoinHandle<Entered>> {
     let mut all = Vec::new();
     for _ in 0..count {
-        all.push(spawn_enter(fixture, expected).await);
+        let session = fixture.session().await;
+        all.push(spawn_enter_with(fixture, &session, expected));
     }
     all
-}
-
-/// Enters the barrier with `expected` participants and returns their guards.
-pub(super) async fn all_inside(
-    fixture: &Fixture,
-    expected: u64,
-    settled: Duration,
-) -> Vec<DoubleBarrierGuard<TestRuntime>> {
-    let all = spawn_entrants(fixture, expected, expected).await;
-    fixture.sleep(settled).await;
-    let all = all.iter().map(|one| one.take().expect("all have entered"));
-    all.map(Result::unwrap).collect()
 }
 
 pub(super) async fn participant_keys(fixture: &Fixture) -> usize {

@@ -1,7 +1,7 @@
 //! Tests of holders whose lease or key is removed directly in the store.
 
 use super::fixture::{LONG, SECOND, for_all_seeds};
-use super::participants::{SETTLE, all_inside};
+use super::participants::spawn_entrants;
 use crate::coordination::{
     Barrier, Election, LossCause, MultiLock, Mutex, ReadWriteLock, Semaphore,
 };
@@ -10,8 +10,7 @@ use crate::store::KeyRange;
 #[test]
 fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let mutex = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let writes = ReadWriteLock::new(&a, "x").write(LONG).await.unwrap();
         let two_of_three = Semaphore::new(&a, "x", 3).acquire(2, LONG).await.unwrap();
@@ -33,8 +32,7 @@ fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
 #[test]
 fn revoked_leadership_is_lost_before_a_local_successor_leads() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
@@ -52,8 +50,7 @@ fn revoked_leadership_is_lost_before_a_local_successor_leads() {
 #[test]
 fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let id = a.id();
         let store = fixture.store.clone();
@@ -63,12 +60,12 @@ fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
         Barrier::new(&b, "x").wait(LONG).await.unwrap();
         assert!(!held.is_held());
         // A participant that the others have left behind is not inside either.
-        let mut all = all_inside(&fixture, 2, SETTLE).await;
-        let leaving = all.pop().unwrap();
-        let stays = all[0].session().id();
-        fixture.store.revoke(stays).await.unwrap();
+        let entrants = spawn_entrants(&fixture, 2, 2).await;
+        fixture.settle().await;
+        let [staying, leaving] = [0, 1].map(|index| entrants[index].take().unwrap().unwrap());
+        fixture.store.revoke(staying.session().id()).await.unwrap();
         leaving.leave(LONG).await.unwrap();
-        assert!(!all[0].is_inside());
+        assert!(!staying.is_inside());
         fixture.finish().await;
     });
 }

@@ -15,8 +15,7 @@ use crate::testing::{TestRuntime, assert_matches, run};
 #[test]
 fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
     for_all_seeds(async |fixture| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let supervisor = fixture.supervisor.clone();
         fixture.spawn_after(SECOND, async move {
@@ -41,7 +40,7 @@ fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
 fn requests_above_the_limit_are_rejected_until_one_finishes() {
     run(1, async |node: Node<TestRuntime>| {
         let options = CoordinatorOptions::default().requests_max(2);
-        let fixture = Fixture::with(node, options).await;
+        let fixture = Fixture::over(node, options, Clone::clone).await;
         let session = fixture.session().await;
         for _ in 0..5 {
             let first = Mutex::new(&session, "a").lock(LONG).await.unwrap();
@@ -70,10 +69,8 @@ fn ttl_above_the_lease_maximum_is_rejected() {
         assert_eq!(lease.ttl, longest + longest / 10);
         session.close().await.unwrap();
         for ttl in [longest + Duration::from_nanos(1), Duration::MAX] {
-            for options in [
-                SessionOptions::ttl(ttl),
-                SessionOptions::ttl(ttl).delay(ttl),
-            ] {
+            let plain = SessionOptions::ttl(ttl);
+            for options in [plain, plain.delay(ttl)] {
                 let rejected = fixture.coordinator.session(options).await.map(drop);
                 let ttl_max = longest;
                 let invalid = LeaseError::Invalid(Invalid::Ttl { ttl, ttl_max });

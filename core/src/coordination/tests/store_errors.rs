@@ -1,6 +1,5 @@
 //! Tests with stores that do not respond or that reject requests.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::store::{
 use crate::testing::{assert_matches, run};
 
 /// The active faults of a store.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Faults {
     /// Writes and lease revocations never get a response.
     unresponsive: AtomicBool,
@@ -36,15 +35,10 @@ struct Faults {
     over_quota: AtomicBool,
 }
 
+#[derive(Debug)]
 struct FailingEngine {
     inner: Arc<dyn Engine>,
     faults: Arc<Faults>,
-}
-
-impl fmt::Debug for FailingEngine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("FailingEngine")
-    }
 }
 
 impl Interceptor for FailingEngine {
@@ -70,10 +64,8 @@ impl Interceptor for FailingEngine {
             return Box::pin(std::future::pending());
         }
         if self.faults.over_quota.load(Ordering::Acquire) {
-            return Box::pin(std::future::ready(Err(TransactError::Full {
-                bytes: 2,
-                bytes_max: 1,
-            })));
+            let (bytes, bytes_max) = (2, 1);
+            return Box::pin(async move { Err(TransactError::Full { bytes, bytes_max }) });
         }
         if self.faults.fills.swap(false, Ordering::AcqRel) {
             self.faults.over_quota.store(true, Ordering::Release);
@@ -109,10 +101,9 @@ fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture, Arc<Faults>) -> 
     for seed in 0..10 {
         run(seed, async |node| {
             let faults = Arc::new(Faults::default());
-            let own = faults.clone();
             let wrap = |store: &Store| {
-                let inner = store.engine().clone();
-                Store::new(Arc::new(FailingEngine { inner, faults: own }))
+                let (inner, faults) = (store.engine().clone(), faults.clone());
+                Store::new(Arc::new(FailingEngine { inner, faults }))
             };
             let fixture = Fixture::over(node, CoordinatorOptions::default(), wrap).await;
             body(fixture, faults).await;
@@ -140,14 +131,10 @@ fn release_is_unconfirmed_if_the_session_ends_first() {
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         faults.unresponsive.store(true, Ordering::Release);
         let ends = session.clone();
-        fixture.spawn_after(Duration::from_millis(10), async move {
-            ends.orphan();
-        });
+        fixture.spawn_after(Duration::from_millis(10), async move { ends.orphan() });
         let end = SessionEnd::Orphaned;
-        assert_eq!(
-            held.release().await,
-            Err(ReleaseError::SessionEnded { end })
-        );
+        let released = held.release().await;
+        assert_eq!(released, Err(ReleaseError::SessionEnded { end }));
         assert_eq!(fixture.keys().await.len(), 1);
         fixture.finish().await;
     });
@@ -156,8 +143,7 @@ fn release_is_unconfirmed_if_the_session_ends_first() {
 #[test]
 fn permanent_read_error_fails_instead_of_waiting() {
     for_all_seeds(async |fixture, faults| {
-        let a = fixture.session().await;
-        let b = fixture.session().await;
+        let [a, b] = fixture.two_sessions().await;
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         faults.forbidden.store(true, Ordering::Release);
         let runtime = fixture.node.runtime();
@@ -183,13 +169,8 @@ fn rejection_of_a_retry_does_not_hide_an_unknown_outcome() {
         let session = fixture.session().await;
         faults.fills.store(true, Ordering::Release);
         let mut retry = IdempotentRetry::default();
-        let retried = retry
-            .transact(
-                &mut session.state().backoff(),
-                Transaction::default(),
-                "testing",
-            )
-            .await;
+        let (mut backoff, empty) = (session.state().backoff(), Transaction::default());
+        let retried = retry.transact(&mut backoff, empty, "testing").await;
         assert_matches!(retried, Err(TransactError::Unknown(Unknown::LeaderChanged)));
         faults.over_quota.store(false, Ordering::Release);
         fixture.finish().await;

@@ -20,6 +20,10 @@ fn member(node: u32, state: State) -> foca::Member<Identity> {
     foca::Member::new(identity(node), 0, state)
 }
 
+fn alive_up_to(last: u32) -> Vec<foca::Member<Identity>> {
+    (2..=last).map(|node| member(node, State::Alive)).collect()
+}
+
 /// A single node, `n1`, and its outgoing packets.
 struct Fixture {
     protocol: Protocol,
@@ -43,29 +47,17 @@ impl Fixture {
 
     /// A node that knows the nodes up to `n`, all alive.
     fn among(n: u32) -> Self {
-        let table = (2..=n).map(|node| member(node, State::Alive)).collect();
-        Self::new(MembershipConfig::fast("test"), table)
-    }
-
-    /// Advances to the next deadline and returns the packets sent.
-    fn handle_timeout(&mut self) -> Vec<Packet> {
-        self.now = self.protocol.next_deadline().expect("a timer is set");
-        let mut effects = Effects::default();
-        let result = self.protocol.handle_timeout(self.now, &mut effects);
-        assert!(result.is_ok(), "{result:?}");
-        packets(&effects)
+        Self::new(MembershipConfig::fast("test"), alive_up_to(n))
     }
 
     /// Returns the packets sent until `until`, with their timestamps.
     fn run_until(&mut self, until: Timestamp) -> Vec<(Timestamp, Packet)> {
         let mut sent = Vec::new();
-        while self
-            .protocol
-            .next_deadline()
-            .is_some_and(|due| due <= until)
-        {
-            let packets = self.handle_timeout();
-            sent.extend(packets.into_iter().map(|packet| (self.now, packet)));
+        while let Some(due) = self.protocol.next_deadline().filter(|due| *due <= until) {
+            let mut effects = Effects::default();
+            let result = self.protocol.handle_timeout(due, &mut effects);
+            assert!(result.is_ok(), "{result:?}");
+            sent.extend(packets(&effects).into_iter().map(|packet| (due, packet)));
         }
         self.now = until;
         sent
@@ -117,7 +109,8 @@ fn indirect_probes_precede_suspicion() {
     let mut fixture = Fixture::among(8);
     let period = fixture.config.probe_period;
     let (probed_at, target, number) = fixture.first_probe();
-    let sent = fixture.run_until(probed_at + fixture.config.probe_timeout);
+    let timed_out_at = probed_at + fixture.config.probe_timeout;
+    let sent = fixture.run_until(timed_out_at);
     let requests = sent.iter().filter_map(|(at, packet)| {
         let request = Message::PingReq {
             target,
@@ -126,10 +119,7 @@ fn indirect_probes_precede_suspicion() {
         (packet.header.message == request).then_some((*at, packet.header.dst.node))
     });
     let (times, helpers): (SortedSet<_>, SortedSet<_>) = requests.unzip();
-    assert_eq!(
-        times,
-        SortedSet::from([probed_at + fixture.config.probe_timeout])
-    );
+    assert_eq!(times, SortedSet::from([timed_out_at]));
     assert_eq!(helpers.len(), usize::from(fixture.config.indirect_probes));
     assert!(!helpers.contains(&target.node));
     fixture.run_until(probed_at + period - Duration::from_nanos(1));
@@ -166,10 +156,9 @@ fn each_suspicion_is_refuted_once() {
         Packet::new(identity(2), own, Message::Ping(9)).with(suspicion)
     };
     let acked_refutations = |sent: Vec<Packet>| {
-        let mut acks = sent
-            .iter()
-            .filter(|packet| packet.header.message == Message::Ack(9));
-        acks.next().map(|packet| packet.header.src_incarnation)
+        let mut headers = sent.iter().map(|packet| &packet.header);
+        let ack = headers.find(|header| header.message == Message::Ack(9));
+        ack.map(|header| header.src_incarnation)
     };
     assert_eq!(acked_refutations(fixture.receive(&suspected(0)).0), Some(1));
     assert_eq!(acked_refutations(fixture.receive(&suspected(0)).0), Some(1));
@@ -189,15 +178,9 @@ fn suspect_is_challenged_until_the_suspicion_expires() {
             && packet.members.contains(&suspicion)
             && matches!(packet.header.message, Message::Ping(0))
     };
-    let times: Vec<_> = sent
-        .iter()
-        .filter(is_challenge)
-        .map(|(at, _)| *at)
-        .collect();
-    let expected: Vec<_> = (0..10)
-        .map(|step| suspected_at + fixture.config.probe_timeout * step)
-        .collect();
-    assert_eq!(times, expected);
+    let times = Vec::from_iter(sent.iter().filter(is_challenge).map(|(at, _)| *at));
+    let expected = (0..10).map(|step| suspected_at + fixture.config.probe_timeout * step);
+    assert_eq!(times, Vec::from_iter(expected));
     assert_eq!(fixture.state_of(target.node.0), Some(State::Down));
 }
 
@@ -253,20 +236,16 @@ fn node_declared_dead_rejoins_and_retracts_its_verdicts() {
     let introduced: Vec<_> = introduced.map(|packet| packet.header.dst.node).collect();
     assert_eq!(introduced, [NodeId(3)]);
     // No packet carries a member update.
-    assert!(
-        sent.iter().all(|packet| packet.members.is_empty()),
-        "{sent:#?}"
-    );
+    let has_update = sent.iter().any(|packet| !packet.members.is_empty());
+    assert!(!has_update, "{sent:#?}");
     // Missing members are still probed; members that left are not.
     let sought = fixture.run_until(fixture.now + Duration::from_secs(60));
     let sought = sought.iter().filter_map(|(_, packet)| {
         (packet.header.message == Message::Announce).then_some(packet.header.dst.node)
     });
     let sought: SortedSet<_> = sought.collect();
-    assert!(
-        sought.contains(&NodeId(3)) && !sought.contains(&NodeId(4)),
-        "{sought:?}"
-    );
+    assert!(sought.contains(&NodeId(3)), "{sought:?}");
+    assert!(!sought.contains(&NodeId(4)), "{sought:?}");
 }
 
 #[test]
@@ -307,31 +286,21 @@ fn seeking_stays_within_its_fanout() {
         }
         // Expected number of probes for missing members: fan-out × missing ÷ nodes.
         let expected = (1_000.0 * fanout as f64 * f64::from(missing) / 50.0).min(2_000.0);
-        let ratio = sought as f64 / expected;
-        assert!(
-            (0.6..1.3).contains(&ratio),
-            "{missing}: {sought} of {expected}"
-        );
+        let is_close = (0.6..1.3).contains(&(sought as f64 / expected));
+        assert!(is_close, "{missing}: {sought} of {expected}");
     }
 }
 
 #[test]
 fn nodes_beyond_the_member_limit_are_removed_from_a_packet() {
     let config = MembershipConfig::fast("test").members_max(3);
-    let fixture = Fixture::new(
-        config,
-        vec![member(2, State::Alive), member(3, State::Alive)],
-    );
+    let fixture = Fixture::new(config, alive_up_to(3));
     let mut packet = Packet::new(identity(2), fixture.own(), Message::Gossip);
     for node in [3, 4, 5, 1] {
         packet = packet.with(member(node, State::Alive));
     }
     assert_eq!(fixture.protocol.admit(&mut packet), Some(NodeId(5)));
-    let left: Vec<_> = packet
-        .members
-        .iter()
-        .map(|member| member.id().node.0)
-        .collect();
+    let left = Vec::from_iter(packet.members.iter().map(|member| member.id().node.0));
     assert_eq!(left, [3, 4, 1]);
     assert!(fixture.protocol.admits(NodeId(2)) && fixture.protocol.admits(NodeId(9)));
 }
@@ -341,8 +310,7 @@ fn packets_stay_within_the_size_limit() {
     let len_max = MembershipConfig::MESSAGE_LEN_MIN + 32;
     let packet_len_max = len_max - ENVELOPE_LEN;
     let config = MembershipConfig::fast("test").message_len_max(len_max);
-    let table = (2..=60).map(|node| member(node, State::Alive)).collect();
-    let mut fixture = Fixture::new(config, table);
+    let mut fixture = Fixture::new(config, alive_up_to(60));
     let (sent, _) = fixture.receive(&Packet::new(identity(2), fixture.own(), Message::Announce));
     let [feed] = &sent[..] else {
         panic!("{sent:#?}");

@@ -153,12 +153,7 @@ impl TimerQueue {
 mod tests {
     use super::*;
     use crate::runtime::Incarnation;
-
-    const SECOND: u64 = 1_000_000_000;
-
-    fn at(seconds: u64) -> Timestamp {
-        Timestamp(seconds * SECOND)
-    }
+    use crate::testing::at;
 
     fn peer(node: u32) -> Identity {
         Identity::new(NodeId(node), Incarnation(1), 0)
@@ -185,7 +180,7 @@ mod tests {
         let mut timers = TimerQueue::default();
         timers.set(at(2), Timer::Seek);
         timers.set(at(1), Timer::Challenge);
-        assert_eq!(timers.take(Timestamp(SECOND - 1)), None);
+        assert_eq!(timers.take(Timestamp(at(1).0 - 1)), None);
         assert_eq!(timers.take(at(1)), Some(Timer::Challenge));
         assert_eq!(timers.take(at(1)), None);
         assert_eq!(timers.next(), Some(at(2)));
@@ -194,20 +189,15 @@ mod tests {
     #[test]
     fn later_timer_replaces_one_of_the_same_kind() {
         let mut timers = TimerQueue::default();
+        let probe = |token| Timer::Protocol(foca::Timer::ProbeRandomMember(token));
+        let forget = |node| Timer::Protocol(foca::Timer::RemoveDown(peer(node)));
         for token in 0..50 {
-            let probe = Timer::Protocol(foca::Timer::ProbeRandomMember(token));
-            timers.set(at(1 + u64::from(token)), probe);
-            let forget = Timer::Protocol(foca::Timer::RemoveDown(peer(u32::from(token % 2))));
-            timers.set(at(100 + u64::from(token)), forget);
+            timers.set(at(1 + u64::from(token)), probe(token));
+            timers.set(at(100 + u64::from(token)), forget(u32::from(token % 2)));
         }
-        assert_eq!(
-            drain(&mut timers),
-            vec![
-                (at(50), Timer::Protocol(foca::Timer::ProbeRandomMember(49))),
-                (at(148), Timer::Protocol(foca::Timer::RemoveDown(peer(0)))),
-                (at(149), Timer::Protocol(foca::Timer::RemoveDown(peer(1)))),
-            ]
-        );
+        let (times, kept): (Vec<_>, Vec<_>) = drain(&mut timers).into_iter().unzip();
+        assert_eq!(times, [50, 148, 149].map(at));
+        assert_eq!(kept, [probe(49), forget(0), forget(1)]);
     }
 
     #[test]
@@ -216,10 +206,8 @@ mod tests {
         timers.set(at(4), suspicion_timeout(2, 0, 7));
         timers.set(at(6), suspicion_timeout(2, 0, 7));
         timers.set(at(5), suspicion_timeout(2, 1, 7));
-        assert_eq!(
-            timers.suspicions().collect::<Vec<_>>(),
-            vec![(peer(2), 0), (peer(2), 1)]
-        );
+        let suspicions: Vec<_> = timers.suspicions().collect();
+        assert_eq!(suspicions, [(peer(2), 0), (peer(2), 1)]);
         let expected = vec![
             (at(4), suspicion_timeout(2, 0, 7)),
             (at(5), suspicion_timeout(2, 1, 7)),
@@ -232,10 +220,7 @@ mod tests {
         let mut timers = TimerQueue::default();
         timers.set(at(4), suspicion_timeout(2, 0, 7));
         timers.set(at(6), suspicion_timeout(2, 0, 8));
-        assert_eq!(
-            drain(&mut timers),
-            vec![(at(6), suspicion_timeout(2, 0, 8))]
-        );
+        assert_eq!(drain(&mut timers), [(at(6), suspicion_timeout(2, 0, 8))]);
     }
 
     #[test]

@@ -127,10 +127,8 @@ mod tests {
         assert_eq!(ours.open(&message), Err(OpenError::OtherGroup));
         message[ENVELOPE_LEN] ^= 1;
         assert_eq!(ours.open(&message), Err(OpenError::Garbage));
-        assert_eq!(
-            ours.open(&message[..ENVELOPE_LEN - 1]),
-            Err(OpenError::Garbage)
-        );
+        let truncated = &message[..ENVELOPE_LEN - 1];
+        assert_eq!(ours.open(truncated), Err(OpenError::Garbage));
         message[0] = 9;
         assert_eq!(ours.open(&message), Err(OpenError::OtherVersion(9)));
     }

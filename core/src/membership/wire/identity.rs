@@ -190,11 +190,8 @@ mod tests {
             (9, 0xFFFF),
         ];
         let starts = starts.map(|(incarnation, generation)| identity(incarnation, generation));
-        for (own, other) in starts
-            .iter()
-            .flat_map(|own| starts.map(|other| (*own, other)))
-        {
-            for other in [other, other.departing()] {
+        for own in starts {
+            for other in starts.into_iter().chain(starts.map(Identity::departing)) {
                 let next = own.outrank(other).unwrap();
                 assert!(next > other && next > own, "{own} {other} {next}");
                 assert_eq!(next.member(), own.member());

@@ -169,12 +169,8 @@ mod tests {
 
     fn members() -> impl Strategy<Value = Member<Identity>> {
         (identities(), any::<u16>(), 0_u8..3).prop_map(|(id, refutations, state)| {
-            let state = match state {
-                0 => State::Alive,
-                1 => State::Suspect,
-                _ => State::Down,
-            };
-            Member::new(id, refutations, state)
+            let states = [State::Alive, State::Suspect, State::Down];
+            Member::new(id, refutations, states[usize::from(state)])
         })
     }
 
@@ -219,14 +215,12 @@ mod tests {
     #[test]
     fn oversized_packet_is_not_encoded() {
         let identity = Identity::new(NodeId(1), Incarnation(1), 0);
-        let mut packet = Packet::new(identity, identity, Message::Gossip);
-        for _ in 0..8 {
-            packet = packet.with(Member::alive(identity));
-        }
-        assert!(packet.encode(Packet::LEN_MIN).is_ok());
-        let packet = packet
-            .with(Member::alive(identity))
-            .with(Member::alive(identity));
-        assert_eq!(packet.encode(Packet::LEN_MIN), Err(CodecError::Full));
+        let encode = |members| {
+            let empty = Packet::new(identity, identity, Message::Gossip);
+            let packet = (0..members).fold(empty, |packet, _| packet.with(Member::alive(identity)));
+            packet.encode(Packet::LEN_MIN)
+        };
+        assert!(encode(8).is_ok());
+        assert_eq!(encode(10), Err(CodecError::Full));
     }
 }

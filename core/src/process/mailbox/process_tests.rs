@@ -19,15 +19,13 @@ fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
 }
 
 fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
-    let events = node.runtime().events().into_iter();
-    let discards = events.filter_map(|event| {
+    let mut discards = Vec::new();
+    for event in node.runtime().events() {
         if let Event::Process(ProcessEvent::MessageDiscarded { process, discarded }) = event {
-            Some((process, discarded))
-        } else {
-            None
+            discards.push((process, discarded));
         }
-    });
-    discards.collect()
+    }
+    discards
 }
 
 #[test]

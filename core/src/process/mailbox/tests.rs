@@ -48,17 +48,20 @@ fn message_holding_its_own_address_is_dropped_without_deadlock() {
 }
 
 #[test]
-fn never_lent_durable_mailbox_passes_its_messages_to_the_hook() {
-    let left = Arc::new(Mutex::new(Vec::new()));
-    let seen = left.clone();
-    let durable = DurableMailbox::new(4, FullPolicy::Reject)
-        .on_undelivered(move |messages| seen.lock().unwrap().push(messages));
-    let address = durable.address();
-    address.try_send(1).unwrap();
-    address.try_send(2).unwrap();
-    drop(durable);
-    assert_eq!(address.try_send(3), Err(DeliveryError::Closed(3)));
-    assert_eq!(*left.lock().unwrap(), [[1, 2]]);
+fn never_lent_durable_mailbox_passes_its_messages_to_the_hook_unless_it_is_empty() {
+    for (sent, calls) in [(vec![1_u32, 2], vec![[1, 2]]), (vec![], vec![])] {
+        let left = Arc::new(Mutex::new(Vec::new()));
+        let seen = left.clone();
+        let durable = DurableMailbox::new(4, FullPolicy::Reject)
+            .on_undelivered(move |messages| seen.lock().unwrap().push(messages));
+        let address = durable.address();
+        for message in &sent {
+            address.try_send(*message).unwrap();
+        }
+        drop(durable);
+        assert_eq!(address.try_send(3), Err(DeliveryError::Closed(3)));
+        assert_eq!(*left.lock().unwrap(), calls, "{sent:?}");
+    }
 }
 
 #[test]
@@ -68,16 +71,6 @@ fn replaced_hook_may_own_an_address_of_its_mailbox() {
     let durable = durable.on_undelivered(move |_| drop(owned));
     let _durable = durable.on_undelivered(drop);
     assert_eq!(other.try_send(1), Ok(()));
-}
-
-#[test]
-fn empty_durable_mailbox_does_not_call_its_hook() {
-    let calls = Arc::new(Mutex::new(0));
-    let seen = calls.clone();
-    let durable = DurableMailbox::<u32>::new(4, FullPolicy::Reject)
-        .on_undelivered(move |_| *seen.lock().unwrap() += 1);
-    drop(durable);
-    assert_eq!(*calls.lock().unwrap(), 0);
 }
 
 /// Returns a mailbox that holds 8 of at most 10 bytes. Each message is its own size.

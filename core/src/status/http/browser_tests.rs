@@ -25,9 +25,8 @@ pub(super) struct Observations {
 
 /// Returns the page as a file in which a script mocks the node.
 pub(super) fn mocked_page(status: &Status, script: &str) -> String {
-    let status = serde_json::to_string(status)
-        .unwrap()
-        .replace('<', "\\u003c");
+    let json = serde_json::to_string(status).unwrap();
+    let status = json.replace('<', "\\u003c");
     let node = format!(
         "<script>let responds = true, result = null;\n\
          window.fetch = async () => {{\n\
@@ -55,17 +54,8 @@ pub(super) fn run(status: &Status, script: &str) -> Option<Observations> {
     let page = dom(&format!("file://{}", path.display()))?;
     let (_, result) = page.rsplit_once("<pre id=\"result\">").expect("a result");
     let (result, _) = result.split_once("</pre>").unwrap();
-    let entities = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&nbsp;", "\u{a0}"),
-        ("&amp;", "&"),
-    ];
-    let plain = entities
-        .iter()
-        .fold(result.to_owned(), |text, (entity, char)| {
-            text.replace(entity, char)
-        });
+    let result = result.replace("&lt;", "<").replace("&gt;", ">");
+    let plain = result.replace("&nbsp;", "\u{a0}").replace("&amp;", "&");
     Some(serde_json::from_str(&plain).unwrap())
 }
 
@@ -76,12 +66,8 @@ pub(super) fn dom(address: &str) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     // The sandbox is unavailable to root, as in CI. The only page is ours.
     let output = Command::new(program)
-        .args([
-            "--headless",
-            "--no-sandbox",
-            "--disable-gpu",
-            "--no-first-run",
-        ])
+        .args(["--headless", "--no-sandbox"])
+        .args(["--disable-gpu", "--no-first-run"])
         .args(["--disable-background-networking", "--enable-logging=stderr"])
         .args(["--window-size=1400,900", "--virtual-time-budget=12000"])
         .arg(format!("--user-data-dir={}", folder.path().display()))

@@ -13,6 +13,7 @@ use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::process::{Context, ProcessSpec};
 use crate::status::Status;
 use crate::system::{System, SystemError};
+use crate::testing::assert_contains;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -27,12 +28,16 @@ fn send_request(address: SocketAddr, request: &str) -> String {
 }
 
 fn get(address: SocketAddr, path: &str) -> (String, String) {
-    let response = send_request(
-        address,
-        &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n"),
-    );
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n");
+    let response = send_request(address, &request);
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head.to_owned(), body.to_owned())
+}
+
+#[track_caller]
+fn assert_has_line(text: &str, expected: &str) {
+    let has_line = text.lines().any(|line| line == expected);
+    assert!(has_line, "{expected}: {text}");
 }
 
 const SHOP: &str = "<img src=x onerror=document.title='owned'>";
@@ -64,25 +69,13 @@ async fn every_path_is_served_until_the_node_stops() {
     assert_eq!(status.names[0].names[0].name, SHOP);
     let (head, metrics) = get(address, "/metrics");
     assert!(head.contains(Format::Prometheus.content_type()), "{head}");
-    for line in [
-        "steadfast_ready 1.0",
-        "steadfast_names{scope=\"shops\"} 1.0",
-        "# TYPE steadfast_node_info gauge",
-    ] {
-        assert!(
-            metrics.lines().any(|exposed| exposed == line),
-            "{line}: {metrics}"
-        );
-    }
+    assert_has_line(&metrics, "steadfast_ready 1.0");
+    assert_has_line(&metrics, "steadfast_names{scope=\"shops\"} 1.0");
+    assert_has_line(&metrics, "# TYPE steadfast_node_info gauge");
     let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
-    let response = send_request(
-        address,
-        &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n"),
-    );
-    assert!(
-        response.contains(Format::OpenMetrics.content_type()),
-        "{response}"
-    );
+    let request = format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n");
+    let response = send_request(address, &request);
+    assert_contains(&response, Format::OpenMetrics.content_type());
     assert!(response.ends_with("# EOF\n"), "{response}");
     assert!(get(address, "/nothing").0.starts_with("HTTP/1.1 404"));
     assert!(system.stop().await);
@@ -99,11 +92,7 @@ impl Actor for Cart {
 
     async fn handle(&mut self, succeeds: bool, context: &mut ActorContext<Self>) -> ActorResult {
         context.checkpoint();
-        if succeeds {
-            Ok(())
-        } else {
-            Err("the cart has failed".into())
-        }
+        succeeds.then_some(()).ok_or("the cart has failed".into())
     }
 }
 
@@ -137,10 +126,8 @@ async fn metrics_count_the_calls_and_writes_of_actors_by_type() {
 async fn foreign_host_wrong_method_and_oversized_request_are_rejected() {
     let (system, address) = start().await;
     let code = |request: &str| {
-        send_request(address, request)
-            .split(' ')
-            .nth(1)
-            .map(str::to_owned)
+        let response = send_request(address, request);
+        response.split(' ').nth(1).map(str::to_owned)
     };
     let with_host = |host: &str| code(&format!("GET /status HTTP/1.1\r\nHost: {host}\r\n\r\n"));
     for own in [
@@ -162,10 +149,8 @@ async fn foreign_host_wrong_method_and_oversized_request_are_rejected() {
     }
     let post = "POST /status HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n";
     assert_eq!(code(post).as_deref(), Some("405"));
-    let long = format!(
-        "GET /{} HTTP/1.1\r\nHost: localhost\r\n\r\n",
-        "a".repeat(1 << 17)
-    );
+    let path = "a".repeat(1 << 17);
+    let long = format!("GET /{path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
     let mut stream = TcpStream::connect(address).unwrap();
     // The server may reject the request before it is fully sent.
     drop(stream.write_all(long.as_bytes()));
@@ -216,10 +201,8 @@ async fn node_is_alive_while_a_worker_blocks_its_thread() {
     begin.recv_timeout(LIMIT).unwrap();
     let (head, body) = get(address, "/alive");
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
-    assert!(
-        body.starts_with("alive\n") && body.contains("busy"),
-        "{body}"
-    );
+    assert!(body.starts_with("alive\n"), "{body}");
+    assert_contains(body, "busy");
     drop(end);
     assert!(system.stop().await);
 }
@@ -230,10 +213,7 @@ async fn start_fails_if_the_address_is_in_use() {
     let address = taken.local_addr().unwrap().to_string();
     let started = System::builder().http(address.clone()).start().await;
     let error = format!("{:?}", started.unwrap_err());
-    assert!(
-        error.contains(&format!("cannot listen on {address} for HTTP")),
-        "{error}"
-    );
+    assert_contains(&error, &format!("cannot listen on {address} for HTTP"));
 }
 
 /// Returns a status with every field populated.
@@ -257,9 +237,8 @@ fn documented_metrics_match_the_exported_ones() {
     });
     let names: BTreeSet<String> = names.collect();
     let docs = std::fs::read_to_string(package.join("../docs/metrics.md")).unwrap();
-    let documented = docs
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `steadfast_"));
+    let rows = docs.lines();
+    let documented = rows.filter_map(|line| line.strip_prefix("| `steadfast_"));
     let documented = documented.filter_map(|line| line.split(['`', '{']).next());
     let documented = documented.map(|name| format!("steadfast_{name}")).collect();
     assert_eq!(names, documented);
@@ -293,12 +272,9 @@ fn promtool_accepts_the_metrics() {
 #[test]
 fn metrics_have_the_expiry_and_the_failed_reload_of_the_certificate() {
     let text = exposition::write(&full(), None, Format::Prometheus).unwrap();
-    for expected in [
-        "steadfast_certificate_expiry_timestamp_seconds 4102444800.0",
-        "steadfast_certificate_reload_failed 1.0",
-    ] {
-        assert!(text.lines().any(|line| line == expected), "{text}");
-    }
+    let expiry = "steadfast_certificate_expiry_timestamp_seconds 4102444800.0";
+    assert_has_line(&text, expiry);
+    assert_has_line(&text, "steadfast_certificate_reload_failed 1.0");
 }
 
 #[test]
@@ -307,7 +283,7 @@ fn label_values_are_escaped() {
     status.names[0].scope = "a\"} 7\n\\".into();
     let text = exposition::write(&status, None, Format::Prometheus).unwrap();
     let expected = r#"steadfast_names{scope="a\"} 7\n\\"} 3.0"#;
-    assert!(text.lines().any(|line| line == expected), "{text}");
+    assert_has_line(&text, expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -316,10 +292,7 @@ async fn page_shows_the_node_and_escapes_names() {
     let Some(page) = dom(&format!("http://{address}/")) else {
         return;
     };
-    assert!(
-        page.contains("<h1 id=\"name\">n1 of steadfast</h1>"),
-        "{page}"
-    );
+    assert_contains(&page, "<h1 id=\"name\">n1 of steadfast</h1>");
     assert!(page.contains("&lt;img src=x onerror="), "{page}");
     assert!(!page.contains("<img"), "{page}");
     assert!(page.contains(">Ready</span>"), "{page}");
@@ -352,20 +325,15 @@ fn page_filters_by_keyboard_and_reports_an_unresponsive_node() {
     let Some(observed) = run(&status, script) else {
         return;
     };
-    for text in ["repairing <b>files", "46 MiB of 1 GiB", "cannot survive"] {
-        assert!(observed.details.contains(text), "{}", observed.details);
-    }
-    for text in ["expires in", "n1.pem: the file is truncated"] {
-        assert!(observed.details.contains(text), "{}", observed.details);
+    let of_store = ["repairing <b>files", "46 MiB of 1 GiB", "cannot survive"];
+    let of_certificate = ["expires in", "n1.pem: the file is truncated"];
+    for text in of_store.iter().chain(&of_certificate) {
+        assert_contains(&observed.details, text);
     }
     assert!(observed.before.contains("archive") && observed.before.contains("journal"));
     assert!(!observed.filtered.contains("archive") && observed.filtered.contains("journal"));
     assert_eq!(observed.before, observed.after);
-    assert!(
-        observed.silent[0].contains("n1 is not responding."),
-        "{:?}",
-        observed.silent
-    );
+    assert_contains(&observed.silent[0], "n1 is not responding.");
     assert_eq!(observed.silent[1], "Not responding");
     assert!(observed.narrow);
 }

@@ -75,10 +75,8 @@ fn policy(id: &str, acknowledged: bool) -> ChildPolicy {
 }
 
 fn limit(intensity: u32) -> RestartLimit {
-    RestartLimit {
-        intensity,
-        period: Duration::from_secs(5),
-    }
+    let period = Duration::from_secs(5);
+    RestartLimit { intensity, period }
 }
 
 fn static_machine(intensity: u32, children: &[(&str, bool)]) -> Bench<StaticMachine<()>> {
@@ -133,8 +131,7 @@ fn failed_spawn_is_retried_on_the_next_tick() {
 fn due_restart_does_not_wake_a_busy_supervisor() {
     let mut machine = static_machine(9, &[("a", false), ("b", true)]);
     assert_eq!(machine.feed(Input::Begin), ["spawn a"]);
-    let a = ChildKey(0);
-    let b = ChildKey(1);
+    let [a, b] = [0, 1].map(ChildKey);
     let spawned = Input::Spawned(a, Ok(process(2)));
     assert_eq!(machine.feed(spawned), ["spawn b"]);
     assert_eq!(machine.feed(Input::Spawned(b, Ok(process(3)))), NOTHING);
@@ -156,18 +153,15 @@ fn due_restart_does_not_wake_a_busy_supervisor() {
 #[test]
 fn child_spawned_after_the_pool_exceeds_its_limit_is_stopped() {
     let mut dynamic = dynamic_machine(4, 2);
-    let first = ChildKey(0);
-    let second = ChildKey(1);
+    let [first, second] = [0, 1].map(ChildKey);
     for (key, process) in [(first, process(10)), (second, process(11))] {
         dynamic.feed(Input::Exited(process, ExitReason::Killed));
         dynamic.feed(Input::Spawned(key, Err(SPAWN_ERROR)));
     }
     // Four restarts are used; the next rejection exceeds the limit.
     assert_eq!(dynamic.feed(Input::Tick), ["spawn w#1", "spawn w#2"]);
-    assert_eq!(
-        dynamic.feed(Input::Spawned(first, Err(SPAWN_ERROR))),
-        NOTHING
-    );
+    let rejected = Input::Spawned(first, Err(SPAWN_ERROR));
+    assert_eq!(dynamic.feed(rejected), NOTHING);
     let spawned = Input::Spawned(second, Ok(process(30)));
     assert_eq!(dynamic.feed(spawned), ["signal 30"]);
     let exited = Input::Exited(process(30), ExitReason::SHUTDOWN);

@@ -90,15 +90,11 @@ mod tests {
         }
     }
 
-    fn ceilings(backoff: &Backoff) -> Vec<u128> {
-        (1..=6)
-            .map(|attempt| backoff.ceiling(attempt).as_millis())
-            .collect()
-    }
-
     #[test]
     fn base_above_the_cap_is_capped() {
-        assert_eq!(ceilings(&backoff(500, 2.0, 300, 0.0)), [300; 6]);
+        let backoff = backoff(500, 2.0, 300, 0.0);
+        let ceilings = (1..=6).map(|attempt| backoff.ceiling(attempt).as_millis());
+        assert_eq!(Vec::from_iter(ceilings), [300; 6]);
     }
 
     #[test]
@@ -112,10 +108,8 @@ mod tests {
             (1.0, -0.1),
             (1.0, f64::NAN),
         ] {
-            assert!(
-                !backoff(1, factor, 2, jitter).is_valid(),
-                "{factor} {jitter}"
-            );
+            let backoff = backoff(1, factor, 2, jitter);
+            assert!(!backoff.is_valid(), "{factor} {jitter}");
         }
     }
 

@@ -74,16 +74,11 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn seconds(seconds: u64) -> Timestamp {
-        Timestamp::ZERO + Duration::from_secs(seconds)
-    }
+    use crate::testing::at;
 
     fn limit(intensity: u32, period: u64) -> RestartLimit {
-        RestartLimit {
-            intensity,
-            period: Duration::from_secs(period),
-        }
+        let period = Duration::from_secs(period);
+        RestartLimit { intensity, period }
     }
 
     fn restart(window: &mut Window, limit: RestartLimit, now: Timestamp) -> LimitCheck {
@@ -96,7 +91,7 @@ mod tests {
 
     #[test]
     fn intensity_zero_allows_no_restart() {
-        let check = restart(&mut Window::default(), limit(0, 5), seconds(0));
+        let check = restart(&mut Window::default(), limit(0, 5), at(0));
         assert_eq!((check.in_window, check.allowed), (1, false));
     }
 
@@ -104,9 +99,9 @@ mod tests {
     fn restart_exactly_one_period_old_still_counts() {
         let mut window = Window::default();
         let limit = limit(1, 5);
-        assert!(restart(&mut window, limit, seconds(0)).allowed);
-        assert!(!restart(&mut window, limit, seconds(5)).allowed);
-        let later = seconds(5) + Duration::from_nanos(1);
+        assert!(restart(&mut window, limit, at(0)).allowed);
+        assert!(!restart(&mut window, limit, at(5)).allowed);
+        let later = at(5) + Duration::from_nanos(1);
         assert!(restart(&mut window, limit, later).allowed);
     }
 
@@ -114,7 +109,7 @@ mod tests {
     fn restarts_spaced_wider_than_the_window_never_exceed() {
         let mut window = Window::default();
         for step in 0..1000 {
-            let check = restart(&mut window, limit(1, 5), seconds(step * 6));
+            let check = restart(&mut window, limit(1, 5), at(step * 6));
             assert!(check.allowed, "step {step}");
         }
         assert_eq!(window.0.len(), 1);

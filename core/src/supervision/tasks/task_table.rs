@@ -338,10 +338,8 @@ mod tests {
         let longer = table.stop(process(1), Some(TWENTY), Timestamp(5));
         assert_eq!((longer, table.next_deadline()), (None, Some(Timestamp(20))));
         let shorter = table.stop(process(1), Some(TEN), Timestamp(5));
-        assert_eq!(
-            (shorter, table.next_deadline()),
-            (None, Some(Timestamp(15)))
-        );
+        assert_eq!(shorter, None);
+        assert_eq!(table.next_deadline(), Some(Timestamp(15)));
         let killed = table.stop(process(1), Some(ShutdownPolicy::Brutal), Timestamp(6));
         let expected = StopStep::kill(process(0), "work#1".into(), process(1));
         assert_eq!(killed, Some(expected));
@@ -381,11 +379,8 @@ mod tests {
                 table.stop(process(1), stop, Timestamp(0));
             }
             let exited = table.exited(process(1), &reason).unwrap();
-            assert_eq!(
-                (exited.failed, exited.expected),
-                (failed, stop.is_some()),
-                "{stop:?} {reason}"
-            );
+            assert_eq!(exited.failed, failed, "{stop:?} {reason}");
+            assert_eq!(exited.expected, stop.is_some(), "{stop:?} {reason}");
             assert_eq!(table.next_deadline(), None);
         }
     }

@@ -1,10 +1,9 @@
 //! Tests of calls to a static supervisor.
 
-use super::fixture::with_control;
 use super::fixture::*;
 use crate::supervision::{
-    ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Strategy, SupervisorFlags,
-    SupervisorSpec, WhichChildError,
+    ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, RestartChildError, Strategy,
+    SupervisorFlags, SupervisorSpec, WhichChildError,
 };
 use crate::sync::join;
 
@@ -17,8 +16,7 @@ fn cancelled_start_in_a_group_restart_still_starts_siblings() {
             .child(idle("b"));
         let supervisor = start(&node, spec).await;
         control.plan("a", &[Start::Hang]);
-        control.exit("a", crash());
-        sleep(&node, millis(10)).await;
+        control.crash_and_sleep("a", &node, millis(10)).await;
         let mut cursor = EventCursor::at_end(&node);
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, millis(1)).await;
@@ -73,8 +71,7 @@ fn due_restarts_are_interleaved_with_calls() {
         let wait = constant_backoff(millis(500));
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
-        control.exit("a", crash());
-        sleep(&node, millis(1)).await;
+        control.crash_and_sleep("a", &node, millis(1)).await;
         let slow = |id| {
             control.plan(id, &[Start::Ready(seconds(1))]);
             let supervisor = supervisor.clone();
@@ -102,8 +99,7 @@ fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let running = async || supervisor.count_children().await.unwrap().active;
-        control.exit("b", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("b", &node, seconds(1)).await;
         assert_eq!(running().await, 0);
         let mut flags = SupervisorFlags::new(Strategy::OneForOne);
         flags.backoff = Some(backoff);
@@ -117,21 +113,15 @@ fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
 
 #[test]
 fn temporary_child_of_an_upgrade_is_removed_after_a_failed_start() {
-    use crate::supervision::{ChildSpec, Restart, RestartChildError};
-
     for_all_seeds(|node| async move {
         let supervisor = start(&node, one_for_one()).await;
         let child = ChildSpec::worker("a", |_| async { crash() })
             .restart(Restart::Temporary)
             .acknowledged(seconds(1));
-        supervisor
-            .upgrade(one_for_one().child(child))
-            .await
-            .unwrap();
-        for expected in [
-            RestartChildError::Failed(crash()),
-            RestartChildError::NotFound,
-        ] {
+        let spec = one_for_one().child(child);
+        supervisor.upgrade(spec).await.unwrap();
+        let failed = RestartChildError::Failed(crash());
+        for expected in [failed, RestartChildError::NotFound] {
             assert_eq!(supervisor.restart_child("a").await.err(), Some(expected));
         }
     });

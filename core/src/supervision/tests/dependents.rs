@@ -2,19 +2,21 @@
 
 use std::time::Duration;
 
-use super::fixture::with_control;
 use super::fixture::*;
-use crate::process::{Context, ExitReason};
+use crate::process::ExitReason;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, ChildSpec, Restart, RestartGroupError, SpecError, Strategy, SupervisorSpec,
+    Backoff, Restart, RestartGroupError, SpecError, Strategy, SupervisorSpec,
 };
 use crate::sync::join;
 
+fn dependents_for_one() -> SupervisorSpec<Rt> {
+    SupervisorSpec::new(Strategy::DependentsForOne).intensity(10, seconds(60))
+}
+
 /// `d` needs `b`, which needs `a`; `c` stands between them and needs nothing.
 fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
-    SupervisorSpec::new(Strategy::DependentsForOne)
-        .intensity(10, seconds(60))
+    dependents_for_one()
         .child(control.worker("a"))
         .child(control.worker("b").depends_on(["a"]))
         .child(control.worker("c"))
@@ -23,22 +25,16 @@ fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
 
 #[test]
 fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
-    for upgrades in [false, true] {
+    for (upgrades, restart) in [(false, Restart::Temporary), (true, Restart::Permanent)] {
         with_control(|node, control| async move {
             let spec = || SupervisorSpec::new(Strategy::DependentsForOne).backoff(slow());
-            let restart = if upgrades {
-                Restart::Permanent
-            } else {
-                Restart::Temporary
-            };
             let chain = spec()
                 .child(control.worker("a"))
                 .child(idle("b").restart(restart).depends_on(["a"]))
                 .child(idle("c").depends_on(["b"]));
             let supervisor = start(&node, chain).await;
             for _ in 0..2 {
-                control.exit("a", crash());
-                sleep(&node, millis(50)).await;
+                control.crash_and_sleep("a", &node, millis(50)).await;
                 if upgrades {
                     supervisor.upgrade(spec().child(idle("c"))).await.unwrap();
                 }
@@ -55,17 +51,14 @@ fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
 fn failed_start_delays_only_its_dependents() {
     with_control(|node, control| async move {
         // `c` needs `a` too, but not `b`, whose start fails once.
-        let spec = SupervisorSpec::new(Strategy::DependentsForOne)
-            .intensity(10, seconds(60))
+        let spec = dependents_for_one()
             .child(control.worker("a"))
             .child(control.scripted("b").depends_on(["a"]))
             .child(control.worker("c").depends_on(["a"]))
             .child(control.worker("d").depends_on(["b"]));
         control.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
-        let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
+        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
         let summary = cursor.read();
         assert!(summary.ends_with("+a !b xb ~b +c +b +d"), "{summary}");
     });
@@ -74,17 +67,13 @@ fn failed_start_delays_only_its_dependents() {
 #[test]
 fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
     with_control(|node, control| async move {
-        let spec = SupervisorSpec::new(Strategy::DependentsForOne)
-            .intensity(10, seconds(60))
+        let spec = dependents_for_one()
             .child(control.worker("a").backoff(constant_backoff(seconds(9))))
             .child(control.worker("b").backoff(constant_backoff(seconds(5))))
             .child(idle("c").depends_on(["a", "b"]));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
-        control.exit("b", crash());
-        sleep(&node, seconds(1)).await;
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
+        control.crash_and_sleep("b", &node, seconds(1)).await;
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .c -c !b ~b ^a");
@@ -113,19 +102,15 @@ fn dependency_must_be_an_earlier_sibling() {
 #[test]
 fn dependent_of_two_starts_once_both_have_restarted() {
     with_control(|node, control| async move {
-        let spec = SupervisorSpec::new(Strategy::DependentsForOne)
-            .intensity(10, seconds(60))
+        let spec = dependents_for_one()
             .backoff(slow())
             .child(control.worker("a"))
             .child(control.worker("b"))
             .child(control.worker("c").depends_on(["a", "b"]))
             .child(control.worker("d").depends_on(["c"]));
-        let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit("a", crash());
-        sleep(&node, millis(50)).await;
-        control.exit("b", crash());
-        sleep(&node, seconds(1)).await;
+        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("a", &node, millis(50)).await;
+        control.crash_and_sleep("b", &node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .d -d .c -c !b ~b +a +b +c +d");
     });
 }
@@ -133,18 +118,15 @@ fn dependent_of_two_starts_once_both_have_restarted() {
 #[test]
 fn failed_start_with_backoff_delays_only_its_dependents() {
     with_control(|node, control| async move {
-        let spec = SupervisorSpec::new(Strategy::DependentsForOne)
-            .intensity(10, seconds(60))
+        let spec = dependents_for_one()
             .backoff(slow())
             .child(control.worker("a"))
             .child(control.scripted("b").depends_on(["a"]))
             .child(idle("c").depends_on(["b"]))
             .child(idle("d").depends_on(["a"]));
-        let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
+        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
         control.plan("b", &[Start::Fail]);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
         let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
         assert_eq!(cursor.read(), expected);
     });
@@ -161,8 +143,7 @@ fn restart_group_follows_the_strategy_and_ignores_intensity() {
         for_all_seeds(|node| async move {
             let mut spec = four(&ChildControl::default()).intensity(0, seconds(60));
             spec.flags.strategy = strategy;
-            let supervisor = start(&node, spec).await;
-            let mut cursor = EventCursor::at_end(&node);
+            let (supervisor, mut cursor) = start_observed(&node, spec).await;
             assert_eq!(supervisor.restart_group("b").await, Ok(()));
             assert_eq!(cursor.read(), expected);
             let unknown = supervisor.restart_group("x").await;
@@ -189,15 +170,12 @@ fn failed_restart_group_returns_an_error_and_retries() {
             .backoff(slow())
             .child(control.scripted("b"))
             .child(idle("c"));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
         control.plan("b", &[Start::Fail]);
         let child = "b".into();
         let reason = ExitReason::failed("no start");
-        assert_eq!(
-            supervisor.restart_group("b").await,
-            Err(RestartGroupError::Failed { child, reason })
-        );
+        let failed = RestartGroupError::Failed { child, reason };
+        assert_eq!(supervisor.restart_group("b").await, Err(failed));
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), ".c -c .b -b !b xb ~b +b +c");
     });
@@ -206,10 +184,7 @@ fn failed_restart_group_returns_an_error_and_retries() {
 #[test]
 fn restart_group_fails_when_the_supervisor_stops() {
     for_all_seeds(|node| async move {
-        let stubborn = ChildSpec::worker("b", |_context: Context<Rt>| async move {
-            std::future::pending::<()>().await;
-        });
-        let stubborn = stubborn.trap_exit(true);
+        let stubborn = idle("b").trap_exit(true);
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(stubborn);
         let supervisor = start(&node, spec).await;
         let stop = async {
@@ -239,8 +214,7 @@ fn terminated_child_does_not_restart_with_a_dependency_that_an_upgrade_removed()
         let supervisor = start(&node, spec().child(idle("b").depends_on(["a"]))).await;
         supervisor.terminate_child("b").await.unwrap();
         supervisor.upgrade(spec().child(idle("b"))).await.unwrap();
-        control.exit("a", crash());
-        sleep(&node, seconds(10)).await;
+        control.crash_and_sleep("a", &node, seconds(10)).await;
         let child = supervisor.which_child("b").await.unwrap();
         assert_eq!((child.process, child.starts), (None, 1));
     });

@@ -2,15 +2,14 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
-use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor, DynamicSupervisorRef,
-    DynamicSupervisorSpec, ReconfigureError, RestartChildError, RestartGroupError, ShutdownPolicy,
-    StartChildError, StopError, SupervisorRef, SupervisorSpec, TerminateChildError,
+    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, ReconfigureError,
+    RestartChildError, RestartGroupError, ShutdownPolicy, StartChildError, StopError,
+    SupervisorRef, SupervisorSpec, TerminateChildError,
 };
 
 /// The supervisor that a child calls, once it is known.
@@ -38,18 +37,14 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let parent = parent.clone();
-    ChildSpec::worker("caller", move |context: Context<Rt>| {
-        let parent = parent.clone();
-        let work = work.clone();
-        async move {
-            if let Some(parent) = parent.get() {
-                let started_at = context.runtime().now();
-                work(parent.clone()).await;
-                assert_eq!(context.runtime().now(), started_at);
-            }
-            context.ready();
-            std::future::pending::<()>().await;
+    worker("caller", |context| async move {
+        if let Some(parent) = parent.get() {
+            let started_at = context.runtime().now();
+            work(parent.clone()).await;
+            assert_eq!(context.runtime().now(), started_at);
         }
+        context.ready();
+        std::future::pending::<()>().await;
     })
     .acknowledged(seconds(60))
 }
@@ -57,18 +52,14 @@ where
 /// Returns a child that runs `work` on an exit request and then exits.
 fn runs_during_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
 where
-    W: Fn(Context<Rt>) -> F + Clone + Send + Sync + 'static,
+    W: FnOnce(Context<Rt>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
-    ChildSpec::worker(id, move |context: Context<Rt>| {
-        let work = work.clone();
-        async move {
-            context.exit_requested().await;
-            work(context).await;
-        }
-    })
-    .trap_exit(true)
-    .shutdown(ShutdownPolicy::Infinite)
+    let child = worker(id, |context| async move {
+        context.exit_requested().await;
+        work(context).await;
+    });
+    child.trap_exit(true).shutdown(ShutdownPolicy::Infinite)
 }
 
 /// Requests every kind of change; each must be rejected because the supervisor is waiting
@@ -135,23 +126,17 @@ fn queued_call_fails_once_its_caller_must_stop() {
     with_control(|node, control| async move {
         let parent = Parent::default();
         let results = Results::default();
-        let slot = parent.clone();
-        let writer = results.clone();
-        let caller = ChildSpec::worker("caller", move |context: Context<Rt>| {
-            let parent = slot.clone();
-            let writer = writer.clone();
-            async move {
-                context.runtime().sleep(seconds(3)).await;
-                let result = parent.get().unwrap().start_child(idle("new")).await;
-                writer.lock().unwrap().push(result.map(drop));
-            }
+        let (slot, writer) = (parent.clone(), results.clone());
+        let caller = worker("caller", |context| async move {
+            context.runtime().sleep(seconds(3)).await;
+            let result = slot.get().unwrap().start_child(idle("new")).await;
+            writer.lock().unwrap().push(result.map(drop));
         });
         let caller = caller.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         let spec = one_for_one().child(control.scripted("slow")).child(caller);
         let supervisor = start_parent(&node, &parent, spec).await;
         control.plan("slow", &[Start::Ready(seconds(10))]);
-        control.exit("slow", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("slow", &node, seconds(1)).await;
         // Both wait for the slow start: first the stop, then the call from the child being
         // stopped.
         supervisor.terminate_child("caller").await.unwrap();
@@ -163,35 +148,27 @@ fn queued_call_fails_once_its_caller_must_stop() {
 
 #[test]
 fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
-    for restarts in [false, true] {
+    for (restarts, expected) in [(false, ".self -self"), (true, ".self -self +self")] {
         for_all_seeds(|node| async move {
             let parent = Parent::default();
             let slot = parent.clone();
-            let child = ChildSpec::worker("self", move |context: Context<Rt>| {
-                let parent = slot.clone();
-                async move {
-                    context.runtime().sleep(seconds(1)).await;
-                    let parent = parent.get().unwrap();
-                    let rejected = CallError::WouldDeadlock;
-                    if restarts {
-                        let result = parent.restart_group("self").await;
-                        assert_eq!(result, Err(RestartGroupError::Call(rejected)));
-                    } else {
-                        let result = parent.terminate_child("self").await;
-                        assert_eq!(result, Err(TerminateChildError::Call(rejected)));
-                    }
-                    context.exit_requested().await;
+            let child = worker("self", move |context| async move {
+                context.runtime().sleep(seconds(1)).await;
+                let parent = slot.get().unwrap();
+                let rejected = CallError::WouldDeadlock;
+                if restarts {
+                    let result = parent.restart_group("self").await;
+                    assert_eq!(result, Err(RestartGroupError::Call(rejected)));
+                } else {
+                    let result = parent.terminate_child("self").await;
+                    assert_eq!(result, Err(TerminateChildError::Call(rejected)));
                 }
+                context.exit_requested().await;
             });
             let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
             let supervisor = start_parent(&node, &parent, one_for_one().child(child)).await;
             let mut cursor = EventCursor::at_end(&node);
             sleep(&node, millis(1500)).await;
-            let expected = if restarts {
-                ".self -self +self"
-            } else {
-                ".self -self"
-            };
             assert_eq!(cursor.read(), expected);
             supervisor.terminate_child("self").await.unwrap();
         });
@@ -205,24 +182,17 @@ fn only_descendants_that_the_supervisor_awaits_are_rejected() {
         let results = Results::default();
         let caller = runs_during_restart(&parent, |parent| async move {
             let rejected = parent.start_child(idle("new")).await.map(drop);
-            assert_eq!(
-                rejected,
-                Err(StartChildError::Call(CallError::WouldDeadlock))
-            );
+            let expected = StartChildError::Call(CallError::WouldDeadlock);
+            assert_eq!(rejected, Err(expected));
         });
-        let slot = parent.clone();
-        let writer = results.clone();
+        let (slot, writer) = (parent.clone(), results.clone());
         // Its supervisor is not waiting for this child, so its call may block.
-        let free = ChildSpec::worker("free", move |_context: Context<Rt>| {
-            let parent = slot.clone();
-            let writer = writer.clone();
-            async move {
-                if let Some(parent) = parent.get() {
-                    let result = parent.start_child(idle("free's")).await;
-                    writer.lock().unwrap().push(result.map(drop));
-                }
-                std::future::pending::<()>().await;
+        let free = worker("free", |_| async move {
+            if let Some(parent) = slot.get() {
+                let result = parent.start_child(idle("free's")).await;
+                writer.lock().unwrap().push(result.map(drop));
             }
+            std::future::pending::<()>().await;
         });
         let inner = one_for_one()
             .child(free)
@@ -243,14 +213,11 @@ fn child_that_stops_its_supervisor_does_not_deadlock() {
     for_all_seeds(|node| async move {
         let parent = Parent::default();
         let slot = parent.clone();
-        let child = ChildSpec::worker("last", move |context: Context<Rt>| {
-            let parent = slot.clone();
-            async move {
-                context.runtime().sleep(seconds(1)).await;
-                let stopped = parent.get().unwrap().stop(seconds(60)).await;
-                assert_eq!(stopped, Err(StopError::WouldDeadlock));
-                context.exit_requested().await;
-            }
+        let child = worker("last", |context| async move {
+            context.runtime().sleep(seconds(1)).await;
+            let stopped = slot.get().unwrap().stop(seconds(60)).await;
+            assert_eq!(stopped, Err(StopError::WouldDeadlock));
+            context.exit_requested().await;
         });
         let spec = one_for_one().child(child.trap_exit(true));
         let supervisor = start_parent(&node, &parent, spec).await;
@@ -260,25 +227,15 @@ fn child_that_stops_its_supervisor_does_not_deadlock() {
     });
 }
 
-async fn pool(node: &Node<Rt>) -> DynamicSupervisorRef<Rt> {
-    let spec = DynamicSupervisorSpec::new();
-    DynamicSupervisor::start(node, "pool", spec).await.unwrap()
-}
-
 #[test]
 fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
     for_all_seeds(|node| async move {
-        let pool = pool(&node).await;
+        let pool = pool(&node, DynamicSupervisorSpec::new()).await;
         let results = Results::default();
-        let parent = pool.clone();
-        let writer = results.clone();
-        let child = runs_during_stop("self", move |context| {
-            let parent = parent.clone();
-            let writer = writer.clone();
-            async move {
-                let result = parent.terminate_child(context.id()).await;
-                writer.lock().unwrap().push(result);
-            }
+        let (parent, writer) = (pool.clone(), results.clone());
+        let child = runs_during_stop("self", |context| async move {
+            let result = parent.terminate_child(context.id()).await;
+            writer.lock().unwrap().push(result);
         });
         pool.start_child(child).await.unwrap();
         let started_at = node.runtime().now();
@@ -292,16 +249,13 @@ fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
 #[test]
 fn dynamic_child_that_stops_itself_gets_an_error_and_is_stopped() {
     for_all_seeds(|node| async move {
-        let pool = pool(&node).await;
+        let pool = pool(&node, DynamicSupervisorSpec::new()).await;
         let parent = pool.clone();
-        let child = ChildSpec::worker("self", move |context: Context<Rt>| {
-            let parent = parent.clone();
-            async move {
-                let result = parent.terminate_child(context.id()).await;
-                let rejected = TerminateChildError::Call(CallError::WouldDeadlock);
-                assert_eq!(result, Err(rejected));
-                context.exit_requested().await;
-            }
+        let child = worker("self", |context| async move {
+            let result = parent.terminate_child(context.id()).await;
+            let rejected = TerminateChildError::Call(CallError::WouldDeadlock);
+            assert_eq!(result, Err(rejected));
+            context.exit_requested().await;
         });
         let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         pool.start_child(child).await.unwrap();

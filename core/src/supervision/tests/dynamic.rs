@@ -1,18 +1,10 @@
 //! Dynamic supervisors.
 
-use super::fixture::with_control;
 use super::fixture::*;
-use crate::process::{ExitReason, Node};
+use crate::process::ExitReason;
 use crate::runtime::Clock;
-use crate::supervision::{
-    DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
-    StartChildError,
-};
+use crate::supervision::{DynamicSupervisorSpec, Restart, SpecError, StartChildError};
 use crate::sync::join;
-
-async fn pool(node: &Node<Rt>, spec: DynamicSupervisorSpec<Rt>) -> DynamicSupervisorRef<Rt> {
-    DynamicSupervisor::start(node, "pool", spec).await.unwrap()
-}
 
 fn lenient() -> DynamicSupervisorSpec<Rt> {
     DynamicSupervisorSpec::new().intensity(1000, seconds(10))
@@ -47,11 +39,9 @@ fn max_children_counts_starting_and_restarting_children() {
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
         control.plan("b", &[Start::Ready(seconds(5))]);
-        let other = pool.clone();
-        let slow = other.start_child(control.scripted("b"));
+        let slow = pool.start_child(control.scripted("b"));
         let rejected = async {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("c")).await.unwrap_err()
@@ -69,8 +59,7 @@ fn slow_start_does_not_block_other_starts() {
         let pool = pool(&node, lenient()).await;
         control.plan("a", &[Start::Ready(seconds(5))]);
         let started_at = node.runtime().now();
-        let other = pool.clone();
-        let slow = other.start_child(control.scripted("a"));
+        let slow = pool.start_child(control.scripted("a"));
         let quick = async {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("b")).await.unwrap();

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use crate::collections::SortedMap;
 use crate::event::{Event, SupervisionEvent};
-use crate::process::{Context, ExitReason, Node, ProcessId, StartInfo};
+use crate::process::{Context, ExitReason, IntoExit, Node, ProcessId, StartInfo};
 use crate::runtime::Clock;
 use crate::supervision::{
-    Backoff, ChildSpec, ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
+    Backoff, ChildSpec, ChildStatus, DynamicSupervisor, DynamicSupervisorRef,
+    DynamicSupervisorSpec, RestartLimit, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
 use crate::testing::{self, TestRuntime};
-pub(super) use crate::testing::{incidents, millis, seconds};
+pub(super) use crate::testing::{assert_contains, incidents, millis, seconds};
 
 pub(super) type Rt = TestRuntime;
 
@@ -53,6 +54,18 @@ pub(super) const fn constant_backoff(delay: Duration) -> Backoff {
     }
 }
 
+pub(super) const fn restart_limit(intensity: u32, period: Duration) -> RestartLimit {
+    RestartLimit { intensity, period }
+}
+
+/// Returns a child that runs a clone of `body` at each start.
+pub(super) fn worker<F: Future<Output: IntoExit> + Send + 'static>(
+    id: &str,
+    body: impl FnOnce(Context<Rt>) -> F + Clone + Send + Sync + 'static,
+) -> ChildSpec<Rt> {
+    ChildSpec::worker(id, move |context| body.clone()(context))
+}
+
 /// Returns a child that runs until it is stopped.
 pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
     ChildSpec::worker(id, |_context| std::future::pending::<()>())
@@ -73,13 +86,8 @@ struct Script {
 impl ChildControl {
     /// Returns a child that exits when `exit` is called for it.
     pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
-        let control = self.clone();
-        let name = id.to_owned();
-        ChildSpec::worker(id, move |_context: Context<Rt>| {
-            let control = control.clone();
-            let name = name.clone();
-            async move { control.run_until_exit(&name).await }
-        })
+        let (control, name) = (self.clone(), id.to_owned());
+        worker(id, |_| async move { control.run_until_exit(&name).await })
     }
 
     /// Makes the child exit, and its next incarnation too if called twice.
@@ -92,17 +100,21 @@ impl ChildControl {
         }
     }
 
+    /// Crashes the child, and then lets virtual time pass.
+    pub(super) async fn crash_and_sleep(&self, id: &str, node: &Node<Rt>, time: Duration) {
+        self.exit(id, crash());
+        sleep(node, time).await;
+    }
+
     async fn run_until_exit(&self, name: &str) -> ExitReason {
         let reason = poll_fn(|task| {
             let mut control = self.0.lock().unwrap();
             let exits = control.entry(name.to_owned()).or_default();
-            match exits.reasons.pop_front() {
-                Some(reason) => Poll::Ready(reason),
-                None => {
-                    exits.waker = Some(task.waker().clone());
-                    Poll::Pending
-                }
+            let reason = exits.reasons.pop_front();
+            if reason.is_none() {
+                exits.waker = Some(task.waker().clone());
             }
+            reason.map_or(Poll::Pending, Poll::Ready)
         });
         let reason = reason.await;
         if let ExitReason::Panic(text) = &reason {
@@ -114,30 +126,22 @@ impl ChildControl {
     /// Scripts the next starts of a child.
     pub(super) fn plan(&self, id: &str, starts: &[Start]) {
         let mut plans = self.0.lock().unwrap();
-        plans
-            .entry(id.to_owned())
-            .or_default()
-            .starts
-            .extend(starts);
+        let script = plans.entry(id.to_owned()).or_default();
+        script.starts.extend(starts);
     }
 
     /// Returns a child that starts as scripted, within a minute, and exits when
     /// [`exit`](ChildControl::exit) is called for it.
     pub(super) fn scripted(&self, id: &str) -> ChildSpec<Rt> {
-        let control = self.clone();
-        let name = id.to_owned();
-        ChildSpec::worker(id, move |context: Context<Rt>| {
-            let control = control.clone();
-            let name = name.clone();
-            async move {
-                match control.next_start(&name) {
-                    Start::Ready(after) => context.runtime().sleep(after).await,
-                    Start::Fail => return ExitReason::failed("no start"),
-                    Start::Hang => std::future::pending().await,
-                }
-                context.ready_with(StartInfo::new(name.clone()));
-                control.run_until_exit(&name).await
+        let (control, name) = (self.clone(), id.to_owned());
+        worker(id, |context| async move {
+            match control.next_start(&name) {
+                Start::Ready(after) => context.runtime().sleep(after).await,
+                Start::Fail => return ExitReason::failed("no start"),
+                Start::Hang => std::future::pending().await,
             }
+            context.ready_with(StartInfo::new(name.clone()));
+            control.run_until_exit(&name).await
         })
         .acknowledged(seconds(60))
     }
@@ -174,6 +178,21 @@ pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> Supervis
     Supervisor::start(node, "top", spec).await.unwrap()
 }
 
+/// Like [`start`], with a cursor over the events after the start.
+pub(super) async fn start_observed(
+    node: &Node<Rt>,
+    spec: SupervisorSpec<Rt>,
+) -> (SupervisorRef<Rt>, EventCursor) {
+    (start(node, spec).await, EventCursor::at_end(node))
+}
+
+pub(super) async fn pool(
+    node: &Node<Rt>,
+    spec: DynamicSupervisorSpec<Rt>,
+) -> DynamicSupervisorRef<Rt> {
+    DynamicSupervisor::start(node, "pool", spec).await.unwrap()
+}
+
 /// Lets virtual time pass.
 pub(super) async fn sleep(node: &Node<Rt>, time: Duration) {
     node.runtime().sleep(time).await;
@@ -189,10 +208,8 @@ impl EventCursor {
     /// Returns a cursor at the end of the event log.
     pub(super) fn at_end(node: &Node<Rt>) -> Self {
         let read = node.runtime().events().len();
-        Self {
-            node: node.clone(),
-            read,
-        }
+        let node = node.clone();
+        Self { node, read }
     }
 
     pub(super) fn read(&mut self) -> String {

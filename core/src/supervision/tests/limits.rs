@@ -1,13 +1,11 @@
 //! Tests of backoff, concurrent failures and per-child restart limits.
 
-use super::fixture::with_control;
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Node};
 use crate::supervision::{
-    Backoff, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec, RestartLimit, ShutdownPolicy,
-    Strategy, SupervisorSpec,
+    Backoff, ChildStatus, DynamicSupervisorSpec, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
 fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {
@@ -41,12 +39,10 @@ fn backoff_delays_only_its_own_child() {
             .child(control.worker("a").backoff(growing(0.0)))
             .child(control.worker("b"));
         let supervisor = start(&node, spec).await;
-        control.exit("a", crash());
-        sleep(&node, millis(900)).await;
+        control.crash_and_sleep("a", &node, millis(900)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Restarting);
         // One child's backoff does not delay another.
-        control.exit("b", crash());
-        sleep(&node, millis(50)).await;
+        control.crash_and_sleep("b", &node, millis(50)).await;
         process(&supervisor, "b").await;
         sleep(&node, millis(100)).await;
         process(&supervisor, "a").await;
@@ -62,8 +58,7 @@ fn jitter_differs_between_children() {
             .child(control.worker("b"));
         let _supervisor = start(&node, spec).await;
         control.exit("a", crash());
-        control.exit("b", crash());
-        sleep(&node, seconds(10)).await;
+        control.crash_and_sleep("b", &node, seconds(10)).await;
         let delays = delays(&node);
         assert_eq!(delays.len(), 2);
         assert_ne!(delays[0], delays[1]);
@@ -81,10 +76,8 @@ fn group_siblings_stop_before_the_backoff() {
             .child(idle("a"))
             .child(control.worker("b"))
             .child(idle("c"));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit("b", crash());
-        sleep(&node, millis(500)).await;
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("b", &node, millis(500)).await;
         assert_eq!(cursor.read(), "!b ~b .c -c");
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
@@ -100,12 +93,9 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
             .child(control.worker("a"))
             .child(control.worker("b").backoff(growing(0.0)))
             .child(idle("c"));
-        let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
-        control.exit("b", crash());
-        sleep(&node, millis(500)).await;
-        control.exit("a", crash());
-        sleep(&node, seconds(10)).await;
+        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("b", &node, millis(500)).await;
+        control.crash_and_sleep("a", &node, seconds(10)).await;
         assert_eq!(cursor.read(), "!b ~b .c -c !a ~a +a +b +c");
     });
 }
@@ -114,20 +104,15 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
 fn child_over_its_own_limit_is_abandoned_alone() {
     for strategy in OTP_STRATEGIES {
         with_control(|node, control| async move {
-            let own = RestartLimit {
-                intensity: 1,
-                period: seconds(60),
-            };
+            let own = restart_limit(1, seconds(60));
             let spec = spec(strategy)
                 .child(control.worker("a").limit(own))
                 .child(idle("b"));
             let supervisor = start(&node, spec).await;
-            control.exit("a", crash());
-            sleep(&node, seconds(1)).await;
+            control.crash_and_sleep("a", &node, seconds(1)).await;
             let bystander = process(&supervisor, "b").await;
             let mut cursor = EventCursor::at_end(&node);
-            control.exit("a", crash());
-            sleep(&node, seconds(1)).await;
+            control.crash_and_sleep("a", &node, seconds(1)).await;
             assert_eq!(cursor.read(), "!a limit:a");
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
             assert_eq!(process(&supervisor, "b").await, bystander);
@@ -143,19 +128,14 @@ fn child_over_its_own_limit_is_abandoned_alone() {
 #[test]
 fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
     with_control(|node, control| async move {
-        let own = RestartLimit {
-            intensity: 0,
-            period: seconds(60),
-        };
+        let own = restart_limit(0, seconds(60));
         let spec = spec(Strategy::OneForAll)
             .child(control.worker("a"))
             .child(control.scripted("b").limit(own))
             .child(idle("c"));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
         control.plan("b", &[Start::Fail]);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .c -c .b -b +a !b xb limit:b +c");
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
     });
@@ -166,14 +146,9 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
     with_control(|node, control| async move {
         // The limit of 10 restarts in 60 s applies to each child, not to all children
         // together.
-        let own = RestartLimit {
-            intensity: 10,
-            period: seconds(60),
-        };
-        let agents = DynamicSupervisorSpec::new().intensity(1000, seconds(60));
-        let agents = DynamicSupervisor::start(&node, "agents", agents)
-            .await
-            .unwrap();
+        let own = restart_limit(10, seconds(60));
+        let spec = DynamicSupervisorSpec::new().intensity(1000, seconds(60));
+        let agents = pool(&node, spec).await;
         let mut others = Vec::new();
         for _ in 0..5 {
             let agent = agents.start_child(idle("agent").limit(own)).await.unwrap();
@@ -182,8 +157,7 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
         let flapping = control.worker("flapping").limit(own);
         agents.start_child(flapping).await.unwrap();
         for _ in 0..11 {
-            control.exit("flapping", crash());
-            sleep(&node, millis(10)).await;
+            control.crash_and_sleep("flapping", &node, millis(10)).await;
         }
         sleep(&node, seconds(1)).await;
         let left = agents.which_children().await.unwrap().into_iter().rev();
@@ -203,23 +177,15 @@ fn maximum_durations_do_not_overflow() {
             jitter: 0.5,
             reset_after: ENDLESS,
         };
-        let limit = RestartLimit {
-            intensity: 1,
-            period: ENDLESS,
-        };
         let starting = control.scripted("a").acknowledged(ENDLESS);
+        let starting = starting.shutdown(ShutdownPolicy::Timeout(ENDLESS));
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(3, ENDLESS)
-            .child(
-                starting
-                    .shutdown(ShutdownPolicy::Timeout(ENDLESS))
-                    .limit(limit),
-            )
+            .child(starting.limit(restart_limit(1, ENDLESS)))
             .child(control.worker("b").backoff(wait));
         let supervisor = start(&node, spec).await.with_limit(ENDLESS);
         control.exit("a", crash());
-        control.exit("b", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("b", &node, seconds(1)).await;
         process(&supervisor, "a").await;
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
         assert_eq!(supervisor.stop(ENDLESS).await, Ok(ExitReason::SHUTDOWN));

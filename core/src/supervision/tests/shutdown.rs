@@ -1,20 +1,16 @@
 //! Tests of stopping supervisors and children.
 
-use super::fixture::with_control;
 use super::fixture::*;
-use crate::process::{Context, ExitReason};
+use crate::process::ExitReason;
 use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, ShutdownPolicy, SupervisorSpec};
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
-    ChildSpec::worker(id, move |context: Context<Rt>| {
-        let reason = reason.clone();
-        async move {
-            context.exit_requested().await;
-            context.runtime().sleep(time).await;
-            reason
-        }
+    worker(id, move |context| async move {
+        context.exit_requested().await;
+        context.runtime().sleep(time).await;
+        reason
     })
     .trap_exit(true)
 }
@@ -41,16 +37,12 @@ fn stop_succeeds_while_children_crash() {
 #[test]
 fn killed_supervisor_reports_a_failure_that_waits_for_its_operation() {
     with_control(|node, control| async move {
-        let spec = one_for_one().child(control.worker("a")).child(slow(
-            "b",
-            seconds(99),
-            ExitReason::Normal,
-        ));
+        let stubborn = slow("b", seconds(99), ExitReason::Normal);
+        let spec = one_for_one().child(control.worker("a")).child(stubborn);
         let supervisor = start(&node, spec).await;
         node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
         sleep(&node, millis(10)).await;
-        control.exit("a", crash());
-        sleep(&node, millis(10)).await;
+        control.crash_and_sleep("a", &node, millis(10)).await;
         node.kill(supervisor.id());
         supervisor.ended().await;
         let incidents = incidents(&node);
@@ -65,8 +57,7 @@ fn stop_interrupts_a_hung_restart() {
         let spec = one_for_one().child(idle("a")).child(control.scripted("b"));
         let supervisor = start(&node, spec).await;
         control.plan("b", &[Start::Hang]);
-        control.exit("b", crash());
-        sleep(&node, millis(10)).await;
+        control.crash_and_sleep("b", &node, millis(10)).await;
         let mut cursor = EventCursor::at_end(&node);
         let started_at = node.runtime().now();
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
@@ -82,8 +73,7 @@ fn second_exit_request_has_no_effect() {
         let spec = one_for_one()
             .child(idle("a"))
             .child(stubborn.shutdown(ShutdownPolicy::Timeout(seconds(2))));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::at_end(&node);
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
         node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
         sleep(&node, seconds(1)).await;
         node.exit(supervisor.id(), &crash());

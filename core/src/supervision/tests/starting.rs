@@ -1,6 +1,5 @@
 //! Tests of supervisor startup and its failures.
 
-use super::fixture::with_control;
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::supervision::{
@@ -24,10 +23,8 @@ fn supervisor_start_waits_for_each_child_in_order() {
             .child(idle("b"));
         let mut cursor = EventCursor::at_end(&node);
         let _supervisor = start(&node, spec).await;
-        assert_eq!(
-            cursor.read(),
-            "supervisor [a [inner [b +a supervisor [deep +deep +inner +b"
-        );
+        let expected = "supervisor [a [inner [b +a supervisor [deep +deep +inner +b";
+        assert_eq!(cursor.read(), expected);
     });
 }
 
@@ -38,10 +35,7 @@ fn unacknowledged_start_is_killed_and_fails() {
         let spec = empty().child(control.scripted("a").acknowledged(seconds(2)));
         let mut cursor = EventCursor::at_end(&node);
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
-        assert!(
-            error.to_string().contains("not acknowledged in time"),
-            "{error}"
-        );
+        assert_contains(error, "not acknowledged in time");
         assert_eq!(cursor.read(), "supervisor [a .a -a xa stopping stopped");
     });
 }
@@ -53,11 +47,8 @@ fn nested_start_failure_fails_the_parent() {
         let inner = empty().child(control.scripted("deep"));
         let spec = empty().child(ChildSpec::supervisor("inner", inner));
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
-        let text = error.to_string();
-        assert!(
-            text.contains("`inner`") && text.contains("`deep`"),
-            "{text}"
-        );
+        assert_contains(&error, "`inner`");
+        assert_contains(&error, "`deep`");
         assert_eq!(node.process_count(), 0);
     });
 }
@@ -83,14 +74,11 @@ fn nested_init_runs_at_each_start() {
         let counted = calls.clone();
         let inner = ChildSpec::supervisor_with("inner", move || {
             counted.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-            empty()
-                .intensity(0, seconds(1))
-                .child(below.worker("a"))
-                .into()
+            let spec = empty().intensity(0, seconds(1));
+            spec.child(below.worker("a")).into()
         });
         let _supervisor = start(&node, empty().child(inner)).await;
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
+        control.crash_and_sleep("a", &node, seconds(1)).await;
         assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 2);
     });
 }
@@ -100,15 +88,11 @@ fn exit_request_during_start_fails_the_start() {
     with_control(|node, control| async move {
         control.plan("a", &[Start::Hang]);
         let spec = empty().child(control.scripted("a"));
-        let (started, stopped) = {
-            let start = Supervisor::start(&node, "top", spec);
-            let other = node.clone();
-            let stop = async move {
-                sleep(&other, seconds(1)).await;
-                other.stop(seconds(10)).await
-            };
-            join(start, stop).await
+        let stop = async {
+            sleep(&node, seconds(1)).await;
+            node.stop(seconds(10)).await
         };
+        let (started, stopped) = join(Supervisor::start(&node, "top", spec), stop).await;
         assert!(stopped);
         let reason = ExitReason::SHUTDOWN;
         assert_eq!(started.unwrap_err(), StartError::Exited(reason));
@@ -120,9 +104,7 @@ fn invalid_dynamic_spec_is_rejected() {
     crate::testing::run(0, |node| async move {
         let spec = DynamicSupervisorSpec::<Rt>::new().intensity(1, seconds(0));
         let rejected = DynamicSupervisor::start(&node, "top", spec).await;
-        assert_eq!(
-            rejected.unwrap_err(),
-            StartError::Invalid(SpecError::ZeroPeriod)
-        );
+        let expected = StartError::Invalid(SpecError::ZeroPeriod);
+        assert_eq!(rejected.unwrap_err(), expected);
     });
 }

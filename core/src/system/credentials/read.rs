@@ -119,17 +119,13 @@ mod tests {
         let password = format!("etcd_user.env = 'PATH'\netcd_password.file = {path:?}");
         let prefix = format!("the setting `etcd_password` refers to the file {path:?}, which");
         let missing = error_of(&password);
-        assert!(
-            missing.starts_with(&format!("{prefix} cannot be read")),
-            "{missing}"
-        );
+        let expected = format!("{prefix} cannot be read");
+        assert!(missing.starts_with(&expected), "{missing}");
+        let oversized = vec![b'a'; FILE_BYTES_MAX + 1];
         for (contents, problem) in [
             (b"\n".to_vec(), "is empty"),
             (b"secret\xff".to_vec(), "is not UTF-8"),
-            (
-                vec![b'a'; FILE_BYTES_MAX + 1],
-                "is larger than 1048576 bytes",
-            ),
+            (oversized, "is larger than 1048576 bytes"),
         ] {
             std::fs::write(&path, contents).unwrap();
             assert_eq!(error_of(&password), format!("{prefix} {problem}"));
@@ -138,9 +134,7 @@ mod tests {
         let tls =
             format!("[etcd_tls]\nauthority = {path:?}\ncertificate = {path:?}\nkey = {path:?}");
         let error = error_of(&tls);
-        assert!(
-            error.ends_with("has no private key in PEM format"),
-            "{error}"
-        );
+        let expected = "has no private key in PEM format";
+        assert!(error.ends_with(expected), "{error}");
     }
 }

@@ -59,19 +59,16 @@ async fn ping(system: &System) -> ActorResult {
 }
 
 /// Returns a worker that runs `body` once the singleton runs, and never becomes ready.
-fn starting_worker<F>(body: impl Fn(System) -> F + Clone + Send + Sync + 'static) -> ChildSpec
+fn starting_worker<F>(body: impl FnOnce(System) -> F + Clone + Send + Sync + 'static) -> ChildSpec
 where
     F: Future<Output = ActorResult> + Send,
 {
-    let worker = move |context: Context| {
-        let body = body.clone();
-        async move {
-            let system = context.system()?;
-            ping(&system).await?;
-            body(system).await
-        }
+    let run = |context: Context| async move {
+        let system = context.system()?;
+        ping(&system).await?;
+        body(system).await
     };
-    ChildSpec::worker("starting", worker).acknowledged(LIMIT)
+    ChildSpec::worker("starting", move |context| run.clone()(context)).acknowledged(LIMIT)
 }
 
 #[tokio::test]
@@ -191,13 +188,10 @@ fn failed_start_stops_spawned_actors_before_the_cluster_and_leaves_the_node_usab
     run(0, async |node| {
         let has_response = Arc::new(AtomicBool::new(false));
         let recorded = has_response.clone();
-        let worker = starting_worker(move |system| {
-            let recorded = recorded.clone();
-            async move {
-                let caller = system.spawn(move || Caller(recorded.clone())).await?;
-                caller.call(()).await?;
-                Err("no tea".into())
-            }
+        let worker = starting_worker(|system| async move {
+            let caller = system.spawn(move || Caller(recorded.clone())).await?;
+            caller.call(()).await?;
+            Err("no tea".into())
         });
         let builder = System::builder().singleton("pong", pong);
 

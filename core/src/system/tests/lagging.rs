@@ -42,17 +42,30 @@ impl ClusterActor for Brief {
     const NAME: &str = "brief";
 }
 
-/// An engine whose watches can be frozen, and in which the first writes of [`UNSEEN`] conflict.
-#[derive(Debug)]
-struct Lagging {
-    inner: Arc<dyn Engine>,
-    is_frozen: Arc<AtomicBool>,
+/// The active faults of a store.
+#[derive(Debug, Default)]
+pub(super) struct Faults {
+    /// Whether its watches are frozen.
+    is_frozen: AtomicBool,
+    /// Whether the next watch is rejected.
+    pub(super) rejects_watch: AtomicBool,
     /// Whether the host's writes of [`SEEN`] fail.
-    is_full: Arc<AtomicBool>,
+    is_full: AtomicBool,
+    /// The number of further writes of [`UNSEEN`] that conflict.
     conflicts: AtomicU32,
 }
 
-impl Interceptor for Lagging {
+#[derive(Debug)]
+struct Faulty {
+    inner: Arc<dyn Engine>,
+    faults: Arc<Faults>,
+}
+
+pub(super) fn faulty(store: Store, faults: Arc<Faults>) -> Store {
+    store.wrapped(|inner| Arc::new(Faulty { inner, faults }))
+}
+
+impl Interceptor for Faulty {
     fn inner(&self) -> &dyn Engine {
         &*self.inner
     }
@@ -63,13 +76,13 @@ impl Interceptor for Lagging {
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
         let reads_seen = transaction.failure.contains(&Operation::read(SEEN));
-        if reads_seen && self.is_full.load(Ordering::Relaxed) {
+        if reads_seen && self.faults.is_full.load(Ordering::Relaxed) {
             let reason = "no space".to_owned();
             return Box::pin(async { Err(Unavailable::Failed { reason }.into()) });
         }
         let reads_unseen = transaction.failure.contains(&Operation::read(UNSEEN));
-        if reads_unseen && self.conflicts.load(Ordering::Relaxed) > 0 {
-            self.conflicts.fetch_sub(1, Ordering::Relaxed);
+        if reads_unseen && self.faults.conflicts.load(Ordering::Relaxed) > 0 {
+            self.faults.conflicts.fetch_sub(1, Ordering::Relaxed);
             let fails = Compare::missing(UNSEEN);
             transaction.compares.push(fails);
         }
@@ -77,18 +90,22 @@ impl Interceptor for Lagging {
     }
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
+        if self.faults.rejects_watch.swap(false, Ordering::Relaxed) {
+            let reason = "permission denied".to_owned();
+            return Box::pin(async { Err(Unavailable::Failed { reason }.into()) });
+        }
         Box::pin(async move {
             let watch = self.inner.watch(from, limit).await?;
-            Ok(Watch::new(Freezable(watch, self.is_frozen.clone())))
+            Ok(Watch::new(Freezable(watch, self.faults.clone())))
         })
     }
 }
 
-struct Freezable(Watch, Arc<AtomicBool>);
+struct Freezable(Watch, Arc<Faults>);
 
 impl WatchSource for Freezable {
     fn poll_next(&mut self, task: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        if self.1.load(Ordering::Relaxed) {
+        if self.1.is_frozen.load(Ordering::Relaxed) {
             return Poll::Pending;
         }
         std::pin::pin!(self.0.next()).poll(task)
@@ -103,8 +120,7 @@ impl WatchSource for Freezable {
 struct Fixture {
     system: System,
     store: Store,
-    is_frozen: Arc<AtomicBool>,
-    is_full: Arc<AtomicBool>,
+    faults: Arc<Faults>,
 }
 
 impl Fixture {
@@ -112,23 +128,16 @@ impl Fixture {
         // The store has a node of its own, so that it outlives the system.
         let other = Node::new(node.runtime().clone());
         let store = LocalStore::start(&other, "store", LocalOptions::default()).unwrap();
-        let is_frozen = Arc::new(AtomicBool::new(is_frozen));
-        let is_full = Arc::new(AtomicBool::new(false));
-        let lagging = store.clone().wrapped(|inner| {
-            Arc::new(Lagging {
-                inner,
-                is_frozen: is_frozen.clone(),
-                is_full: is_full.clone(),
-                conflicts: AtomicU32::new(conflicts),
-            })
-        });
+        let faults = Arc::new(Faults::default());
+        faults.is_frozen.store(is_frozen, Ordering::Relaxed);
+        faults.conflicts.store(conflicts, Ordering::Relaxed);
+        let lagging = faulty(store.clone(), faults.clone());
         let builder = System::builder().store_from(move |_| lagging.clone());
         let system = builder.actors::<Brief>().start_on(node).await.unwrap();
         Self {
             system,
             store,
-            is_frozen,
-            is_full,
+            faults,
         }
     }
 
@@ -144,7 +153,7 @@ impl Fixture {
     /// Assigns a child to the host behind its view, and returns the child's record.
     async fn assign_unseen(&self) -> Value {
         self.call(false).await;
-        self.is_frozen.store(true, Ordering::Relaxed);
+        self.faults.is_frozen.store(true, Ordering::Relaxed);
         let assigned = self.record(SEEN).await;
         self.store.put(UNSEEN, assigned.clone()).await.unwrap();
         assigned
@@ -202,7 +211,7 @@ fn stop_is_bounded_if_a_release_keeps_failing() {
     run(0, async |node| {
         let fixture = Fixture::start(&node, 0, false).await;
         let assigned = fixture.assign_again().await;
-        fixture.is_full.store(true, Ordering::Relaxed);
+        fixture.faults.is_full.store(true, Ordering::Relaxed);
         let limit = fixture.system.config().stop_limit * 2;
         let stopped = timeout(node.runtime(), limit, fixture.system.stop()).await;
         assert_eq!(stopped.ok(), Some(true));

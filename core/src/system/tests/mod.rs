@@ -12,13 +12,10 @@ use std::time::Duration;
 use super::{StartMode, StoreSettings, System, SystemBuilder, SystemConfig, SystemError};
 use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::cluster::{Child, ChildType, Message};
-use crate::process::{Context, ExitReason, Node, Reply};
+use crate::process::{Context, ExitReason, Node, ProcessId, Reply};
 use crate::registry::{BackendConfig, RegistryConfig};
-use crate::store::interceptor::Interceptor;
-use crate::store::{
-    Engine, LocalOptions, LocalStore, Pending, Store, Unavailable, Watch, WatchError, WatchFrom,
-};
-use crate::testing::{Log, assert_matches, run};
+use crate::store::{LocalOptions, LocalStore, Store};
+use crate::testing::{Log, assert_contains, assert_matches, run};
 use crate::types::{Keys, NodeId};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -26,6 +23,13 @@ const LIMIT: Duration = Duration::from_secs(20);
 async fn shop(context: Context) -> Result<(), SystemError> {
     context.register("shops", "tea").await?;
     pending().await
+}
+
+/// Waits until [`shop`] has registered its name, and returns its process.
+async fn await_shop(system: &System) -> ProcessId {
+    let names = system.registry().expect("the system has a registry");
+    let found = names.await_registered("shops", "tea", LIMIT).await;
+    found.expect("the shop is registered").process
 }
 
 #[tokio::test]
@@ -39,10 +43,8 @@ async fn failing_worker_is_restarted_until_the_intensity_is_exceeded() {
     let builder = System::builder().worker("shop", fail);
     let system = builder.start().await.unwrap();
     let error = system.ended().await.unwrap_err().to_string();
-    assert!(
-        error.contains("`app` gave up") && error.contains("no tea"),
-        "{error}"
-    );
+    assert_contains(&error, "`app` gave up");
+    assert_contains(&error, "no tea");
     assert_eq!(starts.load(Ordering::Relaxed), 4);
     assert!(system.stop().await);
 }
@@ -64,14 +66,8 @@ async fn name_is_registered_until_the_node_stops() {
     let builder = System::builder().names("shops").worker("shop", shop);
     let system = builder.start().await.unwrap();
     let registry = system.registry().unwrap();
-    let found = registry
-        .await_registered("shops", "tea", LIMIT)
-        .await
-        .unwrap();
-    assert_eq!(
-        registry.whereis("shops", "tea").unwrap(),
-        Some(found.process)
-    );
+    let shop = await_shop(&system).await;
+    assert_eq!(registry.whereis("shops", "tea").unwrap(), Some(shop));
     assert!(system.stop().await);
     assert_eq!(registry.whereis("shops", "tea").unwrap(), None);
 }
@@ -80,15 +76,11 @@ async fn name_is_registered_until_the_node_stops() {
 async fn missing_component_error_names_the_builder_method() {
     let system = System::builder().start().await.unwrap();
     let error = system.lock("a", LIMIT).await.unwrap_err().to_string();
-    assert_eq!(
-        error,
-        "this system has no store: add `.store()` to its builder"
-    );
+    let expected = "this system has no store: add `.store()` to its builder";
+    assert_eq!(error, expected);
     let error = system.registry().unwrap_err().to_string();
-    assert_eq!(
-        error,
-        "this system has no registry: add `.names(…)` to its builder"
-    );
+    let expected = "this system has no registry: add `.names(…)` to its builder";
+    assert_eq!(error, expected);
     system.stop().await;
 }
 
@@ -110,12 +102,8 @@ async fn lock_excludes_tasks_of_the_same_node() {
 fn free_addresses() -> [String; 3] {
     // Bind all ports before releasing any, so that they differ.
     let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let address = |port: &TcpListener| {
-        port.local_addr()
-            .expect("the listener is bound")
-            .to_string()
-    };
-    ports.each_ref().map(address)
+    let addresses = ports.map(|port| port.local_addr().expect("the listener is bound"));
+    addresses.map(|address| address.to_string())
 }
 
 /// Waits until the store of a system has these voters.
@@ -140,9 +128,8 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     let addresses = free_addresses();
     let node = |id: u32, directory: &str| {
         // One other node is enough to find the rest.
-        let known = (1..)
-            .zip(addresses.clone())
-            .filter(|(peer, _)| [1, id].contains(peer));
+        let peers = (1..).zip(addresses.clone());
+        let known = peers.filter(|(peer, _)| [1, id].contains(peer));
         let builder = System::builder().id(id).peers(known).names("shops");
         builder.data(files.path().join(directory)).join()
     };
@@ -156,13 +143,9 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     )
     .unwrap();
     wait_for_voters(&first, &[1, 2, 3]).await;
-    let names = second.registry().unwrap();
-    let found = names.await_registered("shops", "tea", LIMIT).await.unwrap();
-    assert_eq!(found.process.node, NodeId(3));
-    assert_eq!(
-        second.raft().unwrap().status().unwrap().cluster,
-        Some(cluster)
-    );
+    assert_eq!(await_shop(&second).await.node, NodeId(3));
+    let status = second.raft().unwrap().status().unwrap();
+    assert_eq!(status.cluster, Some(cluster));
 
     let file = files.path().join("backup");
     third.store().unwrap().put("shop", "tea").await.unwrap();
@@ -179,10 +162,7 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     }
 
     let error = node(2, "1").start().await.unwrap_err();
-    assert!(
-        format!("{error:?}").contains("belongs to n1 of cluster"),
-        "{error:?}"
-    );
+    assert_contains(format!("{error:?}"), "belongs to n1 of cluster");
 
     #[cfg(unix)]
     {
@@ -202,12 +182,9 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
         let found = system.store().unwrap().get("shop").await.unwrap();
         assert_eq!(found.unwrap().value, "tea".into());
         let held = system.lock("archive", LIMIT).await.unwrap();
-        assert!(
-            held.token() > last_token,
-            "{} after {last_token}",
-            held.token()
-        );
-        last_token = held.token();
+        let token = held.token();
+        assert!(token > last_token, "{token} after {last_token}");
+        last_token = token;
         held.release().await.unwrap();
         assert!(system.stop().await);
     }
@@ -217,12 +194,8 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_join_names_the_peers_and_the_remedy() {
     let files = tempfile::tempdir().unwrap();
-    let config = SystemConfig {
-        start_limit: Duration::from_secs(1),
-        ..SystemConfig::default()
-    };
-    let addresses = free_addresses();
-    let alone = System::from_config(config).peers((1..).zip(addresses));
+    let config = toml::from_str("start_limit_ms = 1000").unwrap();
+    let alone = System::from_config(config).peers((1..).zip(free_addresses()));
     let error = alone.data(files.path()).join().start().await.unwrap_err();
     let text = format!("{error:?}");
     for part in ["no response from n2, n3", "call `bootstrap` once"] {
@@ -235,24 +208,17 @@ async fn failed_join_names_the_peers_and_the_remedy() {
 async fn three_nodes_share_names_and_locks_across_a_restart() {
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
-    let peers = || (1..).zip(addresses.clone());
     let builder = |id: u32| {
         let data = files.path().join(id.to_string());
-        System::builder()
-            .id(id)
-            .peers(peers())
-            .data(data)
-            .names("shops")
-            .store()
+        let node = System::builder().id(id).peers((1..).zip(addresses.clone()));
+        node.data(data).names("shops").store()
     };
     for round in 0..2 {
         let third = builder(3).worker("shop", shop).start();
         let (first, second, third) =
             tokio::try_join!(builder(1).start(), builder(2).start(), third).unwrap();
         let systems = [first, second, third];
-        let names = systems[0].registry().unwrap();
-        let found = names.await_registered("shops", "tea", LIMIT).await.unwrap();
-        assert_eq!(found.process.node, NodeId(3));
+        assert_eq!(await_shop(&systems[0]).await.node, NodeId(3));
         let mut last = None;
         for system in &systems {
             let held = system.lock("archive", LIMIT).await.unwrap();
@@ -299,9 +265,7 @@ fn configurations_of_the_deployment_manual_are_valid() {
     }
     let manual = std::fs::read_to_string(package.join("../docs/deploying.md")).unwrap();
     let blocks = manual.split("```");
-    let texts: Vec<_> = blocks
-        .filter_map(|text| text.strip_prefix("toml"))
-        .collect();
+    let texts = Vec::from_iter(blocks.filter_map(|text| text.strip_prefix("toml")));
     assert_eq!(texts.len(), 2);
     for text in texts {
         let config: SystemConfig = toml::from_str(text).unwrap();
@@ -339,12 +303,9 @@ async fn node_with_actors_starts_with_a_stop_limit_of_zero() {
 
 #[test]
 fn invalid_settings_are_rejected_with_the_field_name() {
-    let error_of = |text: &str| {
-        let config: Result<SystemConfig, _> = toml::from_str(text);
-        match config {
-            Ok(config) => config.validate().unwrap_err().to_string(),
-            Err(error) => error.message().to_owned(),
-        }
+    let error_of = |text: &str| match toml::from_str::<SystemConfig>(text) {
+        Ok(config) => config.validate().unwrap_err().to_string(),
+        Err(error) => error.message().to_owned(),
     };
     let cases = [
         (
@@ -412,14 +373,13 @@ fn invalid_settings_are_rejected_with_the_field_name() {
 #[test]
 fn store_is_replicated_whether_peers_are_set_before_or_after_it() {
     let peers = [(1, "a:7100"), (2, "b:7100")];
+    let join = |config: &mut SystemConfig| config.start = StartMode::Join;
     for builder in [
         System::builder().peers(peers).store(),
         System::builder().store().peers(peers),
         System::builder().store().nodes([1, 2]),
         System::builder().store().join(),
-        System::builder()
-            .store()
-            .configure(|config| config.start = StartMode::Join),
+        System::builder().store().configure(join),
     ] {
         assert_eq!(builder.config.store, Some(StoreSettings::raft()));
     }
@@ -472,13 +432,8 @@ fn custom_store(node: &Node) -> Store {
 #[test]
 fn explicit_store_survives_other_methods_in_any_order() {
     let endpoints = vec!["http://etcd:2379".to_owned()];
-    let etcd = StoreSettings::Etcd { endpoints };
-    for store in [
-        etcd,
-        StoreSettings::Memory {},
-        StoreSettings::raft(),
-        tuned_raft(),
-    ] {
+    let (etcd, memory) = (StoreSettings::Etcd { endpoints }, StoreSettings::Memory {});
+    for store in [etcd, memory, StoreSettings::raft(), tuned_raft()] {
         let config = SystemConfig {
             store: Some(store.clone()),
             ..SystemConfig::default()
@@ -490,10 +445,8 @@ fn explicit_store_survives_other_methods_in_any_order() {
                     second(with_store(first(System::builder()), &store)),
                     with_store(second(first(System::builder())), &store),
                 ] {
-                    assert_eq!(
-                        builder.config.store, config.store,
-                        "{first_name}, {second_name}"
-                    );
+                    let actual = builder.config.store;
+                    assert_eq!(actual, config.store, "{first_name}, {second_name}");
                 }
             }
         }
@@ -563,14 +516,12 @@ async fn standalone_raft_store_survives_a_restart_and_is_not_abandoned() {
 fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
     let memory = || with_store(System::builder(), &StoreSettings::Memory {});
     let custom = System::builder().store_from(custom_store);
+    let in_memory = "system.checkpoints_in_memory";
     for (builder, expected) in [
         (System::builder().store(), ""),
         (System::builder().data("data"), ""),
-        (
-            System::builder().actors::<Idle>(),
-            "system.checkpoints_in_memory",
-        ),
-        (custom.actors::<Idle>(), "system.checkpoints_in_memory"),
+        (System::builder().actors::<Idle>(), in_memory),
+        (custom.actors::<Idle>(), in_memory),
         (System::builder().store().data("data"), "system.data_unused"),
         (memory().nodes([1, 2]).store(), "system.store_not_shared"),
     ] {
@@ -582,27 +533,6 @@ fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
         });
         let events: Vec<_> = lines.iter().map(|line| &*line.fields["event"]).collect();
         assert_eq!(events.join(" "), expected);
-    }
-}
-
-/// An engine that rejects the first watch.
-#[derive(Debug)]
-struct FirstWatchFails {
-    inner: Arc<dyn Engine>,
-    watches: AtomicU32,
-}
-
-impl Interceptor for FirstWatchFails {
-    fn inner(&self) -> &dyn Engine {
-        &*self.inner
-    }
-
-    fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
-        if self.watches.fetch_add(1, Ordering::Relaxed) > 0 {
-            return self.inner.watch(from, limit);
-        }
-        let reason = "permission denied".to_owned();
-        Box::pin(async { Err(Unavailable::Failed { reason }.into()) })
     }
 }
 
@@ -623,13 +553,9 @@ async fn pong(_: Context, mut child: Child<Ping, ()>) -> Result<(), ExitReason> 
 #[tokio::test]
 async fn singleton_starts_after_a_rejected_watch_although_no_record_changes() {
     let builder = System::builder().store_from(|node| {
-        let store = LocalStore::start(node, "store", LocalOptions::default()).unwrap();
-        store.wrapped(|inner| {
-            Arc::new(FirstWatchFails {
-                inner,
-                watches: AtomicU32::new(0),
-            })
-        })
+        let faults = Arc::new(lagging::Faults::default());
+        faults.rejects_watch.store(true, Ordering::Relaxed);
+        lagging::faulty(custom_store(node), faults)
     });
     let builder = builder.child_type(ChildType::singleton("pong", pong));
     let system = builder.start().await.unwrap();
@@ -648,15 +574,10 @@ async fn filter_of_the_status_finds_a_child_beyond_the_listed_ones() {
     let numbers = (0..crate::status::Status::NAMES_MAX).map(|number| number.to_string());
     for name in numbers.chain(["Zoë & co".to_owned()]) {
         let cluster = system.cluster().unwrap();
-        cluster
-            .start_child("pongs", &*name, LIMIT, ())
-            .await
-            .unwrap();
-        cluster
-            .address("pongs", name)
-            .call(LIMIT, Ping)
-            .await
-            .unwrap();
+        let started = cluster.start_child("pongs", &*name, LIMIT, ()).await;
+        started.unwrap();
+        let child = cluster.address("pongs", name);
+        child.call(LIMIT, Ping).await.unwrap();
     }
     for (query, is_listed) in [("", false), ("?filter=zO%C3%AB+%26", true)] {
         let mut stream = std::net::TcpStream::connect(system.http_address().unwrap()).unwrap();

@@ -38,6 +38,11 @@ fn spawned(parent: Option<ProcessId>) -> Event {
     })
 }
 
+fn exited(reason: ExitReason) -> ProcessEvent {
+    let process = PROCESS;
+    ProcessEvent::Exited { process, reason }
+}
+
 fn restart() -> Event {
     Event::Supervision(SupervisionEvent::RestartScheduled {
         supervisor: PROCESS,
@@ -58,10 +63,8 @@ fn incident(severity: Severity, failure: Option<FailureId>) -> Event {
 /// The fields of one event, sorted by name, without those that all events have.
 fn fields(seen: &LogLine) -> String {
     let common = ["node", "incarnation"];
-    let own = seen
-        .fields
-        .iter()
-        .filter(|(name, _)| !common.contains(name));
+    let all = seen.fields.iter();
+    let own = all.filter(|(name, _)| !common.contains(name));
     let own = own.map(|(name, value)| format!("{name}={value}"));
     own.collect::<Vec<_>>().join(" ")
 }
@@ -85,21 +88,14 @@ fn event_is_logged_once_with_flat_fields() {
 #[test]
 fn field_without_a_value_is_omitted() {
     let seen = collect(Level::TRACE, &[spawned(None), spawned(Some(PROCESS))]);
-    assert_eq!(
-        fields(&seen[0]),
-        "event=process.spawned path=root/worker process=<n1.2.7>"
-    );
+    let expected = "event=process.spawned path=root/worker process=<n1.2.7>";
+    assert_eq!(fields(&seen[0]), expected);
     assert_eq!(seen[1].fields["parent"], "<n1.2.7>");
 }
 
 #[test]
 fn level_follows_the_severity_of_the_event() {
-    let exited = |reason| {
-        Event::Process(ProcessEvent::Exited {
-            process: PROCESS,
-            reason,
-        })
-    };
+    let exited = |reason| Event::Process(exited(reason));
     let exceeded = Event::Supervision(SupervisionEvent::IntensityExceeded {
         supervisor: PROCESS,
         child: "worker".into(),
@@ -131,10 +127,7 @@ fn events_below_the_subscribers_level_are_not_recorded() {
 #[test]
 fn control_characters_are_escaped_in_every_kind_of_field() {
     const TEXT: &str = "tea\nERROR forged\u{1b}[2J";
-    let exited = ProcessEvent::Exited {
-        process: PROCESS,
-        reason: ExitReason::Panic(TEXT.into()),
-    };
+    let exited = exited(ExitReason::Panic(TEXT.into()));
     let planned = Event::Boot(BootEvent::Planned {
         order: vec![TEXT.into()],
     });

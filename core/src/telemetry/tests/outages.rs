@@ -22,10 +22,8 @@ const STOP: Duration = Duration::from_secs(10);
 /// Runs a program on one thread, logging at this level; `take` returns the lines since its
 /// last call.
 fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let executor = builder.enable_all().build().unwrap();
     Log::capture(level, "", |log| {
         let take = || log.lines().drain(..).map(|line| line.to_string()).collect();
         executor.block_on(program(&take));
@@ -41,12 +39,8 @@ struct TestNode {
 
 impl TestNode {
     async fn start(files: &TempDir, node: NodeId, network: TcpNetwork) -> Self {
-        let runtime = TokioRuntime::builder(node)
-            .storage(files.path().join(node.to_string()))
-            .tcp_network(network)
-            .build()
-            .unwrap();
-        let node = Node::new(runtime);
+        let builder = TokioRuntime::builder(node).storage(files.path().join(node.to_string()));
+        let node = Node::new(builder.tcp_network(network).build().unwrap());
         let store = RaftStore::start(&node, "store", RaftOptions::new(NODES)).unwrap();
         let membership = MembershipConfig::fast("trio").seeds(NODES);
         let backend = BackendConfig::replicated(membership, ReplicatedConfig::default());
@@ -80,10 +74,8 @@ impl TestNode {
 /// Returns the lines of `node` that contain `what`.
 fn lines_of<'a>(lines: &'a [String], node: &str, what: &str) -> Vec<&'a String> {
     let of = format!("node={node} ");
-    let lines = lines.iter();
-    lines
-        .filter(|line| line.contains(&of) && line.contains(what))
-        .collect()
+    let own = lines.iter().filter(|line| line.contains(&of));
+    own.filter(|line| line.contains(what)).collect()
 }
 
 #[test]
@@ -142,11 +134,8 @@ fn consensus_engine_logs_when_enabled_at_debug() {
         let files = tempfile::tempdir().unwrap();
         let network = TcpNetwork::bind(ANY).await.unwrap();
         let member = TestNode::start(&files, NODES[0], network).await;
-        member
-            .node
-            .runtime()
-            .sleep(Duration::from_millis(100))
-            .await;
+        let clock = member.node.runtime();
+        clock.sleep(Duration::from_millis(100)).await;
         let lines = take();
         assert!(lines.iter().any(|line| line.starts_with("openraft")));
         assert!(lines.iter().any(|line| line.starts_with("steadfast")));

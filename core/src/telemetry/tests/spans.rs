@@ -84,8 +84,7 @@ fn processes_requests_and_locks_have_spans_for_their_lifetime() {
             let session = coordinator.session(SessionOptions::default());
             let session = session.await.unwrap();
             let mutex = coordination::Mutex::new(&session, "archive");
-            let lock = mutex.lock(LIMIT);
-            let held = lock.await.unwrap();
+            let held = mutex.lock(LIMIT).await.unwrap();
             assert!(has(true, "store: transact") && has(true, "acquire: acquire archive"));
             assert!(has(false, "hold: hold archive") && !has(true, "hold: hold archive"));
             held.release().await.unwrap();

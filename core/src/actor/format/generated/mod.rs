@@ -135,11 +135,8 @@ impl Generator {
 
     fn of(&mut self, depth: usize) -> Type {
         let inner = depth.saturating_sub(1);
-        match if depth == 0 {
-            self.below(4)
-        } else {
-            self.below(12)
-        } {
+        let kinds = if depth == 0 { 4 } else { 12 };
+        match self.below(kinds) {
             0 => Type::Number,
             1 => Type::Text,
             2 => Type::Size,
@@ -239,9 +236,8 @@ impl Facts {
         for field in fields.iter().rev() {
             self.has_removed_field |= field.change == Change::Removed;
             self.is_converted |= field.change != Change::Kept;
-            let old = values
-                .iter()
-                .find(|(name, _)| Some(*name) == field.name(false));
+            let old_name = field.name(false);
+            let old = values.iter().find(|(name, _)| Some(*name) == old_name);
             let new = old.map(|(_, data)| self.visit(&field.of, data, is_buffered));
             next.extend(field.name(true).map(|name| (name, new.unwrap_or_default())));
         }
@@ -334,10 +330,8 @@ impl<'de> Deserialize<'de> for Data {
             }
             Type::Record(fields, Input::Json) => {
                 let json = serde_json::Value::deserialize(input)?;
-                Self::Record(
-                    json.deserialize_map(Fields(&fields))
-                        .map_err(Error::custom)?,
-                )
+                let record = json.deserialize_map(Fields(&fields));
+                Self::Record(record.map_err(Error::custom)?)
             }
             Type::Enum(of) => Self::Variant(input.deserialize_enum(of.name, NAMES, &of)?),
             Type::Tagged(_) => match Variants::deserialize(input)? {
@@ -369,10 +363,8 @@ impl<'de> Visitor<'de> for Fields<'_> {
             let data = input.next_element_seed(&field.of)?;
             Ok((name, data.ok_or_else(|| Error::missing_field(name))?))
         };
-        declared(self.0, IS_NEXT.get())
-            .into_iter()
-            .map(read)
-            .collect()
+        let fields = declared(self.0, IS_NEXT.get());
+        fields.into_iter().map(read).collect()
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
@@ -387,10 +379,8 @@ impl<'de> Visitor<'de> for Fields<'_> {
         }
         let complete = |((name, field), data): ((_, &Field), Option<Data>)| {
             let default = (field.change == Change::Added).then(Data::default);
-            Ok((
-                name,
-                data.or(default).ok_or_else(|| Error::missing_field(name))?,
-            ))
+            let data = data.or(default);
+            Ok((name, data.ok_or_else(|| Error::missing_field(name))?))
         };
         fields.into_iter().zip(values).map(complete).collect()
     }
@@ -408,11 +398,8 @@ fn check(generator: &mut Generator, of: &Type) -> &'static str {
     let needs_position = facts.has_nested_null || facts.has_inexact_size && facts.has_buffered_size;
     IS_NEXT.set(false);
     let saved = encode(&State(data.clone()), Readers::All);
-    assert_eq!(
-        saved.is_err(),
-        needs_position && facts.needs_names,
-        "{data:?}: {saved:?}"
-    );
+    let is_unstorable = needs_position && facts.needs_names;
+    assert_eq!(saved.is_err(), is_unstorable, "{data:?}: {saved:?}");
     let Ok(value) = saved else { return "not saved" };
     let layout = if needs_position {
         Layout::Positional

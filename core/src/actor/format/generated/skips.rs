@@ -98,18 +98,11 @@ impl Serialize for Variant {
             return Err(serde::ser::Error::custom("the variant is skipped"));
         }
         let omitted = (Skip::SerializingIfDefault, Data::default());
-        let fields = self
-            .fields
-            .iter()
-            .zip(NAMES)
-            .filter(|(it, _)| it.0.is_written());
+        let fields = self.fields.iter().zip(NAMES);
+        let fields = fields.filter(|((skip, _), _)| skip.is_written());
         let len = fields.clone().filter(|(it, _)| **it != omitted).count();
-        let mut output = output.serialize_struct_variant(
-            self.name,
-            self.index as u32,
-            NAMES[self.index],
-            len,
-        )?;
+        let (index, variant) = (self.index as u32, NAMES[self.index]);
+        let mut output = output.serialize_struct_variant(self.name, index, variant, len)?;
         for (field, name) in fields {
             match *field == omitted {
                 true => output.skip_field(name)?,
@@ -161,11 +154,7 @@ impl Message for Data {
 fn check(data: &Data) -> &'static str {
     let sent = wire::encode_reply::<Data, _>(data, Encoding::Positional);
     let Ok(bytes) = postcard::to_stdvec(data) else {
-        assert!(
-            sent.unwrap_err()
-                .to_string()
-                .contains("remove that attribute")
-        );
+        crate::testing::assert_contains(sent.unwrap_err(), "remove that attribute");
         return "unencodable";
     };
     let copy = cluster::decode::<Data>(&bytes);

@@ -194,6 +194,10 @@ fn failed_start() -> Exit {
 }
 
 impl Host {
+    fn newest_offers(&self) -> (Revision, Offers) {
+        self.offers[0].max(self.offers[1])
+    }
+
     fn leave(&mut self, cause: Cause) {
         self.is_due |= self.mode.leave(cause, NOW) && !self.slot.is_vacant();
     }
@@ -245,12 +249,8 @@ impl World {
     }
 
     fn apply(&mut self, write: &Write) {
-        let revision = self
-            .store
-            .record
-            .as_ref()
-            .map_or(Revision::NONE, |it| it.modified);
-        if revision == write.over {
+        let stored = self.store.record.as_ref();
+        if stored.map_or(Revision::NONE, |stored| stored.modified) == write.over {
             self.is_marked |= write.marks.contains(&NODE);
             self.put(write.record.clone());
         }
@@ -262,8 +262,7 @@ impl World {
 
     /// Returns `true` if A is drained, and knows of no other host.
     fn is_last_resort(&self) -> bool {
-        let [watched, fetched] = self.a.offers;
-        self.is_drained && watched.max(fetched).1.b.is_none() && self.a.mode.cause().is_none()
+        self.is_drained && self.a.newest_offers().1.b.is_none() && self.a.mode.cause().is_none()
     }
 
     /// Returns the violation of safety, if there is one.
@@ -275,43 +274,28 @@ impl World {
         let has_closed = matches!(a.mode.cause(), Some(Cause::Exit | Cause::Suspension));
         let stored = self.store.record.as_ref();
         let has_mail = stored.is_some_and(|it| it.record.extension.mail.is_some());
+        let has_lost_send = self.has_sends && !has_mail && !a.has_messages;
+        let is_killed = a.process == Some(Process::Killed);
+        let has_ended = matches!(a.mode, Mode::Ended(_));
+        let has_stray_messages = a.mode.is_over() && a.has_messages;
+        let is_miscounted = self.has_lost != a.has_counted_loss;
+        let lacks_mark = self.needs_mark && !self.is_marked && !is_owner && !is_abandoned;
+        let has_false_mark = self.is_marked && !self.has_lost && !a.has_messages;
         let checks = [
             (self.is_misdelivered, "a send is repeated or overtaken"),
-            (
-                self.has_sends && !has_mail && !a.has_messages,
-                "a send vanishes",
-            ),
+            (has_lost_send, "a send vanishes"),
             (has_closed && a.has_cast, "the rounds abandon a message"),
             (has_closed && is_live, "an instance outlives the rounds"),
             (is_live && self.b_runs, "two instances run"),
-            (
-                a.process == Some(Process::Killed) && !is_abandoned,
-                "a healthy instance is killed",
-            ),
-            (
-                matches!(a.mode, Mode::Ended(_)) && is_owner,
-                "a clean host leaves a child behind",
-            ),
-            (
-                a.mode.is_over() && a.has_messages,
-                "messages outlive their host",
-            ),
-            (
-                self.has_lost != a.has_counted_loss,
-                "the result of the stop is wrong",
-            ),
-            (
-                self.needs_mark && !self.is_marked && !is_owner && !is_abandoned,
-                "a drain misses a loss",
-            ),
-            (
-                self.is_marked && !self.has_lost && !a.has_messages,
-                "a drain invents a loss",
-            ),
+            (is_killed && !is_abandoned, "a healthy instance is killed"),
+            (has_ended && is_owner, "a clean host leaves a child behind"),
+            (has_stray_messages, "messages outlive their host"),
+            (is_miscounted, "the result of the stop is wrong"),
+            (lacks_mark, "a drain misses a loss"),
+            (has_false_mark, "a drain invents a loss"),
         ];
-        checks
-            .into_iter()
-            .find_map(|(is_wrong, text)| is_wrong.then_some(text))
+        let violated = checks.iter().find(|(is_wrong, _)| *is_wrong);
+        violated.map(|(_, text)| *text)
     }
 }
 
@@ -320,14 +304,9 @@ impl Model {
         self.without == Some(rule)
     }
 
-    fn newest_offers(node: &Node) -> (Revision, Offers) {
-        let [watched, fetched] = node.world.a.offers;
-        watched.max(fetched)
-    }
-
     /// Steps the slot, and performs its effects.
     fn step(&self, node: &mut Node, input: Input) {
-        let (hosts_at, offers) = Self::newest_offers(node);
+        let (hosts_at, offers) = node.world.a.newest_offers();
         let world = &mut node.world;
         let hosts = &self.hosts[&(offers, world.is_drained)];
         let a = &mut world.a;
@@ -425,10 +404,8 @@ impl Model {
 
     /// Adds the store's current record to what A knows.
     fn learn(&self, node: &mut Node) {
-        let store = &node.world.store;
-        node.world.a.is_due |= node
-            .records
-            .learn(&self.key, store.revision, store.record.clone());
+        let (revision, record) = (node.world.store.revision, node.world.store.record.clone());
+        node.world.a.is_due |= node.records.learn(&self.key, revision, record);
     }
 
     fn fetch_hosts(node: &mut Node) {
@@ -471,11 +448,7 @@ impl Model {
             }),
         }
         if b.is_some() && world.owner().is_none() {
-            let kind = if record.is_some() || world.a.has_cast {
-                Turn::Fair
-            } else {
-                Turn::Event
-            };
+            let kind = Turn::fair_if(record.is_some() || world.a.has_cast);
             add("B takes and starts it", kind, &|it| it.world.assign(b));
         }
         if world.b_runs {
@@ -553,12 +526,11 @@ impl Model {
             });
         }
         let known = from.records.get(&self.key);
-        let has_stale_hosts = world.a.has_cast && Self::newest_offers(from).1 != world.store.offers;
+        let has_stale_hosts = world.a.has_cast && world.a.newest_offers().1 != world.store.offers;
         let is_asked = world.a.has_sender
             && (known != world.store.record.as_ref() || has_stale_hosts)
             && !self.ignores(Without::Fetch);
-        if world.watch.is_none()
-            && (is_asked || Self::newest_offers(from).0 < from.records.expected)
+        if world.watch.is_none() && (is_asked || world.a.newest_offers().0 < from.records.expected)
         {
             add("A fetches", Turn::Fair, &|it| {
                 Self::fetch_hosts(it);
@@ -588,53 +560,27 @@ impl Model {
         };
         let handles = Report::Handles(Origin::Mailbox);
         if process == Process::Killed {
-            ends(
-                "it is killed while idle",
-                Turn::Fair,
-                false,
-                exit(&[], ExitReason::Killed, None),
-            );
-            return ends(
-                "it is killed in a handler",
-                Turn::Fair,
-                true,
-                exit(&[handles], ExitReason::Killed, None),
-            );
+            let killed = |reports: &[Report]| exit(reports, ExitReason::Killed, None);
+            let (idle, busy) = (killed(&[]), killed(&[handles]));
+            ends("it is killed while idle", Turn::Fair, false, idle);
+            return ends("it is killed in a handler", Turn::Fair, true, busy);
         }
         let returned = Some(Ending::Returned(Ok(Vec::new().into())));
-        let kind = if process == Process::HandsOver {
-            Turn::Fair
-        } else {
-            Turn::Event
-        };
-        ends(
-            "it returns",
-            kind,
-            false,
-            exit(&[], ExitReason::Normal, returned),
-        );
-        let fails = |reports: &[Report]| exit(reports, "bug".into(), None);
-        ends(
-            "it fails with a stored state",
-            Turn::Event,
-            false,
-            fails(&[handles]),
-        );
-        ends(
-            "it fails with a change",
-            Turn::Event,
-            true,
-            fails(&[Report::Changed, handles]),
-        );
-        ends("it fails to start", Turn::Event, false, failed_start());
-        let mut with_messages = fails(&[handles]);
+        let kind = Turn::fair_if(process == Process::HandsOver);
+        let normal = exit(&[], ExitReason::Normal, returned);
+        ends("it returns", kind, false, normal);
+        let failed = |reports: &[Report]| exit(reports, "bug".into(), None);
+        let mut with_messages = failed(&[handles]);
         with_messages.remains = failed_start().remains;
-        ends(
-            "it fails with queued messages",
-            Turn::Event,
-            false,
-            with_messages,
-        );
+        let with_change = failed(&[Report::Changed, handles]);
+        for (text, has_lost, exit) in [
+            ("it fails with a stored state", false, failed(&[handles])),
+            ("it fails with a change", true, with_change),
+            ("it fails to start", false, failed_start()),
+            ("it fails with queued messages", false, with_messages),
+        ] {
+            ends(text, Turn::Event, has_lost, exit);
+        }
     }
 
     fn host_actions(&self, from: &Node, add: &mut Add<'_>) {
@@ -680,18 +626,13 @@ impl Model {
     }
 
     fn closing_actions(&self, a: &Host, add: &mut Add<'_>) {
-        let is_queued = a.has_cast && !self.ignores(Without::Queued);
-        let casts = if is_queued {
-            Casts::Queued
-        } else {
-            Casts::None
+        let casts = match a.has_cast && !self.ignores(Without::Queued) {
+            true => Casts::Queued,
+            false => Casts::None,
         };
         let limits = Limits::new(Duration::ZERO, Duration::ZERO);
-        if a.closing
-            .clone()
-            .pause(NOW, casts, limits, u32::MAX)
-            .is_none()
-        {
+        let pause = a.closing.clone().pause(NOW, casts, limits, u32::MAX);
+        if pause.is_none() {
             add("A receives its exit signal", Turn::Fair, &|it| {
                 it.world.a.leave(Cause::Exit);
             });
@@ -722,11 +663,9 @@ impl Model {
                 it.records.expect(it.world.store.revision);
             });
         }
-        let is_known = a.has_scanned || self.ignores(Without::Completeness);
-        let known_at = if is_known {
-            Revision(u64::MAX)
-        } else {
-            from.records.watched_at()
+        let known_at = match a.has_scanned || self.ignores(Without::Completeness) {
+            true => Revision(u64::MAX),
+            false => from.records.watched_at(),
         };
         if a.mode.needs_scan(known_at) {
             add("A scans", Turn::Fair, &|it| {
@@ -774,11 +713,10 @@ impl Model {
 
     /// Returns the problem with a state in which nothing more must happen.
     fn deadlock(&self, node: &Node) -> Option<&'static str> {
-        let World {
-            a, store, watch, ..
-        } = &node.world;
-        let is_current = node.records.get(&self.key) == store.record.as_ref();
-        let is_idle_owner = watch.is_some() && node.world.owner() == Some(A) && a.process.is_none();
+        let (world, a) = (&node.world, &node.world.a);
+        let is_current = node.records.get(&self.key) == world.store.record.as_ref();
+        let is_idle_owner =
+            world.watch.is_some() && world.owner() == Some(A) && a.process.is_none();
         match a.mode {
             Mode::Withdrawing(_) | Mode::Emptying(..) => Some("the stop needs a timeout"),
             Mode::Serving if a.has_sender && !is_current => Some("a sender never finds the child"),
@@ -804,6 +742,12 @@ enum Turn {
     Free,
     /// A fault or a request, of which there is a bounded number.
     Event,
+}
+
+impl Turn {
+    const fn fair_if(is_due: bool) -> Self {
+        if is_due { Self::Fair } else { Self::Event }
+    }
 }
 
 type Add<'a> = dyn FnMut(&'static str, Turn, &dyn Fn(&mut Node)) + 'a;
@@ -853,20 +797,18 @@ fn initial(b: Option<LeaseId>, events: u8) -> Node {
 
 /// Returns the number of states, or the shortest counterexample. The search is breadth-first.
 fn search(without: Option<Without>, events: u8) -> Result<usize, String> {
-    let mut model = Model {
-        without,
-        key: Key::new("a", "x"),
-        hosts: BTreeMap::new(),
-    };
+    let mut views = BTreeMap::new();
     for b in [None, Some(LeaseId(2)), Some(LeaseId(3))] {
-        for (a_accepts, is_drained) in [(true, true), (true, false), (false, true), (false, false)]
-        {
-            let offers = Offers { a_accepts, b };
-            model
-                .hosts
-                .insert((offers, is_drained), hosts(offers, is_drained));
+        for offers in [true, false].map(|a_accepts| Offers { a_accepts, b }) {
+            views.insert((offers, true), hosts(offers, true));
+            views.insert((offers, false), hosts(offers, false));
         }
     }
+    let model = Model {
+        without,
+        key: Key::new("a", "x"),
+        hosts: views,
+    };
     // Each state's predecessor and the step from there, and the fair steps from each state.
     let mut parents = vec![None, None];
     let mut fair: Vec<Vec<usize>> = Vec::new();
@@ -901,10 +843,9 @@ fn search(without: Option<Without>, events: u8) -> Result<usize, String> {
 
 fn has_cycle(edges: &[Vec<usize>]) -> bool {
     let mut incoming = vec![0_u32; edges.len()];
-    edges
-        .iter()
-        .flatten()
-        .for_each(|target| incoming[*target] += 1);
+    for target in edges.iter().flatten() {
+        incoming[*target] += 1;
+    }
     let mut free = Vec::from_iter((0..edges.len()).filter(|node| incoming[*node] == 0));
     while let Some(node) = free.pop() {
         for target in &edges[node] {
@@ -923,18 +864,15 @@ fn every_order_of_events_is_safe_and_settles_without_a_timeout() {
 
 #[test]
 fn search_finds_a_counterexample_without_each_rule() {
+    let left_behind = "a clean host leaves a child behind";
     for (rule, events, expected) in [
         (Without::Doubt, 4, "two instances run"),
-        (Without::Resolution, 3, "a clean host leaves a child behind"),
+        (Without::Resolution, 3, left_behind),
         (Without::CurrentHosts, 3, "two instances run"),
         (Without::AtomicMark, 2, "a drain misses a loss"),
-        (
-            Without::Completeness,
-            1,
-            "a clean host leaves a child behind",
-        ),
-        (Without::Rescan, 2, "a clean host leaves a child behind"),
-        (Without::FreshScan, 2, "a clean host leaves a child behind"),
+        (Without::Completeness, 1, left_behind),
+        (Without::Rescan, 2, left_behind),
+        (Without::FreshScan, 2, left_behind),
         (Without::Queued, 1, "the rounds abandon a message"),
         (Without::Restarts, 1, "an instance outlives the rounds"),
         (Without::TakenMail, 3, "the result of the stop is wrong"),

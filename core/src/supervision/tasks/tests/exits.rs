@@ -11,14 +11,12 @@ use crate::testing;
 #[test]
 fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
     testing::for_each_seed(SEEDS, LONG, |node| async move {
-        let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
-        let tasks = tasks.unwrap();
+        let tasks = TaskSupervisor::start(&node, "tasks", Default::default()).unwrap();
         let started = tasks.clone();
         let caller = node.start(ProcessSpec::new("caller"), |context| async move {
             let kept = started.spawn_async_nolink(&context, "kept", |_| forever());
-            started
-                .start_child(&context, "child", |_| forever())
-                .unwrap();
+            let child = started.start_child(&context, "child", |_| forever());
+            child.unwrap();
             forever().await;
             drop(kept);
         });
@@ -58,8 +56,7 @@ fn panic_in_the_destructor_of_a_value_does_not_crash_the_supervisor() {
 #[test]
 fn value_returned_as_the_supervisor_is_killed_is_delivered() {
     testing::for_each_seed(SEEDS, LONG, |node| async move {
-        let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
-        let tasks = tasks.unwrap();
+        let tasks = TaskSupervisor::start(&node, "tasks", Default::default()).unwrap();
         let supervisor = tasks.id().unwrap();
         let caller = node.start(ProcessSpec::new("caller"), |context| async move {
             let task = tasks.spawn_async_nolink(&context, "last", move |own| async move {
@@ -119,14 +116,25 @@ fn handle_stays_valid_across_supervisor_restarts() {
         let supervisor = Supervisor::start(&node, "top", spec).await.unwrap();
         node.runtime().sleep(SHORT * 2).await;
         let tree = supervisor.tree().await.unwrap().to_string();
-        assert!(
-            tree.contains("tasks <n1.1.5> supervisor, running"),
-            "{tree}"
-        );
+        testing::assert_contains(&tree, "tasks <n1.1.5> supervisor, running");
         assert!(tree.ends_with("two#1 <n1.1.6> worker, running"), "{tree}");
         node.exited(caller).await;
         supervisor.stop(LONG).await.unwrap();
         let events = node.runtime().events();
         assert_eq!(exit_reason(&events, caller), ExitReason::Normal);
+    });
+}
+
+#[test]
+fn ignored_task_keeps_running_and_its_failure_is_reported() {
+    settles(&[Settlement::Reported], |context, tasks| async move {
+        let task = tasks.spawn_async(&context, "late", |own| async move {
+            own.runtime().sleep(SHORT).await;
+            panic!("unobserved")
+        });
+        let task: Task<_, ()> = task.unwrap();
+        task.ignore();
+        assert_eq!(tasks.task_count(), 1);
+        context.runtime().sleep(SHORT * 2).await;
     });
 }

@@ -27,11 +27,8 @@ pub(super) fn each_seed<B, F>(
     for seed in 0..SEEDS {
         let (runtime, caller) = run(seed, |node: Node<TestRuntime>| {
             let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
-            let caller = node
-                .start(ProcessSpec::new("caller"), |context| {
-                    body(context, tasks.clone())
-                })
-                .unwrap();
+            let body = |context| body(context, tasks.clone());
+            let caller = node.start(ProcessSpec::new("caller"), body).unwrap();
             async move {
                 node.exited(caller).await;
                 tasks.stop().await;

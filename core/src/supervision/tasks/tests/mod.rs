@@ -5,4 +5,3 @@ mod fixture;
 mod streaming;
 #[cfg(feature = "tokio")]
 mod threads;
-mod waiting;

@@ -6,16 +6,10 @@ use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 use crate::testing::TestRuntime;
 
-type TaskContext = Context<TestRuntime>;
-
 /// Sleeps for `times` × `SHORT`, then returns `times`.
-async fn pause(own: TaskContext, times: u32) -> u32 {
+async fn pause(own: Context<TestRuntime>, times: u32) -> u32 {
     own.runtime().sleep(SHORT * times).await;
     times
-}
-
-fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
-    StreamOptions::new(max_concurrency).timeout(LONG, OnTimeout::Kill)
 }
 
 #[test]
@@ -23,7 +17,8 @@ fn input_rejected_by_the_supervisor_yields_not_started() {
     each_seed(
         TaskSupervisorOptions::default().max_children(1),
         |context, tasks| async move {
-            let options = options(2).ordered(false).keep_inputs();
+            let options = StreamOptions::new(2).timeout(LONG, OnTimeout::Kill);
+            let options = options.ordered(false).keep_inputs();
             let mut stream = tasks.stream(&context, [1, 2], options, pause).unwrap();
             let rejected = stream.next().await.unwrap().unwrap_err();
             assert_eq!(rejected.input, Some(2));

@@ -30,8 +30,7 @@ async fn run_each_kind_of_task(
     assert_matches!(bad, Err(TaskError::Exited { .. }));
 
     // The task's completion races with its cancellation on drop.
-    let raced = tasks.spawn_async(context, "raced", |_| async {});
-    drop(raced);
+    drop(tasks.spawn_async(context, "raced", |_| async {}));
     let raced =
         tasks.spawn_async_nolink(context, "raced", |_| async { panic!("injected failure") });
     let raced: Task<_, ()> = raced.unwrap();
@@ -104,10 +103,8 @@ fn concurrent_callers_leak_no_task_and_lose_no_failure() {
     });
     let events = std::mem::take(&mut *events.lock().unwrap());
     for (process, reason) in exit_reasons(&events) {
-        assert!(
-            reason == ExitReason::Normal || !callers.contains(&process),
-            "{process}: {reason}"
-        );
+        let is_expected = reason == ExitReason::Normal || !callers.contains(&process);
+        assert!(is_expected, "{process}: {reason}");
     }
     assert_all_settled(events);
 }
