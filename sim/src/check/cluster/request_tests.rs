@@ -25,6 +25,11 @@ fn requested(is_cast: bool) -> Evidence {
     })
 }
 
+const CONFIRMED: Evidence = Evidence::Cluster(ClusterEvidence::Confirmed {
+    from: SENDER,
+    id: 7,
+});
+
 fn delivered() -> Evidence {
     Evidence::Cluster(ClusterEvidence::Delivered {
         from: SENDER,
@@ -40,17 +45,9 @@ fn violated(trace: Trace) -> Vec<String> {
 
 #[test]
 fn confirmed_message_must_have_been_delivered() {
-    let confirmed = || {
-        Evidence::Cluster(ClusterEvidence::Confirmed {
-            from: SENDER,
-            id: 7,
-        })
-    };
-    assert!(violated(Trace::top().audited(delivered()).audited(confirmed())).is_empty());
-    assert_eq!(
-        violated(Trace::top().audited(confirmed())),
-        ["a_confirmed_message_was_delivered"]
-    );
+    assert!(violated(Trace::top().audited(delivered()).audited(CONFIRMED)).is_empty());
+    let undelivered = Trace::top().audited(CONFIRMED);
+    assert_eq!(violated(undelivered), ["a_confirmed_message_was_delivered"]);
 }
 
 #[test]

@@ -13,6 +13,10 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Membership::new().agreeing())
 }
 
+fn punctual(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Membership::new().punctual())
+}
+
 const fn member(node: u32, incarnation: u32) -> Member {
     Member {
         node: NodeId(node),
@@ -48,7 +52,7 @@ impl Trace {
 
 /// Two started nodes, with n1 as the current one.
 fn two() -> Trace {
-    Trace::new().on(2, 1).started().on(1, 1).started()
+    Trace::new().started_on(2, 1).started_on(1, 1)
 }
 
 #[test]
@@ -62,8 +66,7 @@ fn consistent_membership_events_pass() {
         .down(2, 1)
         .up(2, 1)
         .membership(MembershipEvent::MemberLeft { member })
-        .on(2, 2)
-        .started()
+        .started_on(2, 2)
         .up(1, 1)
         .on(1, 1)
         .up(2, 2)
@@ -84,7 +87,7 @@ fn repeated_up_or_down_is_reported() {
 
 #[test]
 fn restart_or_departure_resets_the_view() {
-    assert!(violated(two().up(2, 1).crashed().on(1, 2).started().up(2, 1)).is_empty());
+    assert!(violated(two().up(2, 1).crashed().started_on(1, 2).up(2, 1)).is_empty());
     let own = member(1, 1);
     let departed = two()
         .up(2, 1)
@@ -94,7 +97,7 @@ fn restart_or_departure_resets_the_view() {
 
 #[test]
 fn older_incarnation_after_newer_is_reported() {
-    let restarted = || two().on(2, 2).started().on(1, 1);
+    let restarted = || two().started_on(2, 2).on(1, 1);
     let older = restarted().up(2, 2).down(2, 2).up(2, 1);
     assert_eq!(violated(older), ["a_member_is_no_older_than_before"]);
     assert!(violated(restarted().up(2, 1).down(2, 1).up(2, 2)).is_empty());
@@ -123,7 +126,7 @@ fn disagreement_is_reported_only_if_enabled() {
         two(),
         two().up(2, 1),
         both().suspected(1),
-        both().on(2, 2).started().up(1, 1),
+        both().started_on(2, 2).up(1, 1),
     ];
     for disagreement in disagreements {
         assert_eq!(violated(end(disagreement)), ["the_core_agrees"]);
@@ -133,12 +136,9 @@ fn disagreement_is_reported_only_if_enabled() {
 
 #[test]
 fn suspicion_without_fault_is_reported_only_if_enabled() {
-    let punctual = |trace: Trace| trace.violated(&mut Membership::new().punctual());
     let both = || two().up(2, 1).after(5_000);
-    assert_eq!(
-        punctual(both().suspected(2)),
-        ["nobody_is_suspected_for_nothing"]
-    );
+    let unfounded = both().suspected(2);
+    assert_eq!(punctual(unfounded), ["nobody_is_suspected_for_nothing"]);
     let cut = both().fired(1, Fault::Cut { in_flight: true }, Target::Node(NodeId(2)));
     assert!(punctual(cut.after(5_000).suspected(2)).is_empty());
     assert!(violated(both().suspected(2)).is_empty());
@@ -146,7 +146,6 @@ fn suspicion_without_fault_is_reported_only_if_enabled() {
 
 #[test]
 fn undetected_crash_is_reported_if_enabled() {
-    let punctual = |trace: Trace| trace.violated(&mut Membership::new().punctual());
     let dead = || two().up(2, 1).on(2, 1).crashed().on(1, 1);
     let later = |trace: Trace| trace.after(5_000).phase(Phase::Liveness);
     assert_eq!(punctual(later(dead())), ["the_dead_are_noticed"]);

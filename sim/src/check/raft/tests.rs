@@ -84,17 +84,22 @@ impl Trace {
         })
     }
 
+    /// Lets `node` vote for n1 in term 3, and makes n1 the current node.
+    fn supported_by(self, node: u32) -> Self {
+        self.on(node, 1).voted(3, 1).on(1, 1)
+    }
+
     fn led(self, term: u64) -> Self {
         let store = "s".into();
         self.store(StoreEvent::Led { store, term })
     }
 
-    fn passes(self, mut checker: impl Checker) {
-        assert_eq!(self.violated(&mut checker), [""; 0]);
+    fn passes(&self, mut checker: impl Checker) {
+        assert_eq!(self.clone().violated(&mut checker), [""; 0]);
     }
 
-    fn violates(self, mut checker: impl Checker, invariant: &str) {
-        let violated = self.violated(&mut checker);
+    fn violates(&self, mut checker: impl Checker, invariant: &str) {
+        let violated = self.clone().violated(&mut checker);
         assert_eq!(violated.first().map(String::as_str), Some(invariant));
     }
 
@@ -119,22 +124,19 @@ fn first_entries() -> [LogEntry; 3] {
 
 /// Three nodes, of which the first two have entries 0 to 2.
 fn group() -> Trace {
-    let entries = first_entries();
-    let trace = Trace::new()
-        .on(1, 1)
-        .log_opened(0, None, &[])
-        .stored(&entries)
-        .on(2, 1)
-        .log_opened(0, None, &[])
-        .stored(&entries);
-    trace.on(3, 1).log_opened(0, None, &[])
+    let opened = |trace: Trace, node| trace.on(node, 1).log_opened(0, None, &[]);
+    let stored = |trace, node| opened(trace, node).stored(&first_entries());
+    opened([1, 2].into_iter().fold(Trace::new(), stored), 3)
+}
+
+/// The same group, after n1 has applied those entries.
+fn committed() -> Trace {
+    group().on(1, 1).applied(0, at(1, 2))
 }
 
 #[test]
 fn entries_stored_by_majority_may_be_committed() {
-    let trace = group()
-        .on(1, 1)
-        .applied(0, at(1, 2))
+    let trace = committed()
         .stored_on(3, &[change(1, 0, &[&[1, 2, 3]]), entry(1, 1)])
         .applied(0, at(1, 1))
         .stored(&[entry(1, 2)])
@@ -146,28 +148,18 @@ fn entries_stored_by_majority_may_be_committed() {
 fn commit_without_majority_is_reported() {
     let trace = group().stored_on(1, &[entry(1, 3)]);
     trace.clone().applied(0, at(1, 2)).passes(RaftLogs::new());
-    trace
-        .applied(0, at(1, 3))
-        .violates(RaftLogs::new(), "committed_by_a_quorum");
+    let alone = trace.applied(0, at(1, 3));
+    alone.violates(RaftLogs::new(), "committed_by_a_quorum");
 }
 
 #[test]
 fn joint_configuration_requires_both_majorities() {
-    let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
-    let trace = group()
-        .stored_on(1, std::slice::from_ref(&joint))
-        .stored_on(2, std::slice::from_ref(&joint))
-        .on(1, 1);
-    trace
-        .clone()
-        .applied(0, at(1, 3))
-        .violates(RaftLogs::new(), "committed_by_a_quorum");
-    let mut all = trace;
-    for node in [3, 4] {
-        let entries = [&first_entries()[..], std::slice::from_ref(&joint)].concat();
-        all = all.stored_on(node, &entries);
-    }
-    all.on(1, 1).applied(0, at(1, 3)).passes(RaftLogs::new());
+    let joint = [change(1, 3, &[&[1, 2, 3], &[3, 4, 5]])];
+    let commit = |trace: Trace| trace.on(1, 1).applied(0, at(1, 3));
+    let old = group().stored_on(1, &joint).stored_on(2, &joint);
+    commit(old.clone()).violates(RaftLogs::new(), "committed_by_a_quorum");
+    let entries = [&first_entries()[..], &joint].concat();
+    commit(old.stored_on(3, &entries).stored_on(4, &entries)).passes(RaftLogs::new());
 }
 
 #[test]
@@ -201,9 +193,8 @@ fn membership_change_requires_own_term_on_a_majority() {
 
 #[test]
 fn leader_without_a_committed_entry_is_reported() {
-    let trace = group().on(1, 1).applied(0, at(1, 2));
-    trace.clone().on(2, 1).led(2).passes(RaftLogs::new());
-    let behind = trace.on(3, 1).led(2);
+    committed().on(2, 1).led(2).passes(RaftLogs::new());
+    let behind = committed().on(3, 1).led(2);
     behind.violates(RaftLogs::new(), "leader_has_committed_entries");
 }
 
@@ -215,17 +206,11 @@ fn node_outside_the_quorum_may_obey_an_earlier_leader() {
         .stored_on(2, &[entry(3, 3)])
         .stored_on(1, &[entry(3, 3)])
         .applied(0, at(3, 3));
-    let replace = |node| {
-        trace
-            .clone()
-            .on(node, 1)
-            .truncated(2)
-            .stored(&[entry(2, 2)])
-    };
-    replace(3).passes(RaftLogs::new());
-    replace(2).violates(RaftLogs::new(), "committed_stays");
-    let later = trace.on(3, 1).truncated(2).stored(&[entry(4, 2)]);
-    later.violates(RaftLogs::new(), "committed_stays");
+    let truncated = |node| trace.clone().on(node, 1).truncated(2);
+    let replace = |node, term| truncated(node).stored(&[entry(term, 2)]);
+    replace(3, 2).passes(RaftLogs::new());
+    replace(2, 2).violates(RaftLogs::new(), "committed_stays");
+    replace(3, 4).violates(RaftLogs::new(), "committed_stays");
 }
 
 #[test]
@@ -243,15 +228,14 @@ fn different_entries_at_one_position_are_reported() {
 
 #[test]
 fn replacing_committed_entry_is_reported() {
-    let trace = group().on(1, 1).applied(0, at(1, 2));
-    let cut = trace.clone().on(2, 1).truncated(2);
+    let cut = committed().on(2, 1).truncated(2);
     let again = cut.clone().stored(&[entry(1, 2)]);
     again.violates(RaftLogs::new(), "committed_stays");
     cut.installed(at(1, 2)).passes(RaftLogs::new());
-    let snapshot = trace.clone().on(3, 1).installed(at(2, 1));
+    let snapshot = committed().on(3, 1).installed(at(2, 1));
     snapshot.violates(RaftLogs::new(), "committed_stays");
     let other = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(2, 2)];
-    let replaced = trace.stored_on(3, &other).applied(0, at(2, 2));
+    let replaced = committed().stored_on(3, &other).applied(0, at(2, 2));
     replaced.violates(RaftLogs::new(), "committed_stays");
     // An uncommitted entry may be replaced.
     let trace = group().on(1, 1).applied(0, at(1, 1)).on(2, 1).truncated(2);
@@ -265,25 +249,21 @@ fn entries_must_be_applied_in_order() {
         trace.violates(RaftLogs::new(), "applied_in_order");
     }
     let trace = group().on(1, 1).applied(0, at(1, 1));
-    trace
-        .clone()
-        .applied(1, at(1, 2))
-        .violates(RaftLogs::new(), "applied_in_order");
+    let repeated = trace.clone().applied(1, at(1, 2));
+    repeated.violates(RaftLogs::new(), "applied_in_order");
     trace.applied(2, at(1, 2)).passes(RaftLogs::new());
 }
 
 #[test]
 fn snapshot_replaces_the_entries_that_it_covers() {
-    let trace = group()
-        .on(1, 1)
-        .applied(0, at(1, 2))
+    let trace = committed()
         .on(3, 1)
         .installed(at(1, 2))
         .stored(&[entry(1, 3)])
         .stored_on(1, &[entry(1, 3)])
         .on(3, 1)
         .applied(3, at(1, 3));
-    trace.clone().passes(RaftLogs::new());
+    trace.passes(RaftLogs::new());
     let restarted = trace.on(3, 2).log_opened(1, Some(at(1, 2)), &[entry(1, 3)]);
     restarted.applied(3, at(1, 3)).passes(RaftLogs::new());
 }
@@ -293,10 +273,8 @@ fn restarted_node_must_keep_its_entries_unless_wiped() {
     let entries = first_entries();
     let more = [&entries[..], &[entry(1, 3)]].concat();
     // An in-flight write may have reached the disk.
-    group()
-        .on(2, 2)
-        .log_opened(1, None, &more)
-        .passes(RaftLogs::new());
+    let longer = group().on(2, 2).log_opened(1, None, &more);
+    longer.passes(RaftLogs::new());
     let lost = group().on(2, 2).log_opened(1, None, &entries[..2]);
     lost.violates(RaftLogs::new(), "synced_survives");
     let wiped = group().wiped(2).on(2, 2).log_opened(0, None, &[]);
@@ -313,25 +291,18 @@ fn candidacy() -> Trace {
 
 #[test]
 fn leader_requires_votes_of_majority() {
-    let trace = candidacy().on(3, 1).voted(3, 1).on(1, 1).led(3);
-    trace.passes(RaftTerms::new());
+    candidacy().supported_by(3).led(3).passes(RaftTerms::new());
     let alone = candidacy().led(3);
     alone.violates(RaftTerms::new(), "elected_by_a_quorum");
     let other = candidacy().on(3, 1).voted(3, 2).on(1, 1).led(3);
     other.violates(RaftTerms::new(), "elected_by_a_quorum");
     // A joint configuration requires both majorities.
     let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
-    let trace = group()
-        .stored_on(1, &[joint])
-        .voted(3, 1)
-        .on(2, 1)
-        .voted(3, 1)
-        .on(4, 1)
-        .voted(3, 1);
-    let early = trace.clone().on(1, 1).led(3);
+    let candidate = group().stored_on(1, &[joint]).voted(3, 1);
+    let trace = candidate.supported_by(2).supported_by(4);
+    let early = trace.clone().led(3);
     early.violates(RaftTerms::new(), "elected_by_a_quorum");
-    let both = trace.on(5, 1).voted(3, 1).on(1, 1).led(3);
-    both.passes(RaftTerms::new());
+    trace.supported_by(5).led(3).passes(RaftTerms::new());
 }
 
 #[test]

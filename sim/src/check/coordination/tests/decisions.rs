@@ -50,16 +50,14 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Decisions::new())
 }
 
+/// n1 proposes a, and n2 proposes b.
+fn competing() -> Trace {
+    Trace::new().proposes("a").on(2, 1).proposes("b")
+}
+
 #[test]
 fn single_decided_value_passes() {
-    let both = Trace::new()
-        .proposes("a")
-        .on(2, 1)
-        .proposes("b")
-        .learns("a", 5)
-        .on(1, 1)
-        .learns("a", 5)
-        .crashed();
+    let both = competing().learns("a", 5).on(1, 1).learns("a", 5).crashed();
     assert_eq!(violated(both.on(1, 2).proposes("c").learns("a", 5)), NONE);
     // The proposal timed out, but its value was chosen.
     let late = Trace::new().proposes("a").times_out("a", true);
@@ -71,10 +69,9 @@ fn single_decided_value_passes() {
 
 #[test]
 fn different_value_or_index_is_reported() {
-    let two = Trace::new().proposes("a").on(2, 1).proposes("b");
-    let other = two.clone().learns("a", 5).on(1, 1).learns("b", 6);
+    let other = competing().learns("a", 5).on(1, 1).learns("b", 6);
     assert_eq!(violated(other), ["one_value_is_decided"]);
-    let again = two.learns("a", 5).on(1, 1).learns("a", 6);
+    let again = competing().learns("a", 5).on(1, 1).learns("a", 6);
     assert_eq!(violated(again), ["one_value_is_decided"]);
 }
 
@@ -106,12 +103,8 @@ fn two_instances_at_one_index_are_reported() {
 
 #[test]
 fn proposal_result_must_match_event() {
-    let decided = Trace::new().proposes("a").learns("a", 2);
-    let returned = |word| {
-        decided
-            .clone()
-            .node_note(&format!("proposal in plan: {word}"))
-    };
+    let decided = || Trace::new().proposes("a").learns("a", 2);
+    let returned = |word| decided().node_note(&format!("proposal in plan: {word}"));
     assert_eq!(violated(returned("decided")), NONE);
     assert_eq!(violated(returned("open")), ["answers_are_announced"]);
 }

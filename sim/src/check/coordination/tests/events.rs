@@ -56,10 +56,8 @@ fn skipped_or_repeated_step_is_reported() {
     assert_eq!(lifecycle("open request 20 grant"), violated);
     assert_eq!(lifecycle("open request wait release"), violated);
     assert_eq!(lifecycle("open request wait 20 grant remove"), violated);
-    assert_eq!(
-        lifecycle("open request wait 20 grant 50 release remove remove"),
-        violated
-    );
+    let removed_twice = "open request wait 20 grant 50 release remove remove";
+    assert_eq!(lifecycle(removed_twice), violated);
 }
 
 #[test]
@@ -73,10 +71,8 @@ fn use_of_session_that_is_not_open_is_reported() {
 #[test]
 fn wrong_duration_or_result_without_event_is_reported() {
     assert_eq!(lifecycle("open request wait 40 grant"), ["times_are_right"]);
-    assert_eq!(
-        lifecycle("open request wait granted"),
-        ["answers_are_announced"]
-    );
+    let granted = "open request wait granted";
+    assert_eq!(lifecycle(granted), ["answers_are_announced"]);
     let left = "open request wait 20 grant 50 release removed";
     assert_eq!(lifecycle(left), ["answers_are_announced"]);
 }

@@ -7,7 +7,7 @@ use steadfast::coordination::{FencingToken, LockKind, LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use steadfast::store::{LeaseId, Revision};
 
-use crate::check::fixture::{NONE, Trace};
+use crate::check::fixture::{NONE, Trace, assert_each_violates};
 use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME, standard};
 use crate::fault::{Fault, Target};
 
@@ -93,6 +93,16 @@ impl Trace {
     }
 }
 
+/// Session 1 holds the mutex with token 5.
+fn held() -> Trace {
+    Trace::new().granted(LockKind::Mutex, 1, 5)
+}
+
+/// Session 1 leads in term 5.
+fn led() -> Trace {
+    Trace::new().elected(1, 5)
+}
+
 fn locks(trace: Trace) -> Vec<String> {
     trace.violated(&mut LockHolders::new())
 }
@@ -108,16 +118,8 @@ fn observers(trace: Trace) -> Vec<String> {
 #[test]
 fn successive_and_compatible_holders_pass() {
     let mutex = LockKind::Mutex;
-    let trace = Trace::new().granted(mutex, 1, 5).released(mutex, 1, 5);
-    assert_eq!(
-        locks(
-            trace
-                .on(2, 1)
-                .granted(mutex, 2, 6)
-                .session_ended(1, SessionEnd::Lapsed)
-        ),
-        NONE
-    );
+    let next = held().released(mutex, 1, 5).on(2, 1).granted(mutex, 2, 6);
+    assert_eq!(locks(next.session_ended(1, SessionEnd::Lapsed)), NONE);
     let readers = Trace::new().granted(LockKind::Read, 1, 5);
     assert_eq!(locks(readers.granted(LockKind::Read, 2, 4)), NONE);
     let shares = Trace::new().granted(permits(2), 1, 5);
@@ -126,15 +128,10 @@ fn successive_and_compatible_holders_pass() {
 
 #[test]
 fn conflicting_holders_are_reported() {
-    let mutex = Trace::new().granted(LockKind::Mutex, 1, 5);
-    assert_eq!(locks(mutex.granted(LockKind::Mutex, 2, 6)), ["holders_fit"]);
-    let reader = Trace::new().granted(LockKind::Read, 1, 5);
-    assert_eq!(
-        locks(reader.granted(LockKind::Write, 2, 6)),
-        ["holders_fit"]
-    );
-    let shares = Trace::new().granted(permits(2), 1, 5);
-    assert_eq!(locks(shares.granted(permits(2), 2, 6)), ["holders_fit"]);
+    let (mutex, read, write) = (LockKind::Mutex, LockKind::Read, LockKind::Write);
+    let kinds = [(mutex, mutex), (read, write), (permits(2), permits(2))];
+    let both = kinds.map(|(first, second)| Trace::new().granted(first, 1, 5).granted(second, 2, 6));
+    assert_each_violates("holders_fit", locks, both);
 }
 
 #[test]
@@ -144,71 +141,56 @@ fn on_real_processes_loss_may_be_late_but_not_missing() {
         let first = Trace::new().note(REAL_TIME).granted(mutex, 1, 5);
         first.on(2, 1).granted(mutex, 2, 6).on(1, 1)
     };
-    assert_eq!(
-        locks(two().after(900).lost(mutex, 1, 5).after(9_000).note("")),
-        NONE
-    );
-    assert_eq!(locks(two().after(9_000).note("")), ["holders_fit"]);
+    let late = two().after(900).lost(mutex, 1, 5);
+    assert_eq!(locks(late.idle(9_000)), NONE);
+    assert_eq!(locks(two().idle(9_000)), ["holders_fit"]);
     let released = two().after(900).released(mutex, 1, 5);
     assert_eq!(locks(released), ["only_what_is_held_ends"]);
     // A paused holder cannot detect its loss.
     let paused = two().paused(1).after(9_000).resumed(1).lost(mutex, 1, 5);
     assert_eq!(locks(paused), NONE);
-    let led = Trace::new()
-        .note(REAL_TIME)
-        .elected(1, 5)
-        .on(2, 1)
-        .elected(2, 6)
-        .after(9_000)
-        .note("");
-    assert_eq!(leaders(led), ["one_leads"]);
+    let first = Trace::new().note(REAL_TIME).elected(1, 5);
+    let both = first.on(2, 1).elected(2, 6).idle(9_000);
+    assert_eq!(leaders(both), ["one_leads"]);
 }
 
 #[test]
 fn stale_token_invalid_release_and_holding_ended_session_are_reported() {
     let mutex = LockKind::Mutex;
-    let trace = Trace::new().granted(mutex, 1, 5).released(mutex, 1, 5);
+    let trace = held().released(mutex, 1, 5);
     assert_eq!(locks(trace.granted(mutex, 2, 4)), ["tokens_grow"]);
     let nothing = Trace::new().released(mutex, 1, 5);
     assert_eq!(locks(nothing), ["only_what_is_held_ends"]);
-    let ended = Trace::new()
-        .granted(mutex, 1, 5)
-        .session_ended(1, SessionEnd::Lapsed);
+    let ended = held().session_ended(1, SessionEnd::Lapsed);
     assert_eq!(locks(ended), ["an_ended_session_holds_nothing"]);
 }
 
 #[test]
 fn crash_releases_locks_and_leaderships() {
-    let trace = Trace::new().granted(LockKind::Mutex, 1, 5).crashed();
+    let trace = held().crashed();
     assert_eq!(locks(trace.on(2, 1).granted(LockKind::Mutex, 2, 6)), NONE);
-    let trace = Trace::new().elected(1, 5).crashed();
+    let trace = led().crashed();
     assert_eq!(leaders(trace.on(2, 1).elected(2, 6)), NONE);
 }
 
 #[test]
 fn successive_leaders_pass() {
-    let trace = Trace::new().elected(1, 5).resumed_leadership(2, 5);
+    let trace = led().resumed_leadership(2, 5);
     assert_eq!(leaders(trace.clone().resigned(2, 5).elected(3, 6)), NONE);
     // The former session emits its own end afterwards, once.
     assert_eq!(leaders(trace.clone().resigned(1, 5)), NONE);
-    assert_eq!(
-        leaders(trace.resigned(1, 5).resigned(1, 5)),
-        ["only_a_leader_ends"]
-    );
+    let twice = trace.resigned(1, 5).resigned(1, 5);
+    assert_eq!(leaders(twice), ["only_a_leader_ends"]);
 }
 
 #[test]
 fn overlapping_or_stale_leaders_are_reported() {
-    let two = Trace::new().elected(1, 5).on(2, 1).elected(2, 6);
+    let two = led().on(2, 1).elected(2, 6);
     assert_eq!(leaders(two), ["one_leads"]);
-    let back = Trace::new().elected(1, 5).resigned(1, 5).elected(2, 5);
+    let back = led().resigned(1, 5).elected(2, 5);
     assert_eq!(leaders(back), ["terms_grow"]);
-    let old = Trace::new()
-        .elected(1, 5)
-        .resigned(1, 5)
-        .elected(2, 6)
-        .resigned(2, 6)
-        .resumed_leadership(1, 5);
+    let succeeded = led().resigned(1, 5).elected(2, 6).resigned(2, 6);
+    let old = succeeded.resumed_leadership(1, 5);
     assert_eq!(leaders(old), ["only_the_last_leader_goes_on"]);
     assert_eq!(leaders(Trace::new().resigned(1, 5)), ["only_a_leader_ends"]);
 }
@@ -216,10 +198,8 @@ fn overlapping_or_stale_leaders_are_reported() {
 #[test]
 fn regressing_or_disagreeing_observers_are_reported() {
     let monotonic = Trace::new().observes(1, Some(5), 5).observes(1, None, 7);
-    assert_eq!(
-        observers(monotonic.observes(1, Some(8), 8).observes(2, Some(5), 5)),
-        NONE
-    );
+    let lagging = monotonic.observes(1, Some(8), 8).observes(2, Some(5), 5);
+    assert_eq!(observers(lagging), NONE);
     let back = Trace::new().observes(1, Some(5), 5).observes(1, Some(5), 5);
     assert_eq!(observers(back), ["an_observer_never_goes_back"]);
     let lower = Trace::new().observes(1, Some(5), 6).observes(1, Some(4), 7);
@@ -238,11 +218,8 @@ impl Trace {
     fn within(self, store: Option<u128>, root: &str) -> Self {
         let kind = "raft";
         let root = root.into();
-        self.coordination_evidence(CoordinationEvidence::Namespace(Namespace {
-            kind,
-            store,
-            root,
-        }))
+        let namespace = Namespace { kind, store, root };
+        self.coordination_evidence(CoordinationEvidence::Namespace(namespace))
     }
 
     /// A new session acquires the mutex, with its own number as the token.

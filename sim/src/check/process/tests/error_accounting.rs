@@ -12,16 +12,14 @@ fn violated(trace: Trace) -> Vec<String> {
 
 #[test]
 fn settled_failures_and_failures_of_crashed_nodes_pass() {
-    Trace::new()
-        .started()
+    Trace::running()
         .delivered(1, 4)
         .delivered(2, 0)
         .settled(2)
         .settled(1)
         .delivered(3, 4)
         .crashed()
-        .on(1, 2)
-        .started()
+        .started_on(1, 2)
         .delivered(1, 0)
         .settled(1)
         .phase(Phase::Stop)
@@ -31,7 +29,7 @@ fn settled_failures_and_failures_of_crashed_nodes_pass() {
 
 #[test]
 fn dropped_failure_is_reported_with_its_message() {
-    let trace = Trace::new().started().delivered(7, 4).dropped(7);
+    let trace = Trace::running().delivered(7, 4).dropped(7);
     let violations = trace.violations(&mut ErrorAccounting::new());
     assert_eq!(violations.len(), 1);
     assert_eq!(violations[0].invariant, "every_failure_is_settled");
@@ -41,12 +39,10 @@ fn dropped_failure_is_reported_with_its_message() {
 
 #[test]
 fn failure_still_open_at_stop_is_reported() {
-    let open = || Trace::new().started().delivered(1, 4);
+    let open = || Trace::running().delivered(1, 4);
     assert_eq!(violated(open().stopped(true)), ["every_failure_is_settled"]);
-    assert_eq!(
-        violated(open().phase(Phase::Stop)),
-        ["every_failure_is_settled"]
-    );
+    let stopping = open().phase(Phase::Stop);
+    assert_eq!(violated(stopping), ["every_failure_is_settled"]);
     // A run that is cut short may leave failures open.
     assert!(violated(open()).is_empty());
     let other_node = open().settled(1).on(2, 1).delivered(1, 0).on(1, 1);

@@ -4,10 +4,8 @@ use steadfast::process::ExitReason;
 use steadfast::supervision::Strategy;
 
 use crate::check::Exits;
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NORMAL, Trace};
 use crate::fault::{Fault, Target};
-
-const NORMAL: ExitReason = ExitReason::Normal;
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Exits::new())
@@ -20,37 +18,30 @@ fn tree() -> Trace {
 #[test]
 fn exits_observed_once_pass() {
     tree()
-        .fail_child(1, "a", 2)
-        .start_child(1, "a", 4)
+        .fail_child("a", 2)
+        .start_child("a", 4)
         .after(10)
-        .supervisor_stopping(1)
-        .stop_child(1, "b", 3)
-        .stop_child(1, "a", 4)
-        .supervisor_stopped(1)
+        .supervisor_stopping()
+        .stop_children(&[("b", 3), ("a", 4)])
+        .supervisor_stopped()
         .exited(1, ExitReason::SHUTDOWN)
-        .after(5_000)
-        .note("")
+        .idle(5_000)
         .assert_valid_and_shuffle(violated);
 }
 
 #[test]
 fn exit_observed_twice_is_reported() {
-    let again = tree()
-        .fail_child(1, "a", 2)
-        .child_exited(1, "a", 2, NORMAL, false);
+    let again = tree().fail_child("a", 2).child_exited("a", 2, NORMAL);
     assert_eq!(violated(again), ["an_exit_is_seen_once"]);
 }
 
 #[test]
 fn unobserved_exit_is_reported() {
     let missed = || tree().exited(2, NORMAL);
-    assert_eq!(
-        violated(missed().after(1_051).note("")),
-        ["an_exit_is_seen_once"]
-    );
-    let late = missed().after(1_000).child_exited(1, "a", 2, NORMAL, false);
+    assert_eq!(violated(missed().idle(1_051)), ["an_exit_is_seen_once"]);
+    let late = missed().after(1_000).child_exited("a", 2, NORMAL);
     assert!(violated(late).is_empty());
-    let stopped = missed().supervisor_stopping(1).supervisor_stopped(1);
+    let stopped = missed().supervisor_stopping().supervisor_stopped();
     assert_eq!(violated(stopped), ["an_exit_is_seen_once"]);
 }
 
@@ -60,31 +51,25 @@ fn killed_or_crashed_supervisor_is_exempt() {
         .exited(2, ExitReason::Killed)
         .exited(3, ExitReason::Killed)
         .exited(1, ExitReason::Killed);
-    assert!(violated(killed.after(9_000).note("")).is_empty());
+    assert!(violated(killed.idle(9_000)).is_empty());
     let crashed = tree().exited(2, NORMAL).crashed().after(9_000);
     assert!(violated(crashed.note("")).is_empty());
 }
 
 #[test]
 fn paused_or_slow_node_may_observe_exits_late() {
-    let paused = tree()
-        .exited(2, NORMAL)
-        .paused(1)
-        .after(5_000)
-        .resumed(1)
-        .after(100)
-        .child_exited(1, "a", 2, NORMAL, false);
-    assert!(violated(paused).is_empty());
+    let paused = tree().exited(2, NORMAL).paused(1).after(5_000).resumed(1);
+    assert!(violated(paused.after(100).child_exited("a", 2, NORMAL)).is_empty());
     let slow = Fault::Slow { factor: 4.0 };
     let slow = tree().fired(0, slow, Target::All).exited(2, NORMAL);
-    assert!(violated(slow.after(4_000).note("")).is_empty());
+    assert!(violated(slow.idle(4_000)).is_empty());
 }
 
 #[test]
 fn exit_observed_too_early_is_reported() {
-    let early = tree().child_exited(1, "a", 2, NORMAL, false);
+    let early = tree().child_exited("a", 2, NORMAL);
     assert_eq!(violated(early), ["an_exit_is_not_seen_early"]);
-    let unknown = tree().child_exited(1, "a", 77, NORMAL, false);
+    let unknown = tree().child_exited("a", 77, NORMAL);
     assert_eq!(violated(unknown), ["an_exit_is_not_seen_early"]);
 }
 
@@ -92,7 +77,7 @@ fn exit_observed_too_early_is_reported() {
 fn exit_observed_with_different_reason_is_reported() {
     let changed = tree()
         .exited(2, ExitReason::Panic("boom".into()))
-        .child_exited(1, "a", 2, NORMAL, false);
+        .child_exited("a", 2, NORMAL);
     assert_eq!(violated(changed), ["an_exit_keeps_its_reason"]);
 }
 
@@ -100,30 +85,30 @@ fn exit_observed_with_different_reason_is_reported() {
 fn exit_observed_by_other_supervisor_is_reported() {
     let unrelated = tree()
         .spawned(9, 0, "other")
-        .supervisor(9, Strategy::OneForOne, 1, 1_000)
+        .under(9)
+        .supervisor(Strategy::OneForOne, 1, 1_000)
         .exited(2, NORMAL)
-        .child_exited(9, "a", 2, NORMAL, false)
-        .child_exited(1, "a", 2, NORMAL, false);
+        .child_exited("a", 2, NORMAL)
+        .under(1)
+        .child_exited("a", 2, NORMAL);
     assert_eq!(violated(unrelated), ["an_exit_is_seen_by_the_parent"]);
 }
 
 #[test]
 fn repeated_spawn_or_exit_is_reported() {
-    let again = tree().fail_child(1, "a", 2).process_exited(2, NORMAL);
+    let again = tree().fail_child("a", 2).process_exited(2, NORMAL);
     assert_eq!(violated(again), ["a_process_exits_once"]);
-    assert_eq!(
-        violated(tree().process_exited(9, NORMAL)),
-        ["a_process_exits_once"]
-    );
-    let reused = tree().fail_child(1, "a", 2).start_child(1, "a", 2);
+    let unknown = tree().process_exited(9, NORMAL);
+    assert_eq!(violated(unknown), ["a_process_exits_once"]);
+    let reused = tree().fail_child("a", 2).start_child("a", 2);
     assert_eq!(violated(reused), ["a_process_starts_once"]);
 }
 
 #[test]
 fn activity_after_exit_is_reported() {
-    let gone = || tree().fail_child(1, "a", 2).fail_child(1, "b", 3);
+    let gone = || tree().fail_child("a", 2).fail_child("b", 3);
     let gone = || gone().exited(1, NORMAL);
     assert!(violated(gone()).is_empty());
-    assert_eq!(violated(gone().ignored(1, "a")), ["the_dead_are_silent"]);
+    assert_eq!(violated(gone().ignored("a")), ["the_dead_are_silent"]);
     assert_eq!(violated(gone().delivered(1, 2)), ["the_dead_are_silent"]);
 }

@@ -7,10 +7,8 @@ use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
 use steadfast::supervision::Strategy;
 
-use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::fixture::{GRACEFUL, NORMAL, Trace};
 use crate::check::{Checker, ErrorAccounting, Orphans};
-
-const NORMAL: ExitReason = ExitReason::Normal;
 
 /// Asserts that the traces pass if they are `valid`, and otherwise violate `invariant` first. Each
 /// continues with `end`.
@@ -24,26 +22,20 @@ fn assert_rule<C: Checker + Default>(
     for (traces, expected) in [(valid, None), (near_misses, Some(invariant))] {
         for (case, trace) in traces.into_iter().enumerate() {
             let violated = end(trace.on(1, 1)).violated(&mut C::default());
-            assert_eq!(
-                violated.first().map(String::as_str),
-                expected,
-                "case {case}"
-            );
+            let first = violated.first().map(String::as_str);
+            assert_eq!(first, expected, "case {case}");
         }
     }
 }
 
-/// Process `by` settles failure 1.
-fn settle(trace: Trace, by: u64, how: Settlement, panicking: bool) -> Trace {
-    let by = Some(trace.process(by));
-    trace
-        .evidence(|_| FailureEvidence::Settling { by, panicking })
-        .settled_as(1, how)
+/// Process 1 holds failure 1.
+fn held() -> Trace {
+    Trace::top().delivered(1, 1)
 }
 
 /// Starts node 2, with the same local IDs as [`Trace::top`].
 fn second_node(trace: Trace) -> Trace {
-    trace.on(2, 1).started().spawned(1, 0, "top")
+    trace.started_on(2, 1).spawned(1, 0, "top")
 }
 
 #[test]
@@ -56,7 +48,7 @@ fn top_level_process_must_itself_exit_before_its_node_stops() {
             Trace::top().spawned(2, 0, "other").exited(2, NORMAL),
             second_node(Trace::top()).exited(1, NORMAL),
             second_node(Trace::top()).crashed(),
-            Trace::tree(Strategy::OneForOne, &[]).supervisor_stopping(1),
+            Trace::tree(Strategy::OneForOne, &[]).supervisor_stopping(),
             Trace::top().stopped(true).exited(1, NORMAL),
         ],
     );
@@ -73,8 +65,8 @@ fn child_must_itself_exit_before_its_parent() {
             tree(),
             tree().spawned(4, 2, "top/a/inner").exited(4, NORMAL),
             second_node(tree()).spawned(2, 1, "top/a").exited(2, NORMAL),
-            tree().child_stopping(1, "a", 2, GRACEFUL),
-            tree().child_killed(1, "a", 2),
+            tree().child_stopping("a", 2, GRACEFUL),
+            tree().child_killed("a", 2),
             tree().exited(1, NORMAL).exited(2, NORMAL),
         ],
     );
@@ -125,26 +117,24 @@ fn raw_task_must_itself_end_promptly_after_its_spawner() {
 
 #[test]
 fn failure_must_itself_be_settled_before_its_node_stops() {
-    let open = || Trace::top().delivered(1, 1);
     assert_rule::<ErrorAccounting>(
         "every_failure_is_settled",
         |trace| trace.stopped(true),
-        vec![open().settled(1), open().crashed()],
+        vec![held().settled(1), held().crashed()],
         vec![
-            open().delivered(2, 1).settled(2),
-            second_node(open()).delivered(1, 1).settled(1),
-            open().on(1, 2).delivered(1, 0).settled(1),
-            second_node(open()).crashed(),
-            open().incident(1, Severity::Error),
-            open().exited(1, NORMAL),
-            open().stopped(true).settled(1),
+            held().delivered(2, 1).settled(2),
+            second_node(held()).delivered(1, 1).settled(1),
+            held().on(1, 2).delivered(1, 0).settled(1),
+            second_node(held()).crashed(),
+            held().incident(1, Severity::Error),
+            held().exited(1, NORMAL),
+            held().stopped(true).settled(1),
         ],
     );
 }
 
 #[test]
 fn reported_failure_needs_an_earlier_incident_with_its_id() {
-    let open = || Trace::top().delivered(1, 1);
     let without_id = Event::Failure(FailureEvent::Incident {
         severity: Severity::Error,
         failure: None,
@@ -153,11 +143,11 @@ fn reported_failure_needs_an_earlier_incident_with_its_id() {
     assert_rule::<ErrorAccounting>(
         "what_is_reported_is_an_incident",
         |trace| trace.settled_as(1, Settlement::Reported),
-        vec![open().incident(1, Severity::Error)],
+        vec![held().incident(1, Severity::Error)],
         vec![
-            open().delivered(2, 1).settled(2),
-            second_node(open()).delivered(1, 1).settled(1),
-            open().core(without_id),
+            held().delivered(2, 1).settled(2),
+            second_node(held()).delivered(1, 1).settled(1),
+            held().core(without_id),
             Trace::top().incident(1, Severity::Error).delivered(1, 1),
         ],
     );
@@ -165,47 +155,41 @@ fn reported_failure_needs_an_earlier_incident_with_its_id() {
 
 #[test]
 fn result_of_a_task_must_be_received_after_it_is_returned() {
-    let receive = |trace: Trace, ordinal| {
-        trace.evidence(|trace| FailureEvidence::Received(trace.failure(ordinal)))
-    };
     let returns = |trace: Trace| {
         let sent = trace.evidence(|trace| FailureEvidence::InTransit(trace.failure(1)));
-        settle(sent, 1, Settlement::Returned, false)
+        sent.settled_by(1, Settlement::Returned, false)
     };
-    let held = || Trace::top().delivered(1, 1);
     assert_rule::<ErrorAccounting>(
         "a_returned_failure_is_received",
         |trace| trace.stopped(true),
         vec![
-            receive(returns(held()), 1),
+            returns(held()).received(1),
             returns(held()).incident(1, Severity::Error),
             // Its holder has called `into_error`.
-            settle(held(), 1, Settlement::Returned, false),
+            held().settled_by(1, Settlement::Returned, false),
         ],
         vec![
-            receive(returns(held()), 2),
-            receive(second_node(returns(held())), 1),
+            returns(held()).received(2),
+            second_node(returns(held())).received(1),
             returns(held()).incident(2, Severity::Error),
             returns(held()).exited(1, ExitReason::Killed),
-            returns(receive(held(), 1)),
-            receive(returns(held()).stopped(true), 1),
+            returns(held().received(1)),
+            returns(held()).stopped(true).received(1),
         ],
     );
 }
 
 #[test]
 fn failure_ends_with_its_holder_only_during_a_panic_or_after_its_interruption() {
-    let held = || Trace::top().delivered(1, 1);
-    let ends = |trace, panicking| settle(trace, 1, Settlement::EndedWithHolder, panicking);
-    let interrupt =
-        |trace: Trace| trace.evidence(|trace| FailureEvidence::Interrupted(trace.process(1)));
+    let ends =
+        |trace: Trace, panicking| trace.settled_by(1, Settlement::EndedWithHolder, panicking);
     assert_rule::<ErrorAccounting>(
         "a_failure_ends_only_with_its_holder",
         |trace| trace.note("later"),
-        vec![ends(held(), true), ends(interrupt(held()), false)],
+        vec![ends(held(), true), ends(held().interrupted(1), false)],
         vec![
-            ends(interrupt(second_node(held())).on(1, 1), false),
-            interrupt(ends(held(), false)),
+            ends(second_node(held()).interrupted(1).on(1, 1), false),
+            ends(held(), false).interrupted(1),
         ],
     );
 }
@@ -216,15 +200,8 @@ fn failed_remote_task_needs_an_incident_on_its_node_before_its_parent_exits() {
         || Trace::top().evidence(|trace| FailureEvidence::ReportsChildren(trace.process(1)));
     let fail = |trace: Trace, child| {
         let reason = ExitReason::failed("failure 1");
-        let exited = trace
-            .spawned(child, 1, "top/task")
-            .exited(child, reason.clone());
-        exited.evidence(|trace| FailureEvidence::Signalled {
-            to: trace.process(1),
-            from: Some(trace.process(child)),
-            is_child_exit: true,
-            reason,
-        })
+        let spawned = trace.spawned(child, 1, "top/task");
+        spawned.exited(child, reason).signalled(child, 1)
     };
     let report = |trace: Trace, what| trace.incident_with(9, Severity::Warning, what);
     let text = "the task failed: error: failure 1";

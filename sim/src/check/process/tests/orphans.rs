@@ -6,10 +6,8 @@ use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::Strategy;
 
 use crate::check::Orphans;
-use crate::check::fixture::{GRACEFUL, Trace, assert_each_violates};
+use crate::check::fixture::{GRACEFUL, NORMAL, Trace, assert_each_violates};
 use crate::fault::{Fault, Target};
-
-const NORMAL: ExitReason = ExitReason::Normal;
 
 const ORPHANED_TASK: [&str; 1] = ["no_task_outlives_its_owner"];
 
@@ -19,11 +17,12 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// A raw task, number 2, whose owner has exited.
 fn detached() -> Trace {
-    Trace::new()
-        .started()
-        .spawned(1, 0, "worker")
-        .task_spawned(2, 1, "pump")
-        .exited(1, NORMAL)
+    detach(Trace::running())
+}
+
+fn detach(trace: Trace) -> Trace {
+    let owner = trace.spawned(1, 0, "worker");
+    owner.task_spawned(2, 1, "pump").exited(1, NORMAL)
 }
 
 #[test]
@@ -31,8 +30,8 @@ fn tree_that_stops_in_order_passes() {
     // A tree that stops gracefully, with its supervisor last.
     Trace::tree(Strategy::OneForOne, &["a", "b"])
         .after(10)
-        .fail_child(1, "a", 2)
-        .start_child(1, "a", 4)
+        .fail_child("a", 2)
+        .start_child("a", 4)
         .after(10)
         .stopping()
         .exited(3, ExitReason::SHUTDOWN)
@@ -52,7 +51,7 @@ fn child_outliving_its_parent_is_reported() {
 fn child_of_exited_or_unknown_parent_is_reported() {
     let dead = Trace::top().exited(1, NORMAL).spawned(2, 1, "top/late");
     assert_eq!(violated(dead), ["born_under_the_living"]);
-    let unknown = Trace::new().started().spawned(2, 9, "top/lost");
+    let unknown = Trace::running().spawned(2, 9, "top/lost");
     assert_eq!(violated(unknown), ["born_under_the_living"]);
 }
 
@@ -73,8 +72,7 @@ fn task_started_for_a_caller_belongs_to_its_supervisor() {
 #[test]
 fn nested_starts_are_matched_to_their_tasks() {
     // The body of process 1 starts process 2 before its own task is spawned.
-    let trace = Trace::new()
-        .started()
+    let trace = Trace::running()
         .process_spawned(1, 0, "same")
         .process_spawned(2, 0, "same")
         .task_spawned(1, 0, "same")
@@ -83,21 +81,16 @@ fn nested_starts_are_matched_to_their_tasks() {
         .task_ended(1)
         .process_exited(1, NORMAL)
         .task_ended(2)
-        .after(1_000)
-        .note("");
+        .idle(1_000);
     assert!(violated(trace).is_empty());
 }
 
 #[test]
 fn raw_task_outliving_its_owner_is_reported_after_grace_period() {
-    assert_eq!(violated(detached().after(51).note("")), ORPHANED_TASK);
-    assert!(violated(detached().after(49).task_ended(2).after(9).note("")).is_empty());
-    let grandchild = detached()
-        .task_spawned(3, 2, "pump of the pump")
-        .task_ended(2)
-        .after(51)
-        .note("");
-    assert_eq!(violated(grandchild), ORPHANED_TASK);
+    assert_eq!(violated(detached().idle(51)), ORPHANED_TASK);
+    assert!(violated(detached().after(49).task_ended(2).idle(9)).is_empty());
+    let grandchild = detached().task_spawned(3, 2, "pump of the pump");
+    assert_eq!(violated(grandchild.task_ended(2).idle(51)), ORPHANED_TASK);
 }
 
 #[test]
@@ -107,45 +100,39 @@ fn pause_or_slowdown_extends_grace_period() {
         paused.note("still paused").resumed(1)
     };
     assert!(violated(paused().after(40).task_ended(2)).is_empty());
-    assert_eq!(violated(paused().after(60).note("")), ORPHANED_TASK);
+    assert_eq!(violated(paused().idle(60)), ORPHANED_TASK);
     let slow = Fault::Slow { factor: 10.0 };
-    let slow = Trace::new()
-        .fired(0, slow, Target::All)
-        .started()
-        .spawned(1, 0, "worker")
-        .task_spawned(2, 1, "pump");
-    assert!(violated(slow.exited(1, NORMAL).after(400).task_ended(2)).is_empty());
+    let slow = Trace::new().fired(0, slow, Target::All).started();
+    assert!(violated(detach(slow).after(400).task_ended(2)).is_empty());
 }
 
 #[test]
 fn process_and_its_task_must_end_together() {
     let trace = Trace::top().task_ended(1);
     assert_eq!(violated(trace), ["a_process_has_its_task"]);
-    let stays = Trace::top().process_exited(1, NORMAL).after(60).note("");
+    let stays = Trace::top().process_exited(1, NORMAL).idle(60);
     assert_eq!(violated(stays), ORPHANED_TASK);
 }
 
 #[test]
 fn crash_ends_everything_and_later_events_are_reported() {
     let crashed = || Trace::tree(Strategy::OneForOne, &["a"]).after(5).crashed();
-    assert!(violated(crashed().after(100).on(1, 2).started().spawned(1, 0, "top")).is_empty());
-    assert_eq!(
-        violated(crashed().exited(2, ExitReason::Killed)),
-        ["nothing_is_seen_after_the_end"]
-    );
-    let later = crashed().on(1, 2).started().on(1, 1).task_ended(2);
-    assert_eq!(violated(later), ["nothing_is_seen_after_the_end"]);
-    let failure = crashed().on(1, 2).started().on(1, 1).settled(1);
-    assert_eq!(violated(failure), ["nothing_is_seen_after_the_end"]);
+    assert!(violated(crashed().after(100).started_on(1, 2).spawned(1, 0, "top")).is_empty());
+    let late = [
+        crashed().exited(2, ExitReason::Killed),
+        crashed().started_on(1, 2).on(1, 1).task_ended(2),
+        crashed().started_on(1, 2).on(1, 1).settled(1),
+    ];
+    assert_each_violates("nothing_is_seen_after_the_end", violated, late);
 }
 
 #[test]
 fn process_or_task_alive_after_stop_is_reported() {
     let process = Trace::top().stopped(true);
     assert_eq!(violated(process), ["nothing_lives_after_a_stop"]);
-    let task = Trace::new().started().task_spawned(1, 0, "stray");
+    let task = Trace::running().task_spawned(1, 0, "stray");
     assert_eq!(violated(task.stopped(true)), ["nothing_lives_after_a_stop"]);
-    let late = Trace::new().started().stopped(true).spawned(1, 0, "late");
+    let late = Trace::running().stopped(true).spawned(1, 0, "late");
     assert_eq!(violated(late), ["nothing_is_seen_after_the_end"]);
 }
 
@@ -153,14 +140,19 @@ fn process_or_task_alive_after_stop_is_reported() {
 fn aborted_task_may_end_shortly_after_stop() {
     let trace = || detached().stopped(true);
     assert!(violated(trace().after(1).task_ended(2)).is_empty());
-    assert_eq!(violated(trace().after(60).note("")), ORPHANED_TASK);
+    assert_eq!(violated(trace().idle(60)), ORPHANED_TASK);
 }
 
 #[test]
 fn foreign_tasks_are_reported() {
-    let trace = Trace::new().started();
+    let trace = Trace::running();
     assert!(violated(trace.clone().foreign(0)).is_empty());
     assert_eq!(violated(trace.foreign(2)), ["every_task_is_the_runtimes"]);
+}
+
+/// Returns the violated invariants after the grace period.
+fn later(trace: Trace) -> Vec<String> {
+    violated(trace.after(60).note("later"))
 }
 
 #[test]
@@ -168,26 +160,21 @@ fn process_must_begin_to_stop_when_its_owner_is_dropped() {
     let tree = Trace::tree(Strategy::OneForOne, &["a", "b"]);
     let process = tree.process(2);
     let owner = "handle";
-    let dropped = tree.audited(Evidence::Work(WorkEvidence::OwnerDropped {
-        process,
-        owner,
-    }));
-    let later = |trace: Trace| violated(trace.after(60).note("later"));
-    assert_eq!(later(dropped.clone()), ["no_process_outlives_its_owner"]);
-    assert!(later(dropped.clone().child_stopping(1, "a", 2, GRACEFUL)).is_empty());
-    assert!(later(dropped.clone().exited(2, NORMAL)).is_empty());
-    assert!(later(dropped.clone().paused(1)).is_empty());
-    assert!(later(dropped.clone().crashed()).is_empty());
-    let other = dropped.process(3);
+    let evidence = Evidence::Work(WorkEvidence::OwnerDropped { process, owner });
+    let dropped = || tree.clone().audited(evidence.clone());
+    assert_eq!(later(dropped()), ["no_process_outlives_its_owner"]);
+    assert!(later(dropped().child_stopping("a", 2, GRACEFUL)).is_empty());
+    assert!(later(dropped().exited(2, NORMAL)).is_empty());
+    assert!(later(dropped().paused(1)).is_empty());
+    assert!(later(dropped().crashed()).is_empty());
+    let other = tree.process(3);
     let near_misses = [
-        dropped.clone().child_stopping(1, "b", 3, GRACEFUL),
-        dropped.clone().exited(3, NORMAL),
-        dropped
-            .clone()
-            .audited(Evidence::Work(WorkEvidence::Stopping(other))),
-        dropped.clone().after(51).exited(2, NORMAL),
-        dropped.clone().on(2, 1).started().paused(2),
-        dropped.on(2, 1).started().crashed(),
+        dropped().child_stopping("b", 3, GRACEFUL),
+        dropped().exited(3, NORMAL),
+        dropped().audited(Evidence::Work(WorkEvidence::Stopping(other))),
+        dropped().after(51).exited(2, NORMAL),
+        dropped().started_on(2, 1).paused(2),
+        dropped().started_on(2, 1).crashed(),
     ];
     assert_each_violates("no_process_outlives_its_owner", later, near_misses);
 }
@@ -200,13 +187,12 @@ fn raw_task_must_end_when_its_handle_is_dropped() {
         incarnation: Incarnation(1),
         ordinal: 2,
     }));
-    let later = |trace: Trace| violated(trace.after(60).note("later"));
     assert_eq!(later(dropped.clone()), ORPHANED_TASK);
     assert!(later(dropped.clone().task_ended(2)).is_empty());
     let near_misses = [
         dropped.clone().task_spawned(3, 1, "other").task_ended(3),
         dropped.clone().after(51).task_ended(2),
-        dropped.on(2, 1).started().task_ended(2),
+        dropped.started_on(2, 1).task_ended(2),
     ];
     assert_each_violates("no_task_outlives_its_owner", later, near_misses);
 }

@@ -5,7 +5,9 @@ use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
 
 use crate::check::ErrorAccounting;
-use crate::check::fixture::{Trace, assert_each_violates};
+use crate::check::fixture::{NORMAL, Trace, assert_each_violates};
+
+const UNSETTLED_CHILD: [&str; 1] = ["a_supervisor_settles_each_failed_child"];
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut ErrorAccounting::new())
@@ -23,27 +25,32 @@ fn parent_and_children() -> Trace {
 }
 
 impl Trace {
-    fn settled_by(self, process: u64, how: Settlement) -> Self {
-        let by = Some(self.process(process));
-        let panicking = false;
-        self.evidence(|_| FailureEvidence::Settling { by, panicking })
-            .settled_as(1, how)
+    fn escalated_by(self, process: u64) -> Self {
+        self.settled_by(process, Settlement::Escalated, false)
     }
 
-    fn signalled(self, from: u64, to: u64) -> Self {
+    fn signal(self, from: u64, to: u64, is_child_exit: bool, reason: ExitReason) -> Self {
         self.evidence(|trace| FailureEvidence::Signalled {
             to: trace.process(to),
             from: Some(trace.process(from)),
-            is_child_exit: to == 1,
-            reason: reason(),
+            is_child_exit,
+            reason,
         })
+    }
+
+    pub(super) fn signalled(self, from: u64, to: u64) -> Self {
+        self.signal(from, to, to == 1, reason())
+    }
+
+    pub(super) fn received(self, failure: u64) -> Self {
+        self.evidence(|trace| FailureEvidence::Received(trace.failure(failure)))
     }
 
     fn body_ended(self, process: u64) -> Self {
         self.evidence(|trace| FailureEvidence::BodyEnded(trace.process(process)))
     }
 
-    fn interrupted(self, process: u64) -> Self {
+    pub(super) fn interrupted(self, process: u64) -> Self {
         self.evidence(|trace| FailureEvidence::Interrupted(trace.process(process)))
     }
 
@@ -53,12 +60,7 @@ impl Trace {
 
     /// The process `by` reads the exit of `of`.
     fn read(self, of: u64, by: u64) -> Self {
-        self.evidence(|trace| FailureEvidence::Signalled {
-            to: trace.process(by),
-            from: Some(trace.process(of)),
-            is_child_exit: true,
-            reason: reason(),
-        })
+        self.signal(of, by, true, reason())
     }
 
     /// An incident says that a process has failed with this text.
@@ -74,12 +76,9 @@ impl Trace {
 
 #[test]
 fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
-    let escalated = || {
-        parent_and_children()
-            .delivered(1, 2)
-            .settled_by(2, Settlement::Escalated)
-    };
-    let exits = |trace: Trace| violated(trace.exited(2, ExitReason::Normal));
+    let escalate = |trace: Trace| trace.delivered(1, 2).escalated_by(2);
+    let escalated = || escalate(parent_and_children());
+    let exits = |trace: Trace| violated(trace.exited(2, NORMAL));
     assert_eq!(exits(escalated()), ["an_escalated_failure_is_received"]);
     assert!(violated(escalated().exited(2, reason())).is_empty());
     assert!(exits(escalated().signalled(2, 3)).is_empty());
@@ -89,14 +88,11 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
     let near_misses = [
         escalated().terminated(3).signalled(2, 3),
         escalated().body_ended(3).signalled(2, 3),
-        escalated().exited(3, ExitReason::Normal).signalled(2, 3),
+        escalated().exited(3, NORMAL).signalled(2, 3),
         escalated().exited(3, ExitReason::failed("failure 2")),
         escalated().interrupted(3),
         escalated().evidence(|trace| FailureEvidence::ValueReturned(trace.process(3))),
-        parent_and_children()
-            .signalled(2, 3)
-            .delivered(1, 2)
-            .settled_by(2, Settlement::Escalated),
+        escalate(parent_and_children().signalled(2, 3)),
     ];
     assert_each_violates("an_escalated_failure_is_received", exits, near_misses);
 }
@@ -106,10 +102,8 @@ fn escalation_through_a_link_needs_a_live_receiver() {
     let escalates = |trace: Trace| {
         let failure = trace.failure(1);
         let from = trace.process(2);
-        let linked = trace
-            .delivered(1, 1)
-            .evidence(|_| FailureEvidence::Linked { failure, from });
-        violated(linked.settled_by(1, Settlement::Escalated))
+        let linked = |_: &Trace| FailureEvidence::Linked { failure, from };
+        violated(trace.delivered(1, 1).evidence(linked).escalated_by(1))
     };
     let fails = |trace: Trace| trace.exited(2, reason());
     let start = parent_and_children;
@@ -129,23 +123,18 @@ fn escalation_through_a_link_needs_a_live_receiver() {
 
 #[test]
 fn error_in_a_reply_must_be_read_or_reported() {
-    let sent = || {
-        parent_and_children()
-            .supervises()
-            .delivered(1, 1)
-            .settled_by(1, Settlement::Returned)
-    };
+    let held = || parent_and_children().supervises().delivered(1, 1);
+    let sent = || held().settled_by(1, Settlement::Returned, false);
     let stops = |trace: Trace| violated(trace.stopped(true));
     assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
-    assert!(stops(sent().evidence(|trace| FailureEvidence::Received(trace.failure(1)))).is_empty());
+    assert!(stops(sent().received(1)).is_empty());
     assert!(stops(sent().incident(1, Severity::Error)).is_empty());
     assert!(stops(sent().crashed()).is_empty());
-    let received = |ordinal| move |trace: &Trace| FailureEvidence::Received(trace.failure(ordinal));
     for near_miss in [
-        sent().evidence(received(2)),
+        sent().received(2),
         sent().incident(2, Severity::Error),
-        sent().on(2, 1).started().crashed().on(1, 1),
-        sent().stopped(true).evidence(received(1)),
+        sent().started_on(2, 1).crashed().on(1, 1),
+        sent().stopped(true).received(1),
     ] {
         assert_eq!(stops(near_miss), ["a_returned_failure_is_received"]);
     }
@@ -153,13 +142,8 @@ fn error_in_a_reply_must_be_read_or_reported() {
 
 #[test]
 fn failure_ends_with_its_holder_only_if_that_is_terminated() {
-    let ends = |trace: Trace| {
-        violated(
-            trace
-                .delivered(1, 2)
-                .settled_by(2, Settlement::EndedWithHolder),
-        )
-    };
+    let how = Settlement::EndedWithHolder;
+    let ends = |trace: Trace| violated(trace.delivered(1, 2).settled_by(2, how, false));
     for near_miss in [
         parent_and_children(),
         parent_and_children().interrupted(3),
@@ -178,26 +162,14 @@ fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
     let late = fails(parent_and_children().body_ended(1));
     assert_eq!(exits(late), ["a_failed_child_reaches_its_parent"]);
     let supervised = || fails(parent_and_children().supervises());
-    assert_eq!(
-        exits(supervised()),
-        ["a_supervisor_settles_each_failed_child"]
-    );
+    assert_eq!(exits(supervised()), UNSETTLED_CHILD);
     assert!(exits(supervised().interrupted(1)).is_empty());
 }
 
 #[test]
 fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
-    let longer = |trace: &Trace| FailureEvidence::Signalled {
-        to: trace.process(1),
-        from: Some(trace.process(3)),
-        is_child_exit: true,
-        reason: ExitReason::failed("failure 12"),
-    };
-
-    let both = parent_and_children()
-        .supervises()
-        .signalled(2, 1)
-        .evidence(longer);
+    let first = parent_and_children().supervises().signalled(2, 1);
+    let both = first.signal(3, 1, true, ExitReason::failed("failure 12"));
     let settled = both
         .delivered_with(12, 1, "error: failure 12")
         .delivered_with(1, 1, "error: failure 1");
@@ -219,7 +191,7 @@ fn failure_of_a_body_must_be_in_its_exit_reason() {
         failed()
             .spawned(2, 0, "other")
             .exited(2, reason())
-            .exited(1, ExitReason::Normal),
+            .exited(1, NORMAL),
     ] {
         assert_eq!(violated(near_miss), ["an_exit_reason_contains_the_failure"]);
     }
@@ -257,7 +229,7 @@ fn supervisor_must_itself_create_the_failure_of_its_child() {
         holds(failed(), 1, "error: failure 2"),
         holds(failed().read(3, 1), 1, "error: failure 1"),
     ] {
-        assert_eq!(found, ["a_supervisor_settles_each_failed_child"]);
+        assert_eq!(found, UNSETTLED_CHILD);
     }
 }
 
@@ -265,16 +237,13 @@ fn supervisor_must_itself_create_the_failure_of_its_child() {
 fn parent_of_remote_tasks_must_report_a_failed_child() {
     let reports = |trace: &Trace| FailureEvidence::ReportsChildren(trace.process(1));
     let failed = parent_and_children().evidence(reports).signalled(2, 1);
-    assert_eq!(
-        violated(failed.exited(1, ExitReason::Normal)),
-        ["a_supervisor_settles_each_failed_child"]
-    );
+    assert_eq!(violated(failed.exited(1, NORMAL)), UNSETTLED_CHILD);
 }
 
 #[test]
 fn queued_exit_of_a_link_must_be_read_by_that_link_or_reported() {
     let queued = || parent_and_children().exited(2, reason()).signalled(2, 3);
-    let exits = |trace: Trace| violated(trace.exited(3, ExitReason::Normal));
+    let exits = |trace: Trace| violated(trace.exited(3, NORMAL));
     assert!(exits(queued().read(2, 3)).is_empty());
     assert!(exits(queued().reports(2, "failure 1")).is_empty());
     let near_misses = [
@@ -288,17 +257,12 @@ fn queued_exit_of_a_link_must_be_read_by_that_link_or_reported() {
 
 #[test]
 fn killed_supervisor_must_create_the_failure_of_an_exit_that_it_has_read() {
-    let killed = || {
-        parent_and_children()
-            .supervises()
-            .read(2, 1)
-            .terminated(1)
-            .interrupted(1)
-    };
+    let has_read = || parent_and_children().supervises().read(2, 1);
+    let killed = || has_read().terminated(1).interrupted(1);
     let exits = |trace: Trace| violated(trace.exited(1, ExitReason::Killed));
     let holds = |holder| killed().delivered_with(1, holder, "error: failure 1");
     assert!(exits(holds(1)).is_empty());
     for near_miss in [killed(), holds(3)] {
-        assert_eq!(exits(near_miss), ["a_supervisor_settles_each_failed_child"]);
+        assert_eq!(exits(near_miss), UNSETTLED_CHILD);
     }
 }

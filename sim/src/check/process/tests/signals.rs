@@ -36,43 +36,48 @@ fn boom() -> ExitReason {
     ExitReason::failed("boom")
 }
 
-fn received(process: ProcessId, from: ProcessId, reason: ExitReason) -> SignalNote {
+/// Returns the receipt of an exit signal: of a link if it has a sender, and otherwise of a request.
+fn signal(
+    process: ProcessId,
+    from: Option<ProcessId>,
+    reason: ExitReason,
+    urgent_first: bool,
+) -> SignalNote {
     SignalNote::Told {
         process,
         signal: ToldSignal::Exit {
-            from: Some(from),
+            from,
             reason,
-            linked: true,
+            linked: from.is_some(),
         },
-        urgent_first: false,
+        urgent_first,
     }
 }
 
-fn ends(process: ProcessId) -> SignalNote {
-    SignalNote::Ends {
-        process,
-        reason: boom(),
-    }
+fn fails(trace: Trace, process: ProcessId) -> Trace {
+    let reason = boom();
+    with_note(trace, &SignalNote::Ends { process, reason }).exited(process.local, boom())
 }
 
 #[test]
 fn linked_process_must_receive_one_timely_signal_with_the_reason() {
     let (trace, two, three) = linked();
-    let ended = with_note(trace, &ends(three)).exited(3, boom());
-    let delivered = with_note(ended.clone(), &received(two, three, boom()));
+    let ended = fails(trace, three);
+    let received = |reason| signal(two, Some(three), reason, false);
+    let delivered = with_note(ended.clone(), &received(boom()));
     assert!(violated(delivered.clone()).is_empty());
-    let twice = with_note(delivered, &received(two, three, boom()));
+    let twice = with_note(delivered, &received(boom()));
     assert_eq!(violated(twice), ["a_signal_has_a_cause"]);
-    let wrong = with_note(ended.clone(), &received(two, three, ExitReason::Killed));
+    let wrong = with_note(ended.clone(), &received(ExitReason::Killed));
     assert_eq!(violated(wrong), ["a_signal_has_a_cause"]);
-    let late = with_note(ended.after(1_200), &received(two, three, boom()));
+    let late = with_note(ended.after(1_200), &received(boom()));
     assert_eq!(violated(late), ["a_signal_comes_soon"]);
 }
 
 #[test]
 fn undelivered_signal_is_reported_at_stop() {
     let (trace, _, three) = linked();
-    let ended = with_note(trace, &ends(three)).exited(3, boom());
+    let ended = fails(trace, three);
     let stopped = ended.core_healed(&[1]).after(2_000).phase(Phase::Stop);
     assert_eq!(violated(stopped), ["a_signal_comes_soon"]);
 }
@@ -80,7 +85,7 @@ fn undelivered_signal_is_reported_at_stop() {
 #[test]
 fn process_that_does_not_trap_exits_must_exit_with_its_link() {
     let (trace, two, _) = linked();
-    let ended = with_note(trace, &ends(two)).exited(2, boom());
+    let ended = fails(trace, two);
     assert!(violated(ended.clone().exited(3, boom())).is_empty());
     let other = ended.clone().exited(3, ExitReason::Normal);
     assert_eq!(violated(other), ["an_end_has_its_reason"]);
@@ -96,20 +101,10 @@ fn only_exit_requests_may_overtake_other_signals() {
         process: two,
         reason: boom(),
     };
-    let request = |urgent_first| SignalNote::Told {
-        process: two,
-        signal: ToldSignal::Exit {
-            from: None,
-            reason: boom(),
-            linked: false,
-        },
-        urgent_first,
-    };
-    let ended = with_note(trace, &ends(three)).exited(3, boom());
+    let request = |urgent_first| signal(two, None, boom(), urgent_first);
+    let ended = fails(trace, three);
     let both = with_note(ended, &exit_request);
     assert!(violated(with_note(both.clone(), &request(true))).is_empty());
-    assert_eq!(
-        violated(with_note(both, &request(false))),
-        ["signals_come_in_order"]
-    );
+    let overtaking = with_note(both, &request(false));
+    assert_eq!(violated(overtaking), ["signals_come_in_order"]);
 }

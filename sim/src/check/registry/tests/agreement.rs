@@ -1,9 +1,8 @@
 //! Tests of the checker of agreement.
 
 use steadfast::process::ExitReason;
-use steadfast::registry::Metadata;
 
-use super::fixture::{NAMES, pid};
+use super::fixture::{NAMES, pid, tier};
 use crate::check::Agreement;
 use crate::check::fixture::Trace;
 use crate::trace::Phase;
@@ -19,18 +18,16 @@ fn cluster() -> Trace {
 
 /// The first two nodes see the process of the first one.
 fn seen() -> Trace {
-    let trace = cluster().on(1, 1).registered("a", pid(1, 1), 1);
-    trace.on(2, 1).registered("a", pid(1, 1), 1)
+    let trace = cluster().registered_on(1, "a", pid(1, 1), 1);
+    trace.registered_on(2, "a", pid(1, 1), 1)
 }
 
 #[test]
 fn converged_quorum_passes() {
     // The third node is not healed, so its registrations are ignored.
     seen()
-        .on(3, 1)
-        .registered("c", pid(3, 1), 1)
-        .on(1, 1)
-        .registered("c", pid(3, 1), 2)
+        .registered_on(3, "c", pid(3, 1), 1)
+        .registered_on(1, "c", pid(3, 1), 2)
         .phase(Phase::Stop)
         .assert_valid_and_shuffle(violated);
 }
@@ -38,11 +35,9 @@ fn converged_quorum_passes() {
 #[test]
 fn different_views_are_reported() {
     let same = ["the_core_sees_the_same"];
-    let missing = cluster().on(1, 1).registered("a", pid(1, 1), 1);
+    let missing = cluster().registered_on(1, "a", pid(1, 1), 1);
     assert_eq!(violated(missing.phase(Phase::Stop)), same);
-    let stale = seen()
-        .on(1, 1)
-        .updated("a", pid(1, 1), Metadata::new().with("tier", 1), 2);
+    let stale = seen().on(1, 1).updated("a", pid(1, 1), tier(1), 2);
     assert_eq!(violated(stale.phase(Phase::Stop)), same);
     let joins = cluster()
         .on(1, 1)
@@ -56,30 +51,22 @@ fn different_views_are_reported() {
 #[test]
 fn name_disputed_by_unhealed_node_is_ignored() {
     let disputed = cluster()
-        .on(3, 1)
-        .registered("a", pid(3, 1), 1)
-        .on(1, 1)
-        .registered("a", pid(1, 1), 1)
-        .on(2, 1)
-        .registered("a", pid(3, 1), 1);
+        .registered_on(3, "a", pid(3, 1), 1)
+        .registered_on(1, "a", pid(1, 1), 1)
+        .registered_on(2, "a", pid(3, 1), 1);
     assert!(violated(disputed.phase(Phase::Stop)).is_empty());
 }
 
 #[test]
 fn registration_of_exited_or_crashed_holder_is_reported() {
     let gone = ["the_dead_are_forgotten"];
-    let ended = seen()
-        .on(1, 1)
-        .left("a", pid(1, 1), 1)
-        .exited(1, ExitReason::Normal)
-        .phase(Phase::Stop);
+    let left = seen().on(1, 1).left("a", pid(1, 1), 1);
+    let ended = left.exited(1, ExitReason::Normal).phase(Phase::Stop);
     assert_eq!(violated(ended)[0], gone[0]);
     let crashed = cluster()
         .registered("a", pid(3, 1), 1)
-        .on(1, 1)
-        .registered("a", pid(3, 1), 1)
-        .on(2, 1)
-        .registered("a", pid(3, 1), 1)
+        .registered_on(1, "a", pid(3, 1), 1)
+        .registered_on(2, "a", pid(3, 1), 1)
         .on(3, 1)
         .crashed();
     assert_eq!(violated(crashed.phase(Phase::Stop)), gone);
@@ -93,6 +80,6 @@ fn registration_missing_on_its_own_node_is_reported() {
 
 #[test]
 fn node_without_registry_is_reported() {
-    let bare = cluster().on(1, 1).crashed().on(1, 2).started();
+    let bare = cluster().on(1, 1).crashed().started_on(1, 2);
     assert_eq!(violated(bare.phase(Phase::Stop)), ["the_core_serves"]);
 }

@@ -1,8 +1,9 @@
 //! Tests of the checker of query results.
 
+use steadfast::process::ProcessId;
 use steadfast::registry::{Condition, Metadata, RegistryKey};
 
-use super::fixture::{NAMES, key, pid, tier};
+use super::fixture::{NAMES, key, pid, row, second_tier, tier};
 use crate::check::fixture::Trace;
 use crate::check::{Answers, Asked, Reading, Row};
 
@@ -10,17 +11,8 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Answers::new())
 }
 
-fn row(name: &str, local: u64, metadata: Metadata) -> Row {
-    Row {
-        name: name.into(),
-        process: pid(1, local),
-        metadata,
-    }
-}
-
 fn serving() -> Trace {
-    Trace::new()
-        .started()
+    Trace::running()
         .serves("memory")
         .registered_key(key("w/2"), pid(1, 1), tier(1), 1)
         .registered_key(key("w/1"), pid(1, 2), tier(2), 2)
@@ -47,10 +39,20 @@ fn prefix(prefix: &str) -> Asked {
     }
 }
 
-fn second_tier() -> Asked {
-    Asked {
-        fields: vec![("tier".into(), Condition::Is(2.into()))],
-        ..Asked::default()
+fn count(asked: Asked, count: usize) -> Reading {
+    Reading::Count {
+        registry: NAMES.into(),
+        scope: "s".into(),
+        asked,
+        count,
+    }
+}
+
+fn keys(process: ProcessId, keys: Vec<RegistryKey>) -> Reading {
+    Reading::Keys {
+        registry: NAMES.into(),
+        process,
+        keys,
     }
 }
 
@@ -60,41 +62,27 @@ fn results_that_match_a_scan_pass() {
         registry: NAMES.into(),
         scope: "groups".into(),
         asked: Asked::default(),
-        rows: vec![
-            row("g", 1, Metadata::new()),
-            row("g", 1, Metadata::new()),
-            row("g", 2, Metadata::new()),
-        ],
+        rows: Vec::from([1, 1, 2].map(|local| row("g", pid(1, local), Metadata::new()))),
     };
     let limited = Asked {
         limit: Some(1),
         ..prefix("w/")
     };
-    let keys = Reading::Keys {
-        registry: NAMES.into(),
-        process: pid(1, 1),
-        keys: vec![
-            RegistryKey::new("groups", "g"),
-            key("w/2"),
-            key("x"),
-            RegistryKey::new("t", "w/3"),
-        ],
-    };
-    let count = Reading::Count {
-        registry: NAMES.into(),
-        scope: "s".into(),
-        asked: second_tier(),
-        count: 2,
-    };
-    let by_prefix = vec![row("w/1", 2, tier(2)), row("w/2", 1, tier(1))];
-    let by_tier = vec![row("w/1", 2, tier(2)), row("x", 1, tier(2))];
+    let (joined, elsewhere) = (
+        RegistryKey::new("groups", "g"),
+        RegistryKey::new("t", "w/3"),
+    );
+    let held = vec![joined, key("w/2"), key("x"), elsewhere];
+    let first = || row("w/1", pid(1, 2), tier(2));
+    let by_prefix = vec![first(), row("w/2", pid(1, 1), tier(1))];
+    let by_tier = vec![first(), row("x", pid(1, 1), tier(2))];
     serving()
         .reads(1, &rows(prefix("w/"), by_prefix))
-        .reads(1, &rows(limited, vec![row("w/1", 2, tier(2))]))
+        .reads(1, &rows(limited, vec![first()]))
         .reads(1, &rows(second_tier(), by_tier))
         .reads(1, &group)
-        .reads(1, &keys)
-        .reads(1, &count)
+        .reads(1, &keys(pid(1, 1), held))
+        .reads(1, &count(second_tier(), 2))
         .reads(2, &rows(Asked::default(), Vec::new()))
         .note("reads like any other note")
         .assert_valid_and_shuffle(violated);
@@ -104,35 +92,23 @@ fn results_that_match_a_scan_pass() {
 fn wrong_rows_are_reported() {
     let wrong = ["an_answer_is_what_a_scan_finds"];
     let answers = |rows_seen| serving().reads(1, &rows(prefix("w/"), rows_seen));
-    let first = row("w/1", 2, tier(2));
-    let second = row("w/2", 1, tier(1));
+    let first = row("w/1", pid(1, 2), tier(2));
+    let second = row("w/2", pid(1, 1), tier(1));
     assert_eq!(violated(answers(vec![first.clone()])), wrong);
-    let stale = row("w/2", 1, tier(9));
+    let stale = row("w/2", pid(1, 1), tier(9));
     assert_eq!(violated(answers(vec![first.clone(), stale])), wrong);
     let swapped = vec![second.clone(), first.clone()];
     assert_eq!(violated(answers(swapped)), wrong);
-    let gone = row("w/3", 7, tier(1));
+    let gone = row("w/3", pid(1, 7), tier(1));
     assert_eq!(violated(answers(vec![first, second, gone])), wrong);
 }
 
 #[test]
 fn wrong_count_or_keys_are_reported() {
-    let count = Reading::Count {
-        registry: NAMES.into(),
-        scope: "s".into(),
-        asked: Asked::default(),
-        count: 4,
-    };
-    assert_eq!(
-        violated(serving().reads(1, &count)),
-        ["a_count_is_what_a_scan_counts"]
-    );
-    let keys = Reading::Keys {
-        registry: NAMES.into(),
-        process: pid(1, 2),
-        keys: vec![key("w/1")],
-    };
-    assert_eq!(violated(serving().reads(1, &keys)), ["both_tables_agree"]);
+    let miscounted = serving().reads(1, &count(Asked::default(), 4));
+    assert_eq!(violated(miscounted), ["a_count_is_what_a_scan_counts"]);
+    let incomplete = serving().reads(1, &keys(pid(1, 2), vec![key("w/1")]));
+    assert_eq!(violated(incomplete), ["both_tables_agree"]);
 }
 
 #[test]

@@ -11,13 +11,15 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Conflicts::new())
 }
 
+fn at_stop(trace: Trace) -> Vec<String> {
+    violated(trace.phase(Phase::Stop))
+}
+
 /// Three nodes with a process each, and the first two of them hold `a`.
 fn split() -> Trace {
     Trace::three_replicas()
-        .on(1, 1)
-        .registered("a", pid(1, 1), 1)
-        .on(2, 1)
-        .registered("a", pid(2, 1), 1)
+        .registered_on(1, "a", pid(1, 1), 1)
+        .registered_on(2, "a", pid(2, 1), 1)
 }
 
 /// A process loses `a` on its own node.
@@ -49,26 +51,19 @@ fn conflict_without_winner_is_reported() {
 #[test]
 fn winner_may_release_exit_or_crash() {
     let lost = || loses(split(), pid(2, 1), pid(1, 1)).on(1, 1);
-    let released = lost().left("a", pid(1, 1), 1).phase(Phase::Stop);
-    assert!(violated(released).is_empty());
-    let ended = lost().exited(1, ExitReason::Normal).phase(Phase::Stop);
-    assert!(violated(ended).is_empty());
-    assert!(violated(lost().crashed().phase(Phase::Stop)).is_empty());
+    assert!(at_stop(lost().left("a", pid(1, 1), 1)).is_empty());
+    assert!(at_stop(lost().exited(1, ExitReason::Normal)).is_empty());
+    assert!(at_stop(lost().crashed()).is_empty());
 }
 
 #[test]
 fn unpaired_loss_event_is_reported() {
     let silent = split().unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)));
-    assert_eq!(violated(silent.phase(Phase::Stop)), ["a_loser_is_told"]);
+    assert_eq!(at_stop(silent.clone()), ["a_loser_is_told"]);
     let false_alarm = split().conflict("a", pid(1, 1), pid(2, 1));
-    assert_eq!(
-        violated(false_alarm.phase(Phase::Stop)),
-        ["a_loser_is_told"]
-    );
-    let undone = split()
-        .unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)))
-        .registered("a", pid(2, 1), 2);
-    assert!(violated(undone.phase(Phase::Stop)).is_empty());
+    assert_eq!(at_stop(false_alarm), ["a_loser_is_told"]);
+    let undone = silent.registered("a", pid(2, 1), 2);
+    assert!(at_stop(undone).is_empty());
     let itself = loses(split(), pid(2, 1), pid(2, 1));
     assert_eq!(violated(itself), ["nobody_loses_to_itself"]);
 }
@@ -76,10 +71,7 @@ fn unpaired_loss_event_is_reported() {
 #[test]
 fn loser_regaining_name_without_request_is_reported() {
     let lost = || loses(split(), pid(2, 1), pid(1, 1));
-    let back = |trace: Trace| {
-        let trace = trace.on(2, 1).registered("a", pid(2, 1), 5);
-        violated(trace.phase(Phase::Stop))
-    };
+    let back = |trace: Trace| at_stop(trace.registered_on(2, "a", pid(2, 1), 5));
     // Without recorded requests, the loser may have registered the name itself.
     assert!(back(lost()).is_empty());
     let wants = Reading::Wants {

@@ -2,11 +2,11 @@
 
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
-use steadfast::registry::{Cause, Keys, Metadata, RegistryKey, Rule};
+use steadfast::registry::{Cause, Condition, Keys, Metadata, RegistryKey, Rule};
 use steadfast::runtime::NodeId;
 
-use crate::check::Reading;
 use crate::check::fixture::Trace;
+use crate::check::{Asked, Reading, Row};
 pub(super) use crate::trace::fixture::pid;
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -22,6 +22,22 @@ pub(super) fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
+pub(super) fn row(name: &str, process: ProcessId, metadata: Metadata) -> Row {
+    Row {
+        name: name.into(),
+        process,
+        metadata,
+    }
+}
+
+/// A query for the entries of tier 2.
+pub(super) fn second_tier() -> Asked {
+    Asked {
+        fields: vec![("tier".into(), Condition::Is(2.into()))],
+        ..Asked::default()
+    }
+}
+
 pub(super) fn lost_to(winner: ProcessId) -> Cause {
     let rule = Rule::Earlier;
     Cause::Conflict { winner, rule }
@@ -30,12 +46,9 @@ pub(super) fn lost_to(winner: ProcessId) -> Cause {
 impl Trace {
     /// Creates three nodes with a replicated registry and one process each.
     pub(super) fn three_replicas() -> Self {
+        let serving = |trace: Self, node| trace.started_on(node, 1).serves("replicated");
         (1..=3).fold(Self::new(), |trace, node| {
-            trace
-                .on(node, 1)
-                .started()
-                .serves("replicated")
-                .spawned(1, 0, "w")
+            serving(trace, node).spawned(1, 0, "w")
         })
     }
 
@@ -89,13 +102,20 @@ impl Trace {
         self.registered_key(key(name), process, Metadata::new(), revision)
     }
 
+    /// Makes `node` the current one, and registers a name on it.
+    pub(super) fn registered_on(
+        self,
+        node: u32,
+        name: &str,
+        process: ProcessId,
+        revision: u64,
+    ) -> Self {
+        self.on(node, 1).registered(name, process, revision)
+    }
+
     pub(super) fn joined(self, name: &str, process: ProcessId, revision: u64) -> Self {
-        self.registered_key(
-            RegistryKey::new("groups", name),
-            process,
-            Metadata::new(),
-            revision,
-        )
+        let group = RegistryKey::new("groups", name);
+        self.registered_key(group, process, Metadata::new(), revision)
     }
 
     pub(super) fn updated(

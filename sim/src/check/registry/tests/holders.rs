@@ -11,7 +11,7 @@ fn violated(trace: Trace) -> Vec<String> {
 }
 
 fn serving() -> Trace {
-    Trace::new().started().serves("memory")
+    Trace::running().serves("memory")
 }
 
 fn held() -> Trace {
@@ -38,8 +38,7 @@ fn one_holder_at_a_time_passes() {
         .closed("s")
         .opened("s", Keys::Unique)
         .crashed()
-        .on(1, 2)
-        .started()
+        .started_on(1, 2)
         .serves("memory")
         .registered("a", pid(1, 1), 1)
         .assert_valid_and_shuffle(violated);
@@ -56,12 +55,8 @@ fn second_holder_is_reported_with_both_processes() {
     assert_eq!(violated(two), ["a_name_has_one_holder"]);
     let again = held().registered("a", pid(1, 1), 2);
     assert_eq!(violated(again), ["a_name_has_one_holder"]);
-    let elsewhere = held()
-        .on(2, 1)
-        .started()
-        .serves("memory")
-        .registered("a", pid(2, 1), 1);
-    assert!(violated(elsewhere).is_empty());
+    let elsewhere = held().started_on(2, 1).serves("memory");
+    assert!(violated(elsewhere.registered("a", pid(2, 1), 1)).is_empty());
 }
 
 #[test]
@@ -73,14 +68,10 @@ fn invalid_update_or_removal_is_reported() {
         held().left("a", pid(1, 1), 1).left("a", pid(1, 1), 1),
     ];
     assert_each_violates("only_what_is_held_changes", violated, not_held);
-    assert_eq!(
-        violated(held().left("a", pid(1, 1), 2)),
-        ["a_registration_keeps_its_revision"]
-    );
-    assert_eq!(
-        violated(held().updated("a", pid(1, 1), Metadata::new(), 2)),
-        ["an_update_changes_something"]
-    );
+    let renumbered = held().left("a", pid(1, 1), 2);
+    assert_eq!(violated(renumbered), ["a_registration_keeps_its_revision"]);
+    let unchanged = held().updated("a", pid(1, 1), Metadata::new(), 2);
+    assert_eq!(violated(unchanged), ["an_update_changes_something"]);
 }
 
 #[test]
@@ -96,10 +87,8 @@ fn scope_must_be_open_when_used_and_empty_when_closed() {
     let scopes = ["a_scope_opens_and_closes"];
     assert_eq!(violated(serving().opened("s", Keys::Unique)), scopes);
     assert_eq!(violated(serving().closed("s").closed("s")), scopes);
-    assert_eq!(
-        violated(serving().closed("s").registered("a", pid(1, 1), 1)),
-        scopes
-    );
+    let closed = serving().closed("s").registered("a", pid(1, 1), 1);
+    assert_eq!(violated(closed), scopes);
     let full = held().closed("s");
     assert_eq!(violated(full), ["a_closed_scope_is_empty"]);
 }

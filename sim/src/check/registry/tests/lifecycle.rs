@@ -1,15 +1,12 @@
 //! Tests of the checkers of exited holders, rejections and restarted children.
 
 use steadfast::event::{HealthStatus, RegistryEvent};
-use steadfast::process::ExitReason;
 use steadfast::registry::Cause;
 use steadfast::supervision::Strategy;
 
 use super::fixture::{NAMES, key, pid};
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NORMAL, Trace};
 use crate::check::{Handover, NoDeadHolders, Refusals, Reports};
-
-const NORMAL: ExitReason = ExitReason::Normal;
 
 fn dead_holders(trace: Trace) -> Vec<String> {
     trace.violated(&mut NoDeadHolders::new())
@@ -27,18 +24,21 @@ fn tree() -> Trace {
     Trace::tree(Strategy::OneForOne, &["a", "b"]).serves("memory")
 }
 
+/// Child a, process 2, holds the name `a`.
+fn held() -> Trace {
+    tree().registered("a", pid(1, 2), 1)
+}
+
 fn valid() -> Trace {
-    tree()
-        .registered("a", pid(1, 2), 1)
+    held()
         .refused("a", pid(1, 3), pid(1, 2))
         .left("a", pid(1, 2), 1)
-        .fail_child(1, "a", 2)
+        .fail_child("a", 2)
         .registered("a", pid(1, 3), 2)
-        .start_child(1, "a", 4)
+        .start_child("a", 4)
         .refused("a", pid(1, 4), pid(1, 3))
         .crashed()
-        .on(1, 2)
-        .started()
+        .started_on(1, 2)
         .serves("memory")
 }
 
@@ -51,19 +51,16 @@ fn names_removed_before_exit_pass() {
 
 #[test]
 fn name_held_at_exit_is_reported() {
-    let held = tree().registered("a", pid(1, 2), 1).exited(2, NORMAL);
-    assert_eq!(dead_holders(held), ["the_dead_hold_nothing"]);
+    assert_eq!(
+        dead_holders(held().exited(2, NORMAL)),
+        ["the_dead_hold_nothing"]
+    );
     let group = tree().joined("g", pid(1, 2), 1).exited(2, NORMAL);
     assert_eq!(dead_holders(group), ["the_dead_hold_nothing"]);
     // Other nodes remove the registration later.
-    let other = tree()
-        .on(2, 1)
-        .started()
-        .serves("replicated")
-        .registered("a", pid(1, 2), 1)
-        .on(1, 1)
-        .exited(2, NORMAL);
-    assert!(dead_holders(other).is_empty());
+    let replica = tree().started_on(2, 1).serves("replicated");
+    let other = replica.registered("a", pid(1, 2), 1);
+    assert!(dead_holders(other.on(1, 1).exited(2, NORMAL)).is_empty());
 }
 
 #[test]
@@ -76,15 +73,11 @@ fn registration_of_dead_process_is_reported() {
 
 #[test]
 fn removal_as_exited_without_exit_is_reported() {
-    let unregistered = || {
-        let held = tree().registered("a", pid(1, 2), 1);
-        held.unregistered(key("a"), pid(1, 2), 1, Cause::Exited)
-    };
+    let unregistered = || held().unregistered(key("a"), pid(1, 2), 1, Cause::Exited);
     assert!(dead_holders(unregistered().exited(2, NORMAL)).is_empty());
     let invariant = ["only_the_dead_have_exited"];
     assert_eq!(dead_holders(unregistered().exited(3, NORMAL)), invariant);
-    let both = tree()
-        .registered("a", pid(1, 2), 1)
+    let both = held()
         .registered("b", pid(1, 3), 2)
         .unregistered(key("a"), pid(1, 2), 1, Cause::Exited)
         .unregistered(key("b"), pid(1, 3), 2, Cause::Exited)
@@ -95,7 +88,6 @@ fn removal_as_exited_without_exit_is_reported() {
 #[test]
 fn rejection_naming_wrong_holder_is_reported() {
     let invariant = ["a_refusal_names_the_holder"];
-    let held = || tree().registered("a", pid(1, 2), 1);
     let unheld = tree().refused("a", pid(1, 3), pid(1, 2));
     assert_eq!(refusals(unheld), invariant);
     let other = held().refused("a", pid(1, 3), pid(1, 1));
@@ -106,13 +98,10 @@ fn rejection_naming_wrong_holder_is_reported() {
 
 #[test]
 fn restart_while_predecessor_holds_name_is_reported() {
-    let early = tree()
-        .registered("a", pid(1, 2), 1)
-        .fail_child(1, "a", 2)
-        .start_child(1, "a", 4);
+    let early = held().fail_child("a", 2).start_child("a", 4);
     assert_eq!(handover(early), ["a_successor_finds_no_predecessor"]);
-    let another = tree().registered("b", pid(1, 3), 1).fail_child(1, "a", 2);
-    assert!(handover(another.start_child(1, "a", 4)).is_empty());
+    let another = tree().registered("b", pid(1, 3), 1).fail_child("a", 2);
+    assert!(handover(another.start_child("a", 4)).is_empty());
 }
 
 #[test]

@@ -1,22 +1,14 @@
 //! Tests of the checker of watchers.
 
 use steadfast::process::ProcessId;
-use steadfast::registry::{Cause, Condition, Metadata};
+use steadfast::registry::{Cause, Metadata};
 
-use super::fixture::{NAMES, pid, tier};
+use super::fixture::{NAMES, pid, row, second_tier, tier};
 use crate::check::fixture::Trace;
 use crate::check::{Asked, Heard, Reading, Row, Watchers};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Watchers::new())
-}
-
-fn row(name: &str, process: ProcessId, metadata: Metadata) -> Row {
-    Row {
-        name: name.into(),
-        process,
-        metadata,
-    }
 }
 
 fn snapshot(asked: Asked, rows: Vec<Row>) -> Reading {
@@ -47,13 +39,16 @@ fn gone(name: &str, process: ProcessId) -> Reading {
 
 const QUIET: Reading = Reading::Quiet { watch: 1 };
 
+/// One registered name.
+fn held() -> Trace {
+    let serving = Trace::running().serves("memory");
+    serving.registered("a", pid(1, 1), 1)
+}
+
 /// One registered name, and an unfiltered subscription.
 fn watched() -> Trace {
-    let trace = Trace::new().started().serves("memory");
-    let held = row("a", pid(1, 1), Metadata::new());
-    trace
-        .registered("a", pid(1, 1), 1)
-        .reads(1, &snapshot(Asked::default(), vec![held]))
+    let rows = vec![row("a", pid(1, 1), Metadata::new())];
+    held().reads(1, &snapshot(Asked::default(), rows))
 }
 
 /// Two changes that the watcher has not received.
@@ -63,10 +58,14 @@ fn changed() -> Trace {
         .left("a", pid(1, 1), 1)
 }
 
+/// The watcher has received the first of those changes.
+fn one_received() -> Trace {
+    changed().reads(1, &registered("b", pid(1, 2)))
+}
+
 #[test]
 fn watcher_receiving_every_change_passes() {
-    changed()
-        .reads(1, &registered("b", pid(1, 2)))
+    one_received()
         .reads(1, &gone("a", pid(1, 1)))
         .reads(1, &QUIET)
         .registered("c", pid(1, 2), 3)
@@ -77,9 +76,7 @@ fn watcher_receiving_every_change_passes() {
 
 #[test]
 fn wrong_snapshot_is_reported() {
-    let trace = Trace::new().started().serves("memory");
-    let early = trace.registered("a", pid(1, 1), 1);
-    let empty = early.reads(1, &snapshot(Asked::default(), Vec::new()));
+    let empty = held().reads(1, &snapshot(Asked::default(), Vec::new()));
     assert_eq!(violated(empty), ["a_snapshot_is_what_a_scan_finds"]);
 }
 
@@ -88,9 +85,7 @@ fn skipped_duplicate_or_invented_change_is_reported() {
     let once = ["a_watcher_sees_every_change_once"];
     let gap = changed().reads(1, &gone("a", pid(1, 1)));
     assert_eq!(violated(gap), once);
-    let double = changed()
-        .reads(1, &registered("b", pid(1, 2)))
-        .reads(1, &registered("b", pid(1, 2)));
+    let double = one_received().reads(1, &registered("b", pid(1, 2)));
     assert_eq!(violated(double), once);
     let invented = watched().reads(1, &registered("b", pid(1, 2)));
     assert_eq!(violated(invented), once);
@@ -98,9 +93,7 @@ fn skipped_duplicate_or_invented_change_is_reported() {
 
 #[test]
 fn undelivered_change_is_reported() {
-    let missed = changed()
-        .reads(1, &registered("b", pid(1, 2)))
-        .reads(1, &QUIET);
+    let missed = one_received().reads(1, &QUIET);
     assert_eq!(violated(missed), ["a_watcher_misses_nothing"]);
 }
 
@@ -113,15 +106,8 @@ fn new_snapshot_replaces_missed_changes() {
 
 #[test]
 fn filtered_watcher_receives_entries_that_enter_or_leave_the_filter() {
-    let asked = Asked {
-        fields: vec![("tier".into(), Condition::Is(2.into()))],
-        ..Asked::default()
-    };
-    let watched = Trace::new()
-        .started()
-        .serves("memory")
-        .registered("a", pid(1, 1), 1)
-        .reads(1, &snapshot(asked, Vec::new()))
+    let watched = held()
+        .reads(1, &snapshot(second_tier(), Vec::new()))
         .updated("a", pid(1, 1), tier(2), 2)
         .updated("a", pid(1, 1), tier(3), 3)
         .updated("a", pid(1, 1), tier(4), 4);

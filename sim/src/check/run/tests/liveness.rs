@@ -2,26 +2,22 @@
 
 use crate::check::Liveness;
 use crate::check::fixture::Trace;
-use crate::trace::Phase;
+use crate::trace::Phase::{self, Boot, Safety, Stop};
 
 fn violated(phases: &[Phase]) -> Vec<String> {
-    let trace = phases
-        .iter()
-        .fold(Trace::new(), |trace, phase| trace.phase(*phase));
+    let trace = phases.iter().copied().fold(Trace::new(), Trace::phase);
     trace.violated(&mut Liveness::new())
 }
 
 #[test]
 fn ordered_phases_pass_even_if_some_are_skipped() {
-    use Phase::{Boot, Liveness, Safety, Stop};
-    assert!(violated(&[Boot, Safety, Liveness, Stop]).is_empty());
+    assert!(violated(&[Boot, Safety, Phase::Liveness, Stop]).is_empty());
     assert!(violated(&[Boot, Stop]).is_empty());
     assert!(violated(&[Boot, Safety]).is_empty());
 }
 
 #[test]
 fn phases_out_of_order_are_reported() {
-    use Phase::{Boot, Safety, Stop};
     assert_eq!(violated(&[Safety, Boot]), ["phases_come_in_order"]);
     assert_eq!(violated(&[Boot, Boot]), ["phases_come_in_order"]);
     assert_eq!(violated(&[Boot, Stop, Safety]), ["phases_come_in_order"]);
@@ -29,6 +25,8 @@ fn phases_out_of_order_are_reported() {
 
 #[test]
 fn run_that_ends_in_liveness_phase_is_reported() {
-    use Phase::{Boot, Liveness};
-    assert_eq!(violated(&[Boot, Liveness]), ["the_healed_core_converges"]);
+    assert_eq!(
+        violated(&[Boot, Phase::Liveness]),
+        ["the_healed_core_converges"]
+    );
 }

@@ -1,7 +1,7 @@
 //! Tests of the checkers of notes.
 
 use crate::check::fixture::Trace;
-use crate::check::{Claims, NoteChecker};
+use crate::check::{Claims, Findings, NoteChecker};
 
 #[test]
 fn failed_claim_is_split_into_invariant_and_detail() {
@@ -22,29 +22,22 @@ fn failed_claim_is_split_into_invariant_and_detail() {
 
 #[test]
 fn note_checker_keeps_state_until_finish() {
-    let checker = || {
-        NoteChecker::new(
-            "pairs",
-            0_i32,
-            |open, note, findings| {
-                *open += if note == "begin" { 1 } else { -1 };
-                if *open < 0 {
-                    findings.violated("begin_first", note);
-                }
-            },
-            |open, findings| {
-                if *open > 0 {
-                    findings.violated("end_at_last", format!("{open} open"));
-                }
-            },
-        )
+    let violated = |notes: &[&str]| {
+        let observe = |open: &mut i32, note: &str, findings: &mut Findings| {
+            *open += if note == "begin" { 1 } else { -1 };
+            if *open < 0 {
+                findings.violated("begin_first", note);
+            }
+        };
+        let mut checker = NoteChecker::new("pairs", 0, observe, |open, findings| {
+            if *open > 0 {
+                findings.violated("end_at_last", format!("{open} open"));
+            }
+        });
+        let trace = notes.iter().copied().fold(Trace::running(), Trace::note);
+        trace.violated(&mut checker)
     };
-    let trace = |notes: &[&str]| {
-        notes
-            .iter()
-            .fold(Trace::new().started(), |trace, note| trace.note(note))
-    };
-    assert!(trace(&["begin", "end"]).violated(&mut checker()).is_empty());
-    assert_eq!(trace(&["end"]).violated(&mut checker()), ["begin_first"]);
-    assert_eq!(trace(&["begin"]).violated(&mut checker()), ["end_at_last"]);
+    assert!(violated(&["begin", "end"]).is_empty());
+    assert_eq!(violated(&["end"]), ["begin_first"]);
+    assert_eq!(violated(&["begin"]), ["end_at_last"]);
 }

@@ -4,7 +4,7 @@ use steadfast::event::{BootEvent, Event, HealthStatus};
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
-use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::fixture::Trace;
 use crate::check::{BootNote, Boots, ServiceRules};
 
 fn violated(trace: Trace) -> Vec<String> {
@@ -21,7 +21,7 @@ impl Trace {
             service: service.into(),
             process: self.process(process),
         };
-        self.start_child(1, service, process).boots(event)
+        self.start_child(service, process).boots(event)
     }
 
     fn checked(self, result: HealthStatus) -> Self {
@@ -60,15 +60,13 @@ fn planned(order: [&str; 2]) -> Trace {
     };
     let order = order.map(Into::into).to_vec();
     let phase = "first".into();
-    Trace::new()
-        .started()
+    Trace::running()
         .node_note(&spec.to_string())
         .spawned(1, 0, "services")
-        .supervisor(1, Strategy::DependentsForOne, 9, 9_000)
+        .supervisor(Strategy::DependentsForOne, 9, 9_000)
         .boots(BootEvent::Planned { order })
         .boots(BootEvent::PhaseStarted { phase })
-        .child(1, "store", 0, Restart::Permanent, GRACEFUL)
-        .child(1, "api", 1, Restart::Permanent, GRACEFUL)
+        .children(&["store", "api"], Restart::Permanent)
 }
 
 fn up() -> Trace {
@@ -83,24 +81,21 @@ fn services_must_start_in_dependency_order() {
     assert!(violated(up()).is_empty());
     let needs = "services_start_after_what_they_need";
     assert_eq!(violated(planned(["api", "store"])), [needs]);
-    assert_eq!(
-        violated(planned(["store", "api"]).starts_service("api", 2)),
-        [needs]
-    );
-    let early = planned(["store", "api"])
-        .starts_service("store", 2)
-        .boots(BootEvent::Completed);
+    let api_first = planned(["store", "api"]).starts_service("api", 2);
+    assert_eq!(violated(api_first), [needs]);
+    let store_only = planned(["store", "api"]).starts_service("store", 2);
+    let early = store_only.boots(BootEvent::Completed);
     assert_eq!(violated(early), ["a_boot_is_complete_with_all_services"]);
 }
 
 #[test]
 fn boot_event_must_directly_follow_service_exit() {
     let reason = || ExitReason::failed("boom");
-    let ended = || up().exit_child(1, "store", 2, reason());
+    let ended = || up().exit_child("store", 2, reason());
     let service = "store".into();
     let reported = ended().boots(BootEvent::ServiceStopped { service });
     assert!(violated(reported).is_empty());
-    let silent = ended().scheduled(1, "store", 0, 1);
+    let silent = ended().scheduled("store", 0, 1);
     assert_eq!(violated(silent), ["a_boot_tells_what_happens"]);
 }
 
@@ -108,14 +103,8 @@ fn boot_event_must_directly_follow_service_exit() {
 fn health_must_follow_from_checks() {
     use HealthStatus::{Healthy, Unhealthy};
     let unhealthy = || up().checked(Unhealthy).checked(Unhealthy);
-    assert!(
-        violated(
-            unhealthy()
-                .health_changed(Healthy, Unhealthy)
-                .checked(Healthy)
-        )
-        .is_empty()
-    );
+    let reported = unhealthy().health_changed(Healthy, Unhealthy);
+    assert!(violated(reported.checked(Healthy)).is_empty());
     let invariant = "health_is_what_checks_say";
     assert_eq!(violated(unhealthy().checked(Healthy)), [invariant]);
     let early = up().checked(Unhealthy).health_changed(Healthy, Unhealthy);

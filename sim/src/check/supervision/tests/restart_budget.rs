@@ -18,10 +18,8 @@ fn tree() -> Trace {
 
 /// The child, now this process, fails and is restarted as the next.
 fn restart(trace: Trace, process: u64, in_window: u32) -> Trace {
-    trace
-        .fail_child(1, "a", process)
-        .scheduled(1, "a", 0, in_window)
-        .start_child(1, "a", process + 1)
+    let failed = trace.fail_child("a", process);
+    failed.restart_child("a", process + 1, in_window)
 }
 
 fn twice() -> Trace {
@@ -31,13 +29,12 @@ fn twice() -> Trace {
 #[test]
 fn stop_after_exhausted_intensity_passes() {
     twice()
-        .fail_child(1, "a", 4)
-        .intensity_exceeded(1, "a", 3)
-        .supervisor_stopping(1)
-        .supervisor_stopped(1)
+        .fail_child("a", 4)
+        .intensity_exceeded("a", 3)
+        .supervisor_stopping()
+        .supervisor_stopped()
         .exited(1, ExitReason::SHUTDOWN)
-        .after(9_000)
-        .note("")
+        .idle(9_000)
         .assert_valid_and_shuffle(violated);
 }
 
@@ -49,28 +46,19 @@ fn restart_beyond_intensity_is_reported() {
 #[test]
 fn uncounted_restart_needs_a_full_window_and_a_delay_of_one_period() {
     let uncounted = |trace: Trace, process, delay| {
-        violated(
-            trace
-                .fail_child(1, "a", process)
-                .scheduled(1, "a", delay, 0),
-        )
+        violated(trace.fail_child("a", process).scheduled("a", delay, 0))
     };
     assert!(uncounted(twice(), 4, 1_000).is_empty());
-    assert_eq!(
-        uncounted(twice(), 4, 999),
-        ["the_intensity_is_kept", "restarts_are_counted"]
-    );
+    let both = ["the_intensity_is_kept", "restarts_are_counted"];
+    assert_eq!(uncounted(twice(), 4, 999), both);
     assert_eq!(uncounted(tree(), 2, 1_000), ["restarts_are_counted"]);
 }
 
 #[test]
 fn uncounted_restart_for_a_name_needs_its_cause_and_a_delay() {
     let uncounted = |text: &'static str, delay| {
-        let reason = ExitReason::failed(text);
-        let trace = tree()
-            .exited(2, reason.clone())
-            .child_exited(1, "a", 2, reason, false);
-        violated(trace.scheduled(1, "a", delay, 0))
+        let trace = tree().exit_child("a", 2, ExitReason::failed(text));
+        violated(trace.scheduled("a", delay, 0))
     };
     let lost = "s:k: the process has lost its name";
     assert!(uncounted(lost, 100).is_empty());
@@ -86,18 +74,11 @@ fn restart_just_outside_window_is_not_counted() {
 
 #[test]
 fn stop_before_intensity_is_exhausted_is_reported() {
-    let early = restart(tree(), 2, 1)
-        .fail_child(1, "a", 3)
-        .intensity_exceeded(1, "a", 3)
-        .supervisor_stopping(1);
-    assert_eq!(
-        violated(early),
-        ["the_intensity_is_used_up_first", "restarts_are_counted"]
-    );
-    let shared = tree()
-        .fail_child(1, "a", 2)
-        .intensity_exceeded(1, "a", 1)
-        .supervisor_stopping(1);
+    let gives_up = |trace: Trace, count| trace.intensity_exceeded("a", count).supervisor_stopping();
+    let early = gives_up(restart(tree(), 2, 1).fail_child("a", 3), 3);
+    let both = ["the_intensity_is_used_up_first", "restarts_are_counted"];
+    assert_eq!(violated(early), both);
+    let shared = gives_up(tree().fail_child("a", 2), 1);
     assert_eq!(violated(shared), ["the_intensity_is_used_up_first"]);
 }
 
@@ -108,12 +89,12 @@ fn wrong_restart_count_is_reported() {
 
 #[test]
 fn running_after_exceeded_intensity_is_reported() {
-    let exceeded = || twice().fail_child(1, "a", 4).intensity_exceeded(1, "a", 3);
+    let exceeded = || twice().fail_child("a", 4).intensity_exceeded("a", 3);
     let invariant = "an_exceeded_intensity_ends_the_supervisor";
-    assert_eq!(violated(exceeded().after(1_051).note("")), [invariant]);
-    let restarts = exceeded().after(900).scheduled(1, "a", 0, 3);
+    assert_eq!(violated(exceeded().idle(1_051)), [invariant]);
+    let restarts = exceeded().after(900).scheduled("a", 0, 3);
     assert!(violated(restarts).contains(&invariant.to_owned()));
-    assert!(violated(exceeded().crashed().after(9_000).note("")).is_empty());
+    assert!(violated(exceeded().crashed().idle(9_000)).is_empty());
 }
 
 #[test]
@@ -131,61 +112,44 @@ fn clock_drift_allows_either_count() {
 
 #[test]
 fn reconfigured_limits_apply_from_then_on() {
-    let tighter = restart(tree(), 2, 1).reconfigured(1, 1, 1_000);
+    let tighter = restart(tree(), 2, 1).reconfigured(1, 1_000);
     assert_eq!(violated(restart(tighter, 3, 2)), ["the_intensity_is_kept"]);
-    let longer = restart(tree(), 2, 1)
-        .after(1_500)
-        .reconfigured(1, 2, 10_000);
+    let longer = restart(tree(), 2, 1).after(1_500).reconfigured(2, 10_000);
     assert!(violated(restart(longer, 3, 2)).is_empty());
     // The first restart left the window before the period was extended.
     let forgotten = restart(restart(tree(), 2, 1).after(1_500), 3, 1);
-    let forgotten = || forgotten.clone().reconfigured(1, 2, 10_000).after(1);
+    let forgotten = || forgotten.clone().reconfigured(2, 10_000).after(1);
     assert!(violated(restart(forgotten(), 4, 2)).is_empty());
-    assert_eq!(
-        violated(restart(forgotten(), 4, 3)),
-        ["restarts_are_counted"]
-    );
+    let miscounted = restart(forgotten(), 4, 3);
+    assert_eq!(violated(miscounted), ["restarts_are_counted"]);
 }
 
 #[test]
 fn unnecessary_restart_is_reported() {
     let child = |restart| Trace::single_child(restart, 2);
-    let normal = |restart| {
-        child(restart)
-            .exit_child(1, "a", 2, ExitReason::Normal)
-            .scheduled(1, "a", 0, 1)
-            .start_child(1, "a", 3)
-    };
+    let normal = |restart| child(restart).exit_child("a", 2, ExitReason::Normal);
+    let restarted = |trace: Trace| violated(trace.restart_child("a", 3, 1));
     let invariant = "only_failures_are_restarted";
-    assert_eq!(violated(normal(Restart::Transient)), [invariant]);
-    assert_eq!(violated(normal(Restart::Temporary)), [invariant]);
-    assert!(violated(normal(Restart::Permanent)).is_empty());
-    let stopped = child(Restart::Permanent)
-        .stop_child(1, "a", 2)
-        .scheduled(1, "a", 0, 1)
-        .start_child(1, "a", 3);
-    assert_eq!(violated(stopped), [invariant]);
-    let failing = child(Restart::Transient)
-        .exit_child(1, "a", 2, ExitReason::Normal)
-        .start_failed(1, "a")
-        .scheduled(1, "a", 0, 1)
-        .start_child(1, "a", 3);
-    assert!(violated(failing).is_empty());
+    assert_eq!(restarted(normal(Restart::Transient)), [invariant]);
+    assert_eq!(restarted(normal(Restart::Temporary)), [invariant]);
+    assert!(restarted(normal(Restart::Permanent)).is_empty());
+    let stopped = child(Restart::Permanent).stop_child("a", 2);
+    assert_eq!(restarted(stopped), [invariant]);
+    assert!(restarted(normal(Restart::Transient).start_failed("a")).is_empty());
 }
 
 #[test]
 fn restart_of_child_above_its_own_limit_is_reported() {
-    let given_up = || tree().fail_child(1, "a", 2).limit_exceeded(1, "a");
-    assert!(violated(given_up().after(9_000).note("")).is_empty());
-    let again = given_up().scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    let given_up = || tree().fail_child("a", 2).limit_exceeded("a");
+    assert!(violated(given_up().idle(9_000)).is_empty());
+    let again = given_up().restart_child("a", 3, 1);
     assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
-    let on_request = restart(given_up().start_child(1, "a", 3), 3, 1);
+    let on_request = restart(given_up().start_child("a", 3), 3, 1);
     assert!(violated(on_request).is_empty());
-    let attempted = || given_up().start_failed(1, "a");
-    let retried = attempted().scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    let attempted = || given_up().start_failed("a");
+    let retried = attempted().restart_child("a", 3, 1);
     assert!(violated(retried).is_empty());
-    let again = attempted().limit_exceeded(1, "a").scheduled(1, "a", 0, 1);
-    let again = again.start_child(1, "a", 3);
+    let again = attempted().limit_exceeded("a").restart_child("a", 3, 1);
     assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::event::{Event, SupervisionEvent};
+use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{AutoShutdown, Restart, Strategy};
 
@@ -18,49 +18,43 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// Transient children, the first two of which are significant.
 fn tree(auto_shutdown: AutoShutdown) -> Trace {
-    let mut trace = Trace::top();
-    let supervisor = trace.process(1);
-    trace = trace.core(Event::Supervision(SupervisionEvent::SupervisorStarted {
+    let mut trace = Trace::top().supervision(|supervisor| SupervisionEvent::SupervisorStarted {
         supervisor,
         strategy: Strategy::OneForOne,
         intensity: 3,
         period: Duration::from_secs(1),
         auto_shutdown,
         dynamic: false,
-    }));
+    });
     for (index, child) in (0..).zip(["a", "b", "c"]) {
-        trace = trace.core(Event::Supervision(SupervisionEvent::ChildAdded {
+        trace = trace.supervision(|supervisor| SupervisionEvent::ChildAdded {
             supervisor,
             child: child.into(),
             index,
             restart: Restart::Transient,
             shutdown: GRACEFUL,
             significant: index < 2,
-        }));
+        });
     }
     trace.start_children(&["a", "b", "c"], 2)
 }
 
 fn ended(trace: Trace, child: &str, process: u64) -> Trace {
-    trace.exit_child(1, child, process, ExitReason::Normal)
+    trace.exit_child(child, process, ExitReason::Normal)
 }
 
 fn shut_down(trace: Trace, child: &str) -> Trace {
-    let supervisor = trace.process(1);
     let child = child.into();
     trace
-        .core(Event::Supervision(SupervisionEvent::AutoShutdown {
-            supervisor,
-            child,
-        }))
-        .supervisor_stopping(1)
+        .supervision(|supervisor| SupervisionEvent::AutoShutdown { supervisor, child })
+        .supervisor_stopping()
 }
 
 #[test]
 fn exit_of_any_significant_child_must_stop_supervisor() {
     let any = || tree(AutoShutdown::AnySignificant);
     assert!(violated(shut_down(ended(any(), "a", 2), "a")).is_empty());
-    let keeps_running = ended(any(), "a", 2).fail_child(1, "b", 3);
+    let keeps_running = ended(any(), "a", 2).fail_child("b", 3);
     assert_eq!(violated(keeps_running), [ENDS]);
     assert_eq!(violated(shut_down(ended(any(), "c", 4), "c")), [ONLY]);
 }
@@ -76,10 +70,8 @@ fn exit_of_last_significant_child_must_stop_supervisor() {
 
 #[test]
 fn exit_while_supervisor_is_busy_is_not_checked() {
-    let busy = tree(AutoShutdown::AnySignificant).child_stopping(1, "c", 4, GRACEFUL);
-    let overtaken = ended(busy, "a", 2)
-        .exited(4, ExitReason::SHUTDOWN)
-        .child_exited(1, "c", 4, ExitReason::SHUTDOWN, true);
+    let busy = tree(AutoShutdown::AnySignificant).child_stopping("c", 4, GRACEFUL);
+    let overtaken = ended(busy, "a", 2).child_stopped("c", 4, ExitReason::SHUTDOWN);
     assert!(violated(overtaken).is_empty());
 }
 

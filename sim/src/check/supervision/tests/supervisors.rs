@@ -46,23 +46,23 @@ fn tree(strategy: Strategy) -> Trace {
         acknowledged: Some(Duration::from_millis(100)),
         ..ChildRules::default()
     };
-    let spec = SupervisorNote::Spec {
-        path: "top".into(),
-        rules: SupervisorRules {
-            children: vec![("a".into(), first), ("b".into(), second)],
-            ..SupervisorRules::default()
-        },
+    let rules = SupervisorRules {
+        children: vec![("a".into(), first), ("b".into(), second)],
+        ..SupervisorRules::default()
     };
-    let trace = Trace::new()
-        .started()
-        .node_note(&spec.to_string())
-        .spawned(1, 0, "top")
-        .supervisor(1, strategy, 9, 9_000)
-        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
-        .child(1, "b", 1, Restart::Permanent, GRACEFUL)
-        .start_child(1, "a", 2)
+    let trace = supervisor(Trace::new(), strategy, rules)
+        .children(&["a", "b"], Restart::Permanent)
+        .start_child("a", 2)
         .spawned(3, 1, "top/b");
-    ready(trace, 3).child_started(1, "b", 3)
+    ready(trace, 3).child_started("b", 3)
+}
+
+/// Starts a node and its supervisor `top`, which has these rules.
+fn supervisor(trace: Trace, strategy: Strategy, rules: SupervisorRules) -> Trace {
+    let path = "top".into();
+    let spec = SupervisorNote::Spec { path, rules }.to_string();
+    let top = trace.started().node_note(&spec).spawned(1, 0, "top");
+    top.supervisor(strategy, 9, 9_000)
 }
 
 fn ready(trace: Trace, process: u64) -> Trace {
@@ -71,16 +71,22 @@ fn ready(trace: Trace, process: u64) -> Trace {
 }
 
 fn restarted(trace: Trace, process: u64, delay: u64, waits: u64) -> Trace {
-    trace
-        .fail_child(1, "a", process)
-        .scheduled(1, "a", delay, 1)
-        .after(waits)
-        .start_child(1, "a", process + 10)
+    let scheduled = trace.fail_child("a", process).scheduled("a", delay, 1);
+    scheduled.after(waits).start_child("a", process + 10)
+}
+
+/// Child b has failed, and its restart is due.
+fn b_failed() -> Trace {
+    tree(Strategy::OneForOne).b_awaits_restart(0)
+}
+
+/// Child a has been restarted once, as process 12.
+fn once() -> Trace {
+    restarted(tree(Strategy::OneForOne), 2, 10, 10)
 }
 
 #[test]
 fn restart_delays_must_follow_backoff() {
-    let once = || restarted(tree(Strategy::OneForOne), 2, 10, 10);
     assert!(violated(restarted(once(), 12, 20, 20)).is_empty());
     let same = restarted(once(), 12, 10, 10);
     assert_eq!(violated(same), ["a_delay_is_what_the_spec_says"]);
@@ -92,13 +98,10 @@ fn restart_delays_must_follow_backoff() {
 
 #[test]
 fn child_limit_must_be_respected_and_exhausted() {
-    let twice = || {
-        let once = restarted(tree(Strategy::OneForOne), 2, 10, 10);
-        restarted(once, 12, 20, 20)
-    };
+    let twice = || restarted(once(), 12, 20, 20);
     let thrice = restarted(twice(), 22, 40, 40);
     assert_eq!(violated(thrice), ["a_child_keeps_its_own_limit"]);
-    let given_up = |trace: Trace, process| trace.fail_child(1, "a", process).limit_exceeded(1, "a");
+    let given_up = |trace: Trace, process| trace.fail_child("a", process).limit_exceeded("a");
     assert!(violated(given_up(twice(), 22)).is_empty());
     let early = given_up(tree(Strategy::OneForOne), 2);
     assert_eq!(violated(early), ["a_child_uses_its_own_limit"]);
@@ -109,30 +112,21 @@ fn dependents_must_restart_after_their_dependency() {
     let alone = restarted(tree(Strategy::DependentsForOne), 2, 10, 10);
     assert_eq!(violated(alone), ["dependents_are_restarted"]);
     let both = tree(Strategy::DependentsForOne)
-        .fail_child(1, "a", 2)
-        .scheduled(1, "a", 10, 1)
-        .stop_child(1, "b", 3);
-    assert!(violated(both.clone().after(10).start_child(1, "a", 4)).is_empty());
+        .fail_child("a", 2)
+        .scheduled("a", 10, 1)
+        .stop_child("b", 3);
+    assert!(violated(both.clone().after(10).start_child("a", 4)).is_empty());
     let early = both.spawned(4, 1, "top/b");
     assert_eq!(violated(early), ["a_child_waits_for_what_it_needs"]);
 }
 
 #[test]
 fn delayed_restart_uses_group_of_new_strategy() {
-    let waiting = |strategy| {
-        tree(Strategy::OneForOne)
-            .b_awaits_restart(0)
-            .reconfigured_to(1, strategy)
-    };
-    let early = |trace: Trace| {
-        trace
-            .fail_child(1, "a", 2)
-            .scheduled(1, "a", 10, 2)
-            .after(1)
-            .start_child(1, "a", 4)
-    };
+    let waiting = |strategy| b_failed().reconfigured_to(strategy);
+    let scheduled = |trace: Trace| trace.fail_child("a", 2).scheduled("a", 10, 2);
+    let early = |trace| scheduled(trace).after(1).start_child("a", 4);
     assert_eq!(violated(early(waiting(Strategy::OneForAll))), [""; 0]);
-    let cancelled = waiting(Strategy::OneForAll).cancelled(1, "b");
+    let cancelled = waiting(Strategy::OneForAll).cancelled("b");
     for trace in [waiting(Strategy::OneForOne), cancelled] {
         assert_eq!(violated(early(trace)), ["a_restart_waits_for_its_delay"]);
     }
@@ -140,51 +134,38 @@ fn delayed_restart_uses_group_of_new_strategy() {
 
 #[test]
 fn missing_or_late_acknowledgement_is_reported() {
-    let again = tree(Strategy::OneForOne)
-        .b_awaits_restart(0)
-        .spawned(4, 1, "top/b");
-    let started = |trace: Trace| trace.child_started(1, "b", 4);
+    let again = b_failed().spawned(4, 1, "top/b");
+    let started = |trace: Trace| trace.child_started("b", 4);
     assert!(violated(started(ready(again.clone(), 4))).is_empty());
-    assert_eq!(
-        violated(started(again.clone())),
-        ["a_child_starts_when_it_says_so"]
-    );
+    let silent = started(again.clone());
+    assert_eq!(violated(silent), ["a_child_starts_when_it_says_so"]);
     let late = started(ready(again.after(400), 4));
     assert_eq!(violated(late), ["a_start_keeps_to_its_limit"]);
 }
 
 #[test]
 fn start_timeout_applies_while_supervisor_stops() {
-    let starting = tree(Strategy::OneForOne)
-        .b_awaits_restart(0)
-        .after(400)
-        .spawned(4, 1, "top/b");
-    let stopping = calls(starting, SupervisorCall::Stop).supervisor_stopping(1);
-    let started = ready(stopping.clone(), 4).child_started(1, "b", 4);
+    let starting = b_failed().after(400).spawned(4, 1, "top/b");
+    let stopping = calls(starting, SupervisorCall::Stop).supervisor_stopping();
+    let started = ready(stopping.clone(), 4).child_started("b", 4);
     assert!(violated(started).is_empty());
-    let late = ready(stopping.after(400), 4).child_started(1, "b", 4);
+    let late = ready(stopping.after(400), 4).child_started("b", 4);
     assert_eq!(violated(late), ["a_start_keeps_to_its_limit"]);
 }
 
 #[test]
 fn stop_without_cause_is_reported() {
-    let stops = tree(Strategy::OneForOne).supervisor_stopping(1);
+    let stops = tree(Strategy::OneForOne).supervisor_stopping();
     assert_eq!(violated(stops), ["a_supervisor_ends_for_a_reason"]);
 }
 
 /// Starts a supervisor with the transient children a and b, processes 2 and 3, and lets a exit
 /// normally.
 fn after_first_exit(trace: Trace, rules: SupervisorRules) -> Trace {
-    let path = "top".into();
-    trace
-        .started()
-        .node_note(&SupervisorNote::Spec { path, rules }.to_string())
-        .spawned(1, 0, "top")
-        .supervisor(1, Strategy::OneForOne, 9, 9_000)
-        .child(1, "a", 0, Restart::Transient, GRACEFUL)
-        .child(1, "b", 1, Restart::Transient, GRACEFUL)
+    supervisor(trace, Strategy::OneForOne, rules)
+        .children(&["a", "b"], Restart::Transient)
         .start_children(&["a", "b"], 2)
-        .exit_child(1, "a", 2, ExitReason::Normal)
+        .exit_child("a", 2, ExitReason::Normal)
 }
 
 /// A supervisor that must stop with its last child, and has only b left.
@@ -210,14 +191,15 @@ fn peer_exited() -> Trace {
 }
 
 fn second_exits(trace: Trace) -> Trace {
-    trace.exit_child(1, "b", 3, ExitReason::Normal)
+    trace.exit_child("b", 3, ExitReason::Normal)
 }
 
 /// Returns the trace after each kind of stop request: a call, the parent's and the node's.
 fn stop_requests(trace: Trace) -> [Trace; 3] {
+    let parent = trace.clone().under(9);
     [
         calls(trace.clone(), SupervisorCall::Stop),
-        trace.clone().child_stopping(9, "top", 1, GRACEFUL),
+        parent.child_stopping("top", 1, GRACEFUL).under(1),
         trace.stopping(),
     ]
 }
@@ -227,7 +209,7 @@ fn supervisor_that_idles_after_its_last_child_is_reported() {
     let idle = || second_exits(one_child_left(Trace::new()));
     // No time passes, so only the order of the records shows the violation.
     for requested in stop_requests(idle()) {
-        let stops = requested.supervisor_stopping(1);
+        let stops = requested.supervisor_stopping();
         assert_eq!(violated(stops), [STOPS_WITH_LAST_CHILD]);
     }
     let never_stops = idle().after(100).phase(Phase::Stop);
@@ -237,12 +219,12 @@ fn supervisor_that_idles_after_its_last_child_is_reported() {
 #[test]
 fn supervisor_that_stops_with_its_last_child_passes() {
     let running = || one_child_left(Trace::new());
-    let stopping = second_exits(running()).supervisor_stopping(1);
+    let stopping = second_exits(running()).supervisor_stopping();
     for requested in stop_requests(stopping.after(5_000)) {
         assert_eq!(violated(requested), NONE);
     }
     for requested in stop_requests(running()) {
-        let stops = second_exits(requested).supervisor_stopping(1);
+        let stops = second_exits(requested).supervisor_stopping();
         assert_eq!(violated(stops), NONE);
     }
     let crashed = second_exits(running()).crashed();
@@ -253,16 +235,16 @@ fn supervisor_that_stops_with_its_last_child_passes() {
 fn stop_request_may_precede_the_stop_in_a_real_run() {
     let exited = || second_exits(one_child_left(Trace::new().note(REAL_TIME)));
     for requested in stop_requests(exited()) {
-        assert_eq!(violated(requested.after(100).supervisor_stopping(1)), NONE);
+        assert_eq!(violated(requested.after(100).supervisor_stopping()), NONE);
     }
-    let late = exited().after(6_000).stopping().supervisor_stopping(1);
+    let late = exited().after(6_000).stopping().supervisor_stopping();
     assert_eq!(violated(late), [STOPS_WITH_LAST_CHILD]);
 }
 
 #[test]
 fn child_that_outlives_its_peer_under_an_idle_supervisor_is_reported() {
     let late = || peer_exited().after(3_000);
-    let stops = late().stopping().supervisor_stopping(1);
+    let stops = late().stopping().supervisor_stopping();
     for trace in [stops, second_exits(late()), late().phase(Phase::Stop)] {
         assert_eq!(violated(trace), [STOPS_WITH_PEER]);
     }
@@ -274,7 +256,7 @@ fn child_that_has_had_no_time_to_follow_its_peer_passes() {
     let pending_call = calls(peer_exited(), SupervisorCall::WhichChildren);
     for trace in [
         second_exits(peer_exited().after(1_000)),
-        peer_exited().stopping().supervisor_stopping(1),
+        peer_exited().stopping().supervisor_stopping(),
         peer_exited().paused(1),
         peer_exited().fired(0, slow, Target::Node(NodeId(1))),
         peer_exited().crashed(),
@@ -317,11 +299,11 @@ fn response_must_be_valid_at_some_instant_of_the_call() {
     let children = || SupervisorAnswer::Children(vec![info("b", b), info("a", a)]);
     assert!(violated(responds(called(), children())).is_empty());
     // The response was valid at the start of the call.
-    let since = called().fail_child(1, "a", 2);
+    let since = called().fail_child("a", 2);
     assert!(violated(responds(since, children())).is_empty());
     let wrong = SupervisorAnswer::Children(vec![info("a", a), info("b", b)]);
     assert_eq!(violated(responds(called(), wrong)), ["an_answer_is_right"]);
-    let before = tree(Strategy::OneForOne).fail_child(1, "a", 2);
+    let before = tree(Strategy::OneForOne).fail_child("a", 2);
     let old = calls(before, SupervisorCall::WhichChildren);
     assert_eq!(violated(responds(old, children())), ["an_answer_is_right"]);
 }
@@ -338,15 +320,13 @@ fn count_and_terminate_responses_must_match_events() {
     };
     let called = || calls(tree(Strategy::OneForOne), SupervisorCall::CountChildren);
     assert!(violated(responds(called(), count(2))).is_empty());
-    assert_eq!(
-        violated(responds(called(), count(1))),
-        ["an_answer_is_right"]
-    );
+    let miscounted = responds(called(), count(1));
+    assert_eq!(violated(miscounted), ["an_answer_is_right"]);
     let called = || {
         let stop = SupervisorCall::TerminateChild("a".into());
         calls(tree(Strategy::OneForOne), stop)
     };
-    let stopped = called().stop_child(1, "a", 2);
+    let stopped = called().stop_child("a", 2);
     assert!(violated(responds(stopped, SupervisorAnswer::Done)).is_empty());
     let runs = responds(called(), SupervisorAnswer::Done);
     assert_eq!(violated(runs), ["an_answer_is_right"]);
