@@ -262,17 +262,16 @@ mod tests {
     }
 
     fn decoded(bytes: &[u8]) -> Vec<u8> {
-        let mut texts = [Vec::new(), Vec::new()];
-        DecodedText::new(bytes)
-            .unwrap()
-            .read_to_end(&mut texts[0])
-            .unwrap();
-        DecodedText::new(OneByteReader(bytes))
-            .unwrap()
-            .read_to_end(&mut texts[1])
-            .unwrap();
-        assert_eq!(texts[0], texts[1], "however it arrives");
-        texts.into_iter().next().unwrap()
+        let whole = text_of(bytes);
+        assert_eq!(whole, text_of(OneByteReader(bytes)), "however it arrives");
+        whole
+    }
+
+    fn text_of(reader: impl Read) -> Vec<u8> {
+        let mut text = Vec::new();
+        let mut decoder = DecodedText::new(reader).unwrap();
+        decoder.read_to_end(&mut text).unwrap();
+        text
     }
 
     fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -291,6 +290,7 @@ mod tests {
     fn all_encodings_decode_to_the_same_text() {
         let marked = format!("\u{feff}{TEXT}");
         let windows = TEXT.replace('\n', "\r\n");
+        let (start, rest) = windows.as_bytes().split_at(9);
         let ways = [
             TEXT.as_bytes().to_vec(),
             marked.as_bytes().to_vec(),
@@ -303,11 +303,7 @@ mod tests {
             utf16(&windows, u16::to_le_bytes),
             compressed(TEXT.as_bytes()),
             compressed(&utf16(&marked, u16::to_le_bytes)),
-            [
-                compressed(&windows.as_bytes()[..9]),
-                compressed(&windows.as_bytes()[9..]),
-            ]
-            .concat(),
+            [compressed(start), compressed(rest)].concat(),
         ];
         for way in ways {
             assert_eq!(String::from_utf8(decoded(&way)).unwrap(), TEXT, "{way:?}");
@@ -344,11 +340,8 @@ mod tests {
     #[test]
     fn unsupported_or_truncated_archive_is_an_error() {
         let zip = DecodedText::new(&b"PK\x03\x04rest"[..]).map(|_| ());
-        assert!(
-            zip.unwrap_err()
-                .to_string()
-                .contains("zip compression is not")
-        );
+        let error = zip.unwrap_err();
+        assert!(error.to_string().contains("zip compression is not"));
         let whole = compressed(TEXT.as_bytes());
         let mut cut = DecodedText::new(&whole[..whole.len() - 9]).unwrap();
         let error = cut.read_to_end(&mut Vec::new()).unwrap_err();

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
@@ -11,7 +12,7 @@ use super::runtime::{Reseed, SimRuntime};
 use super::scenario::{ScenarioBuilder, TestError};
 use super::world::World;
 use crate::plan::{Plan, SimulationModel};
-use crate::record::{Outcome, Run};
+use crate::record::{Outcome, PlannedRun, Run, RunReport};
 use crate::sync::Mutex;
 use crate::trace::{Capture, Record};
 
@@ -35,6 +36,14 @@ impl ScenarioBuilder {
                 node.start(ProcessSpec::new("main"), body)?;
                 Ok(())
             }
+        })
+    }
+
+    /// Makes the workload sleep until `time`.
+    pub(crate) fn idle_until(self, time: Duration) -> Self {
+        self.drive(move |world| async move {
+            world.sleep_until(time).await;
+            Ok(())
         })
     }
 
@@ -63,6 +72,18 @@ impl ScenarioBuilder {
                 scope.spawn(|| run_plan_reseeded(&self.0, plan, Capture::All, model, reseed).0);
             thread.join().expect("a run does not panic")
         })
+    }
+}
+
+impl PlannedRun {
+    /// Returns a run that has an outcome but no trace.
+    pub(crate) const fn lost(plan: Plan, outcome: Outcome) -> Self {
+        let run = Run {
+            report: RunReport::lost(outcome),
+            trace: Vec::new(),
+            prefix_digests: Vec::new(),
+        };
+        Self { plan, run }
     }
 }
 

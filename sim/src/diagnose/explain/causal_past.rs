@@ -62,10 +62,8 @@ mod tests {
         let records = trace(0, events);
         let causal_past = causal_past(&records, 8);
         let positions = |node| causal_past.get(&NodeId(node)).copied();
-        assert_eq!(
-            [1, 2, 3, 4].map(positions),
-            [Some(1), Some(4), Some(8), None]
-        );
+        let expected = [Some(1), Some(4), Some(8), None];
+        assert_eq!([1, 2, 3, 4].map(positions), expected);
         // The vector clocks agree.
         let mut clocks = Clocks::new();
         let all: Vec<_> = records.iter().map(|record| clocks.next(record)).collect();

@@ -7,11 +7,11 @@ use steadfast::store::LeaseId;
 
 use super::explain;
 use crate::record::{Outcome, Subject};
-use crate::trace::fixture::{self, granted, message, sent, stalled, violated};
-use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TraceEvent};
+use crate::trace::fixture::{self, granted, message, note, sent, stalled, violated};
+use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
 
 /// A trace with these events of nodes, each after a thousand messages.
-fn trace(events: Vec<(u32, TraceEvent)>) -> Vec<Record> {
+fn trace(events: impl IntoIterator<Item = (u32, TraceEvent)>) -> Vec<Record> {
     let all = events.into_iter().flat_map(|event| {
         let messages = (0..1_000).map(|ordinal| (1, sent(message(1, 2, ordinal))));
         messages.chain([event])
@@ -21,7 +21,7 @@ fn trace(events: Vec<(u32, TraceEvent)>) -> Vec<Record> {
 
 #[test]
 fn explanation_includes_both_lock_holders_and_omits_other_locks() {
-    let records = trace(vec![
+    let records = trace([
         (1, granted("other", 3, 7)),
         (1, granted("failed", 1, 8)),
         (2, granted("failed", 2, 9)),
@@ -50,22 +50,18 @@ fn explanation_includes_data_loss_that_the_failure_does_not_mention() {
         incarnation: Incarnation(1),
         wiped: false,
     };
-    let events = vec![
+    let records = trace([
         (2, TraceEvent::Disk(lost)),
         (2, TraceEvent::Node(crashed)),
         (1, sent(message(1, 2, 0))),
-    ];
-    let records = trace(events);
+    ]);
     let explanation = explain(&records, &violated(&records, "something is missing"));
     assert!(explanation.lines(3)[0].contains("disk lost 8114 bytes"));
 }
 
 #[test]
 fn explanation_respects_the_line_limit_and_accepts_partial_traces() {
-    let events = (0..80)
-        .map(|token| (1, granted("left", 1, token)))
-        .collect();
-    let records = trace(events);
+    let records = trace((0..80).map(|token| (1, granted("left", 1, token))));
     let outcome = violated(&records, "left was granted to lease 1 again");
     for lines in [0, 1, 2, 30, 1_000] {
         assert!(explain(&records, &outcome).lines(lines).len() <= lines);
@@ -90,26 +86,17 @@ fn stall_reports_stale_queue_entries_of_live_sessions() {
         end: SessionEnd::Closed,
     });
     let events = [withdrawn(1), withdrawn(2), ended];
-    let records = trace(
-        events
-            .map(|event| (1, TraceEvent::Core(Event::Coordination(event))))
-            .into(),
-    );
+    let records = trace(events.map(|event| (1, TraceEvent::Core(Event::Coordination(event)))));
     let stalled = stalled("liveness");
     let mut lines = explain(&records, &stalled).lines(9);
     lines.retain(|line| line.ends_with("never removed"));
-    assert!(
-        matches!(&lines[..], [line] if line.contains("session 2")),
-        "{lines:?}"
-    );
+    assert_eq!(lines.len(), 1, "{lines:?}");
+    assert!(lines[0].contains("session 2"), "{lines:?}");
 }
 
 #[test]
 fn named_subjects_take_precedence_over_the_wording() {
-    let records = trace(vec![
-        (1, granted("named", 1, 7)),
-        (1, granted("mentioned", 2, 8)),
-    ]);
+    let records = trace([(1, granted("named", 1, 7)), (1, granted("mentioned", 2, 8))]);
     let subjects = Subject::line(&[Subject::Name("named".into())]);
     let outcome = violated(&records, &format!("mentioned is wrong\n{subjects}"));
     assert_eq!(explain(&records, &outcome).records(), [1_000]);
@@ -117,12 +104,7 @@ fn named_subjects_take_precedence_over_the_wording() {
 
 #[test]
 fn numbers_in_an_error_of_the_user_select_no_records() {
-    let note = |text: String| (1, TraceEvent::Run(RunEvent::Note { text: text.into() }));
-    let records = trace(
-        (0..60)
-            .map(|number| note(format!("thread {number}")))
-            .collect(),
-    );
+    let records = trace((0..60).map(|number| (1, note(&format!("thread {number}")))));
     let selected = |text: &str| {
         let outcome = Outcome::Panicked {
             text: text.to_owned(),

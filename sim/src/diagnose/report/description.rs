@@ -56,14 +56,10 @@ mod tests {
 
     #[test]
     fn keys_of_higher_layers_have_standard_names() {
-        assert_eq!(
-            description("plan", "the plan can be run"),
-            Some(("plan", "the plan is valid"))
-        );
-        assert_eq!(
-            description("claims", "all or none"),
-            Some(("assertion", "a batch registration is atomic"))
-        );
+        let plan = description("plan", "the plan can be run");
+        assert_eq!(plan, Some(("plan", "the plan is valid")));
+        let claim = description("claims", "all or none");
+        assert_eq!(claim, Some(("assertion", "a batch registration is atomic")));
     }
 
     #[test]

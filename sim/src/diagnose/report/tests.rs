@@ -8,30 +8,22 @@ use steadfast::runtime::NodeId;
 use super::{FailureReport, LINE_CHARS_MAX, LINES_MAX, describe_episode, describe_plan};
 use crate::fault::{Delay, Episode, Fault, Start, Target, Trigger};
 use crate::plan::{Operation, Plan};
-use crate::record::{EpisodeReport, Outcome, Run, RunReport};
+use crate::record::{EpisodeReport, Outcome, RunReport};
 use crate::sweep::PlannedRun;
 use crate::trace::Digest;
-use crate::trace::fixture::{stalled, violation};
+use crate::trace::fixture::{CRASH, stalled, violation};
 
 const COMMAND: &str = "steadfast replay storm --seed 17";
 
 fn episode(fault: Fault, target: Target) -> Episode {
-    Episode {
-        fault,
-        target,
-        start: Start::At(Duration::from_millis(1_200)),
-        duration: Some(Duration::from_secs(3)),
-    }
+    let time = Duration::from_millis(1_200)..Duration::from_millis(4_200);
+    Episode::during(fault, target, time)
 }
 
 fn planned(outcome: Outcome, episodes: usize, tail: usize) -> PlannedRun {
     let mut plan = Plan::new("storm", 17, 3);
-    for index in 0..episodes {
-        plan.episodes.push(episode(
-            Fault::Crash { wipe_disk: false },
-            Target::Node(NodeId(1 + index as u32 % 3)),
-        ));
-    }
+    let crash = |index: usize| episode(CRASH, Target::Node(NodeId(1 + index as u32 % 3)));
+    plan.episodes.extend((0..episodes).map(crash));
     let report = |index: usize| EpisodeReport {
         fault: "crash".to_owned(),
         armed: true,
@@ -39,23 +31,16 @@ fn planned(outcome: Outcome, episodes: usize, tail: usize) -> PlannedRun {
         effective: index < 2,
         healed: index < 1,
     };
-    PlannedRun {
-        run: Run {
-            report: RunReport {
-                digest: Digest(0xabc),
-                records: 2_000,
-                simulated: Duration::from_millis(12_345),
-                episodes: (0..episodes).map(report).collect(),
-                tail: (0..tail)
-                    .map(|line| format!("+{line}s line {line}"))
-                    .collect(),
-                ..RunReport::lost(outcome)
-            },
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        },
-        plan,
-    }
+    let mut planned = PlannedRun::lost(plan, outcome);
+    planned.run.report = RunReport {
+        digest: Digest(0xabc),
+        records: 2_000,
+        simulated: Duration::from_millis(12_345),
+        episodes: (0..episodes).map(report).collect(),
+        tail: Vec::from_iter((0..tail).map(|line| format!("+{line}s line {line}"))),
+        ..planned.run.report
+    };
+    planned
 }
 
 fn violated(detail: &str) -> Outcome {
@@ -137,21 +122,14 @@ fn oversized_report_is_truncated_and_ends_with_command() {
     ];
     for outcome in outcomes {
         for (episodes, tail) in [(0, 0), (1, 1), (8, 40), (9, 39), (100, 1_000)] {
-            let text = text(
-                &planned(outcome.clone(), episodes, tail),
-                Some("capsules/a.json"),
-            );
+            let planned = planned(outcome.clone(), episodes, tail);
+            let text = text(&planned, Some("capsules/a.json"));
             assert!(text.lines().count() <= LINES_MAX, "{text}");
-            assert!(
-                text.lines()
-                    .all(|line| line.chars().count() <= LINE_CHARS_MAX)
-            );
+            let fits = |line: &str| line.chars().count() <= LINE_CHARS_MAX;
+            assert!(text.lines().all(fits));
             assert_eq!(text.lines().last(), Some(COMMAND));
-            assert_eq!(
-                tail > 0,
-                text.contains(&format!("line {}", tail.max(1) - 1)),
-                "{text}"
-            );
+            let last = format!("line {}", tail.max(1) - 1);
+            assert_eq!(tail > 0, text.contains(&last), "{text}");
         }
     }
 }

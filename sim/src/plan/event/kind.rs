@@ -311,12 +311,9 @@ mod tests {
             "x.",
         ] {
             let set = KindSet::named(prefix);
-            let expected: Vec<_> = EventKind::all()
-                .filter(|kind| kind.name().starts_with(prefix))
-                .collect();
-            let found: Vec<_> = EventKind::all()
-                .filter(|kind| set.contains(*kind))
-                .collect();
+            let expected =
+                Vec::from_iter(EventKind::all().filter(|kind| kind.name().starts_with(prefix)));
+            let found = Vec::from_iter(EventKind::all().filter(|kind| set.contains(*kind)));
             assert_eq!(found, expected, "{prefix}");
             assert_eq!(set.is_empty(), expected.is_empty());
         }

@@ -88,11 +88,7 @@ mod tests {
 
     fn clocks_of(events: Vec<(u32, TraceEvent)>) -> Vec<Vec<(u32, u64)>> {
         let counts = |clock: VectorClock| {
-            clock
-                .0
-                .iter()
-                .map(|(node, count)| (node.0, *count))
-                .collect()
+            Vec::from_iter(clock.0.iter().map(|(node, count)| (node.0, *count)))
         };
         clocks(&trace(0, events)).map(counts).collect()
     }

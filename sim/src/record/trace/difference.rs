@@ -93,10 +93,8 @@ mod tests {
         let difference = first_difference(&notes(&["a", "b"]), &notes(&["a"])).unwrap();
         assert_eq!((difference.index, &*difference.found), (1, Difference::END));
         let difference = first_difference(&notes(&[]), &notes(&["a"])).unwrap();
-        assert_eq!(
-            (difference.index, &*difference.expected),
-            (0, Difference::END)
-        );
+        assert_eq!(difference.index, 0);
+        assert_eq!(difference.expected, Difference::END);
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! Events, traces and outcomes for tests.
+//! Events, traces, episodes and outcomes for tests.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::coordination::{FencingToken, LockKind};
@@ -9,7 +10,35 @@ use steadfast::runtime::{Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
 use super::{MessageId, NetEvent, Record, RunEvent, TraceEvent};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::record::{Outcome, Violation};
+
+pub(crate) const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// Returns a fault of one node.
+pub(crate) const fn on_node(fault: Fault, node: u32, time: Range<Duration>) -> Episode {
+    Episode::during(fault, Target::Node(NodeId(node)), time)
+}
+
+/// Returns a fault that never heals.
+pub(crate) const fn permanent(fault: Fault, target: Target, start: Duration) -> Episode {
+    Episode {
+        fault,
+        target,
+        start: Start::At(start),
+        duration: None,
+    }
+}
+
+/// Returns a crash of `ms` milliseconds from the `count`th occurrence of an event.
+pub(crate) const fn crash_on(event: Trigger, count: u32, target: Target, ms: u64) -> Episode {
+    Episode {
+        fault: CRASH,
+        target,
+        start: Start::On { event, count },
+        duration: Some(Duration::from_millis(ms)),
+    }
+}
 
 pub(crate) fn note(text: &str) -> TraceEvent {
     TraceEvent::Run(RunEvent::Note { text: text.into() })
@@ -116,6 +145,34 @@ pub(crate) fn violation(
 pub(crate) fn violated(records: &[Record], detail: &str) -> Outcome {
     let last = records.last().unwrap();
     violation("checker", "invariant", detail, last.index, last.time)
+}
+
+impl Outcome {
+    #[track_caller]
+    pub(crate) fn unwrap_violation(&self) -> &Violation {
+        let Self::Violated(violation) = self else {
+            panic!("not a violation: {self:?}");
+        };
+        violation
+    }
+
+    /// Returns the message and the location of a panic.
+    #[track_caller]
+    pub(crate) fn unwrap_panic(&self) -> (&str, Option<&str>) {
+        let Self::Panicked { text, place } = self else {
+            panic!("not a panic: {self:?}");
+        };
+        (text, place.as_deref())
+    }
+
+    /// Returns the bound and the live tasks of a stall.
+    #[track_caller]
+    pub(crate) fn unwrap_stall(&self) -> (&str, &[String]) {
+        let Self::Stalled { bound, live } = self else {
+            panic!("not a stall: {self:?}");
+        };
+        (bound, live)
+    }
 }
 
 pub(crate) fn stalled(bound: &str) -> Outcome {

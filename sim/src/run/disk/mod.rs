@@ -210,8 +210,16 @@ mod tests {
     use super::LossReport::Detailed;
     use super::*;
 
-    fn name(text: &str) -> FileName {
-        FileName::new(text).unwrap()
+    /// Returns an empty disk, and a name for the file of a test.
+    fn empty_disk(name: &str) -> (Disk, FileName) {
+        let disk = Disk::new(crate::SimulationModel::V2.into());
+        (disk, FileName::new(name).unwrap())
+    }
+
+    /// Crashes the disk, and returns the contents that the file has then.
+    fn after_crash<'a>(disk: &'a mut Disk, file: &FileName) -> Option<&'a [u8]> {
+        disk.crash(None, Detailed);
+        disk.read(file)
     }
 
     fn sync(disk: &mut Disk, file: &FileName) {
@@ -221,8 +229,7 @@ mod tests {
 
     #[test]
     fn crash_keeps_only_synced_data() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("log");
+        let (mut disk, file) = empty_disk("log");
         disk.content(&file).append(b"kept ");
         sync(&mut disk, &file);
         disk.content(&file).append(b"lost");
@@ -247,69 +254,57 @@ mod tests {
 
     #[test]
     fn crash_removes_a_file_that_was_never_synced() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         disk.content(&file).replace(b"x");
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), None);
+        assert_eq!(after_crash(&mut disk, &file), None);
         assert!(disk.list("").is_empty());
     }
 
     #[test]
     fn crash_undoes_an_unsynced_replace_or_removal() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
         disk.content(&file).replace(b"new");
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), Some(&b"old"[..]));
+        assert_eq!(after_crash(&mut disk, &file), Some(&b"old"[..]));
         disk.content(&file).remove();
         assert_eq!(disk.read(&file), None);
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), Some(&b"old"[..]));
+        assert_eq!(after_crash(&mut disk, &file), Some(&b"old"[..]));
         disk.content(&file).remove();
         sync(&mut disk, &file);
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), None);
+        assert_eq!(after_crash(&mut disk, &file), None);
     }
 
     #[test]
     fn sync_covers_only_earlier_writes() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         disk.content(&file).append(b"1");
         let point = disk.content(&file).begin_sync();
         disk.content(&file).append(b"2");
         assert_eq!(disk.content(&file).finish_sync(point), 1);
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), Some(&b"1"[..]));
+        assert_eq!(after_crash(&mut disk, &file), Some(&b"1"[..]));
     }
 
     #[test]
     fn sync_after_a_failed_sync_covers_only_later_writes() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         disk.content(&file).append(b"12");
         let point = disk.content(&file).begin_sync();
         disk.content(&file).fail_sync(point);
         disk.content(&file).append(b"3");
         sync(&mut disk, &file);
         assert_eq!(disk.read(&file), Some(&b"123"[..]));
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
+        assert_eq!(after_crash(&mut disk, &file), Some(&b"\0\x003"[..]));
         disk.content(&file).replace(b"again");
         sync(&mut disk, &file);
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), Some(&b"again"[..]));
+        assert_eq!(after_crash(&mut disk, &file), Some(&b"again"[..]));
     }
 
     #[test]
     fn torn_tail_is_a_prefix_of_the_changes() {
         let mut seen = SortedSet::new();
         for seed in 0..400 {
-            let mut disk = Disk::new(crate::SimulationModel::V2.into());
-            let file = name("a");
+            let (mut disk, file) = empty_disk("a");
             disk.content(&file).replace(b"old");
             sync(&mut disk, &file);
             disk.content(&file).append(b"abc");
@@ -327,8 +322,7 @@ mod tests {
 
     #[test]
     fn damage_lasts_until_a_replacement_is_synced() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         let damaged = |disk: &Disk| {
             let versions = disk.versions()[0];
             (versions.synced.is_damaged, versions.latest.is_damaged)
@@ -345,15 +339,13 @@ mod tests {
 
     #[test]
     fn wipe_deletes_files_but_keeps_operation_counts() {
-        let mut disk = Disk::new(crate::SimulationModel::V2.into());
-        let file = name("a");
+        let (mut disk, file) = empty_disk("a");
         assert!(!disk.wipe());
         assert_eq!(disk.next_operation(&file), 1);
         disk.content(&file).append(b"1");
         sync(&mut disk, &file);
         assert!(disk.wipe());
-        disk.crash(None, Detailed);
-        assert_eq!(disk.read(&file), None);
+        assert_eq!(after_crash(&mut disk, &file), None);
         assert_eq!(disk.next_operation(&file), 2);
     }
 }

@@ -10,12 +10,12 @@ use steadfast::process::{ExitReason, Node, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port, Timestamp};
 
 use crate::check::{Checker, Findings};
-use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
-use crate::record::{Outcome, Run};
+use crate::record::Run;
 use crate::run::runtime::{Reseed, SimRuntime};
 use crate::run::scenario::ScenarioBuilder;
-use crate::run::script::{of_node, script};
+use crate::run::script::{events, of_node, script};
+use crate::trace::fixture::{CRASH, on_node};
 use crate::trace::{NetEvent, Phase, Record, RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -35,8 +35,7 @@ fn gossip() -> ScenarioBuilder {
         };
         let next = NodeId(runtime.node().0 % 3 + 1);
         loop {
-            let wait = runtime.sleep(Duration::from_millis(20));
-            wait.await;
+            runtime.sleep(Duration::from_millis(20)).await;
             if let Err(failure) = context.send(next, Port(1), vec![1, 2, 3]) {
                 failure.report(Severity::Warning);
             }
@@ -48,14 +47,11 @@ fn gossip() -> ScenarioBuilder {
 #[test]
 fn run_passes_through_its_phases_and_finishes() {
     let run = gossip().run_passing(&plan(3));
-    let phases = of_node(&run.trace, 0).filter_map(|record| {
-        let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = record.event else {
-            return None;
-        };
-        Some(phase)
-    });
+    let events = events!(of_node(&run.trace, 0), Run).map(|(_, event)| event);
+    let phases = events.filter(|event| matches!(event, RunEvent::PhaseStarted { .. }));
     let all = [Phase::Boot, Phase::Safety, Phase::Liveness, Phase::Stop];
-    assert_eq!(Vec::from_iter(phases), all);
+    let expected = all.map(|phase| RunEvent::PhaseStarted { phase });
+    assert_eq!(Vec::from_iter(phases), expected);
     let last = run.trace.last().unwrap();
     assert_eq!(last.event, TraceEvent::Run(RunEvent::Finished));
     assert!(run.report.messages > 100, "{}", run.report.messages);
@@ -121,10 +117,8 @@ fn trace_depends_only_on_the_plan() {
 }
 
 fn panicked(run: &Run) -> (&str, &str) {
-    let Outcome::Panicked { text, place } = &run.report.outcome else {
-        panic!("{:?}", run.report.outcome);
-    };
-    (text, place.as_deref().expect("the place is known"))
+    let (text, place) = run.report.outcome.unwrap_panic();
+    (text, place.expect("the place is known"))
 }
 
 #[test]
@@ -136,14 +130,10 @@ fn panic_outside_a_process_is_reported_with_its_location() {
         world.sleep(SECOND / 10).await;
         panic!("no {}", "settle")
     });
-    for (script, expected) in [
-        (boot, "no boot"),
-        (drive, "no drive"),
-        (settle, "no settle"),
-    ] {
+    for (script, step) in [(boot, "boot"), (drive, "drive"), (settle, "settle")] {
         let run = script.run(&plan(2));
         let (text, at) = panicked(&run);
-        assert_eq!(text, expected);
+        assert_eq!(text, format!("no {step}"));
         assert!(at.starts_with(place), "{at}");
     }
 }
@@ -176,13 +166,9 @@ fn error_of_the_workload_is_a_violation() {
         (settle, "liveness", "torn"),
     ] {
         let run = script.run(&plan(1));
-        let Outcome::Violated(violation) = &run.report.outcome else {
-            panic!("{:?}", run.report.outcome);
-        };
-        assert_eq!(
-            (violation.checker.as_str(), violation.detail.as_str()),
-            (checker, detail)
-        );
+        let violation = run.report.outcome.unwrap_violation();
+        assert_eq!(violation.checker, checker);
+        assert_eq!(violation.detail, detail);
         assert_eq!(run.report.violations, std::slice::from_ref(violation));
     }
 }
@@ -207,9 +193,7 @@ fn first_violation_ends_the_run_at_its_record() {
         }
     }
     let run = gossip().checkers(|| vec![Box::new(Third(0))]).run(&plan(3));
-    let Outcome::Violated(violation) = &run.report.outcome else {
-        panic!("{:?}", run.report.outcome);
-    };
+    let violation = run.report.outcome.unwrap_violation();
     assert_eq!(violation.index + 2, run.report.records);
     assert_eq!(run.report.violations.len(), 1);
 }
@@ -218,16 +202,11 @@ fn first_violation_ends_the_run_at_its_record() {
 fn quorum_that_does_not_converge_stalls_with_its_live_tasks() {
     let script = gossip().settle(|_| std::future::pending());
     let run = script.run(&plan(2));
-    let Outcome::Stalled { bound, live } = &run.report.outcome else {
-        panic!("{:?}", run.report.outcome);
-    };
+    let (bound, live) = run.report.outcome.unwrap_stall();
     assert_eq!(bound, "liveness");
     assert_eq!(live.len(), 2);
-    assert!(
-        live[1].starts_with("n2.1 main (") && live[1].contains("src/run/script.rs:"),
-        "{}",
-        live[1]
-    );
+    assert!(live[1].starts_with("n2.1 main ("), "{live:?}");
+    assert!(live[1].contains("src/run/script.rs:"), "{live:?}");
     let limits = plan(2).limits;
     assert!(run.report.simulated >= limits.safety + limits.liveness);
 }
@@ -243,11 +222,8 @@ fn too_many_records_stall_the_run() {
 
 #[test]
 fn invalid_plan_is_a_violation() {
-    let run = script().run(&plan(0));
-    assert_eq!(
-        run.report.outcome.key(),
-        "violated/plan/the plan can be run"
-    );
+    let outcome = script().run(&plan(0)).report.outcome;
+    assert_eq!(outcome.key(), "violated/plan/the plan can be run");
 }
 
 #[test]
@@ -273,9 +249,7 @@ fn deadlocked_run_is_stalled() {
     plan.limits.liveness = Duration::MAX;
     let idle = script().process(|_| std::future::pending());
     let run = idle.settle(|_| std::future::pending()).run(&plan);
-    let Outcome::Stalled { bound, live } = &run.report.outcome else {
-        panic!("{:?}", run.report.outcome);
-    };
+    let (bound, live) = run.report.outcome.unwrap_stall();
     assert_eq!(bound, "nothing can run");
     assert_eq!(live.len(), 1);
 }
@@ -320,8 +294,7 @@ fn each_incarnation_has_its_own_clock_epoch() {
         async { Ok(()) }
     });
     let mut plan = plan(3);
-    let crash = Fault::Crash { wipe_disk: false };
-    let crash = Episode::during(crash, Target::Node(NodeId(2)), SECOND / 4..SECOND / 2);
+    let crash = on_node(CRASH, 2, SECOND / 4..SECOND / 2);
     plan.episodes.push(crash);
     script.run(&plan);
     let readings = readings.lock().unwrap();

@@ -37,12 +37,10 @@ struct InFlight {
 
 impl<'a> Wire<'a> {
     fn new(impair: impl FnMut(u64, &Segment) -> Vec<u64> + 'a) -> Self {
+        let connecting = Connection::connecting(SECOND, TcpVariation::NONE);
         let mut wire = Self {
             now: SECOND,
-            ends: [
-                Some(Connection::connecting(SECOND, TcpVariation::NONE)),
-                None,
-            ],
+            ends: [Some(connecting), None],
             in_flight: Vec::new(),
             sent: 0,
             impair: Box::new(impair),
@@ -96,9 +94,8 @@ impl<'a> Wire<'a> {
         self.in_flight
             .sort_by_key(|packet| (packet.due, packet.sequence));
         if arrival == Some(next) {
-            let InFlight {
-                to: side, segment, ..
-            } = self.in_flight.remove(0);
+            let packet = self.in_flight.remove(0);
+            let (side, segment) = (packet.to, packet.segment);
             if self.ends[side].is_none() && segment.kind == SegmentKind::Syn {
                 self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
             } else {
@@ -123,17 +120,24 @@ impl<'a> Wire<'a> {
     fn read(&mut self, side: usize) -> Option<Result<Vec<u8>, Errno>> {
         let now = self.now;
         let mut bytes = Vec::new();
-        let read = self
-            .end(side)
-            .read(now, usize::MAX, ReadMode::Consume, |part| {
-                bytes.extend(part);
-            });
+        let end = self.end(side);
+        let read = end.read(now, usize::MAX, ReadMode::Consume, |part| {
+            bytes.extend(part);
+        });
         self.flush();
         match read {
             Some(Ok(0)) => None,
             Some(Ok(_)) | None => Some(Ok(bytes)),
             Some(Err(error)) => Some(Err(error)),
         }
+    }
+
+    /// Closes one end gracefully, and lets the peer receive that.
+    fn close(&mut self, side: usize) {
+        let now = self.now;
+        self.end(side).release(now, Close::Graceful);
+        self.flush();
+        self.run_for(10 * MILLISECOND);
     }
 
     fn write(&mut self, side: usize, bytes: &[u8]) -> usize {
@@ -174,10 +178,7 @@ fn shutdown_ends_only_one_direction() {
     wire.write(1, b"late");
     wire.run_for(10 * MILLISECOND);
     assert_eq!(wire.read(0), Some(Ok(b"late".to_vec())));
-    let now = wire.now;
-    wire.end(1).release(now, Close::Graceful);
-    wire.flush();
-    wire.run_for(10 * MILLISECOND);
+    wire.close(1);
     assert_eq!(wire.read(0), None);
     let now = wire.now;
     wire.end(0).release(now, Close::Graceful);
@@ -239,19 +240,13 @@ fn unread_data_on_a_closed_socket_resets_the_connection() {
     let mut wire = Wire::healthy();
     wire.write(0, b"never read");
     wire.run_for(10 * MILLISECOND);
-    let now = wire.now;
-    wire.end(1).release(now, Close::Graceful);
-    wire.flush();
-    wire.run_for(10 * MILLISECOND);
+    wire.close(1);
     assert_eq!(wire.read(0), Some(Err(Errno::ECONNRESET)));
     assert_eq!(wire.read(0), None);
     assert_eq!(wire.end(0).write(&[b"x"]), Some(Err(Errno::EPIPE)));
 
     let mut wire = Wire::healthy();
-    let now = wire.now;
-    wire.end(1).release(now, Close::Graceful);
-    wire.flush();
-    wire.run_for(10 * MILLISECOND);
+    wire.close(1);
     assert_eq!(wire.read(0), None);
     wire.write(0, b"after close");
     wire.run_for(10 * MILLISECOND);

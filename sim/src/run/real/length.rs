@@ -171,17 +171,13 @@ mod tests {
     use crate::plan::Operation;
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;
+    use crate::trace::fixture::{CRASH, permanent};
 
     fn scenario() -> ScenarioBuilder {
         script().takes_any_nodes().plan(|plan| {
             let node = NodeId(2);
-            let crash = Fault::Crash { wipe_disk: false };
-            plan.episodes.push(Episode {
-                fault: crash,
-                target: Target::Node(node),
-                start: Start::At(Duration::from_secs(4)),
-                duration: None,
-            });
+            let crash = permanent(CRASH, Target::Node(node), Duration::from_secs(4));
+            plan.episodes.push(crash);
             plan.operations.push(Operation {
                 at: Duration::from_secs(1),
                 node,
@@ -199,17 +195,12 @@ mod tests {
         };
         let plan = length.plan(&*scenario().build(), 7).unwrap();
         plan.validate().unwrap();
-        let seconds = |at: Duration| at.as_secs();
-        let at = plan
-            .operations
-            .iter()
-            .map(|operation| seconds(operation.at));
-        assert_eq!(Vec::from_iter(at), [1, 11, 21]);
-        let values = plan.operations.iter().map(|operation| operation.value);
-        assert_eq!(Vec::from_iter(values), [7, 8, 9]);
+        let summary = |operation: &Operation| (operation.at.as_secs(), operation.value);
+        let operations = Vec::from_iter(plan.operations.iter().map(summary));
+        assert_eq!(operations, [(1, 7), (11, 8), (21, 9)]);
         let lengths = plan.episodes.iter().map(|episode| episode.duration);
         assert!(lengths.eq([Some(Duration::from_secs(6)); 3]));
-        assert_eq!((plan.topology.nodes, seconds(plan.limits.safety)), (5, 25));
+        assert_eq!((plan.topology.nodes, plan.limits.safety.as_secs()), (5, 25));
     }
 
     #[test]
@@ -221,17 +212,13 @@ mod tests {
         let refused = |length: Length, scenario: ScenarioBuilder| {
             length.plan(&*scenario.build(), 0).unwrap_err().to_string()
         };
-        assert_eq!(
-            refused(with(10), scenario()),
-            "script needs 3 to 9 nodes, not 10"
-        );
+        let too_many = refused(with(10), scenario());
+        assert_eq!(too_many, "script needs 3 to 9 nodes, not 10");
         let fixed = refused(with(2), script());
         assert_eq!(fixed, "script has a fixed number of nodes (3)");
-        let simulated = script().simulated_only("it looks at two nodes at one instant");
+        let reason = "it looks at two nodes at one instant";
+        let simulated = script().simulated_only(reason);
         let refused = refused(Length::default(), simulated);
-        assert!(
-            refused.ends_with(": it looks at two nodes at one instant"),
-            "{refused}"
-        );
+        assert!(refused.ends_with(&format!(": {reason}")), "{refused}");
     }
 }

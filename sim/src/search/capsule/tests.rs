@@ -10,10 +10,11 @@ use steadfast::runtime::NodeId;
 use super::error::{CapsuleError, CapsuleWriteError};
 use super::file::Capsule;
 use super::folder::CapsuleFolder;
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Fault, Target};
 use crate::plan::{Key, Plan};
-use crate::record::{Build, Outcome, Run, RunReport};
+use crate::record::{Build, Outcome, PlannedRun};
 use crate::trace::Digest;
+use crate::trace::fixture::permanent;
 
 fn build() -> Build {
     Build {
@@ -26,28 +27,18 @@ fn build() -> Build {
 
 fn plan(seed: u64) -> Plan {
     let mut plan = Plan::new("storm", seed, 3);
-    plan.episodes.push(Episode {
-        fault: Fault::Drop {
-            probability: Key::new(seed, "probability").unit(),
-        },
-        target: Target::Node(NodeId(2)),
-        start: Start::At(Duration::from_millis(seed)),
-        duration: None,
-    });
+    let probability = Key::new(seed, "probability").unit();
+    let (drop, start) = (Fault::Drop { probability }, Duration::from_millis(seed));
+    plan.episodes = vec![permanent(drop, Target::Node(NodeId(2)), start)];
     plan
 }
 
 fn capsule(seed: u64, digest: u128) -> Capsule {
-    let run = Run {
-        report: RunReport {
-            digest: Digest(digest),
-            records: 300,
-            ..RunReport::lost(Outcome::Passed)
-        },
-        trace: Vec::new(),
-        prefix_digests: vec![Digest(digest + 1)],
-    };
-    Capsule::new(build(), plan(seed), &run)
+    let PlannedRun { plan, mut run } = PlannedRun::lost(plan(seed), Outcome::Passed);
+    run.report.digest = Digest(digest);
+    run.report.records = 300;
+    run.prefix_digests = vec![Digest(digest + 1)];
+    Capsule::new(build(), plan, &run)
 }
 
 fn written(folder: &Path, text: &str) -> PathBuf {
@@ -127,12 +118,8 @@ fn invalid_field_is_reported_with_its_path() {
 
 #[test]
 fn unknown_format_version_is_reported_first() {
-    for version in [
-        json!(0),
-        json!(Capsule::FORMAT_VERSION + 1),
-        json!("1"),
-        json!(-1),
-    ] {
+    let next = Capsule::FORMAT_VERSION + 1;
+    for version in [json!(0), json!(next), json!("1"), json!(-1)] {
         let error = error_of(|value| *value = json!({ "format_version": version }));
         assert!(matches!(error, CapsuleError::Format { .. }), "{error:?}");
     }
@@ -146,14 +133,10 @@ fn capsule_of_another_build_is_rejected_unless_any_build_is_allowed() {
         // precedence.
         value["plan"] = json!("unknown");
     });
-    let is_expected = matches!(
-        error,
-        CapsuleError::OtherBuild {
-            field: "executable",
-            ..
-        }
-    );
-    assert!(is_expected, "{error:?}");
+    let CapsuleError::OtherBuild { field, .. } = &error else {
+        panic!("{error:?}");
+    };
+    assert_eq!(*field, "executable");
     assert!(error.remedy().contains("--any-build"));
 
     let folder = tempfile::tempdir().unwrap();
@@ -177,10 +160,7 @@ fn read_bare_plan_accepts_only_plans() {
     let capsule = capsule(17, 5);
     let mut value = serde_json::to_value(&capsule.plan).unwrap();
     assert_eq!(bare(&value).unwrap(), Some(capsule.plan.clone()));
-    assert_eq!(
-        bare(&serde_json::to_value(&capsule).unwrap()).unwrap(),
-        None
-    );
+    assert_eq!(bare(&json!(capsule)).unwrap(), None);
     assert_eq!(bare(&json!({"name": 1})).unwrap(), None);
     value["seed"] = json!("x");
     let error = bare(&value).unwrap_err();

@@ -7,10 +7,11 @@ use steadfast::runtime::{FileName, NodeId, Storage};
 use super::protocol_phase::ProtocolPhase;
 use super::run_coverage::RunCoverage;
 use super::total::Coverage;
-use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use crate::fault::{Episode, Target, Trigger};
 use crate::plan::Plan;
 use crate::record::Run;
 use crate::run::script;
+use crate::trace::fixture::crash_on;
 
 /// Node 1 replaces a file twice and syncs it each time.
 fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
@@ -32,15 +33,7 @@ fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
 }
 
 fn crash(event: &str, count: u32) -> Episode {
-    Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(NodeId(1)),
-        start: Start::On {
-            event: Trigger::event(event),
-            count,
-        },
-        duration: Some(Duration::from_millis(20)),
-    }
+    crash_on(Trigger::event(event), count, Target::Node(NodeId(1)), 20)
 }
 
 fn struck(run: &Run) -> Vec<ProtocolPhase> {
@@ -63,23 +56,17 @@ fn total_coverage_lists_uncovered_cells_and_unseen_events() {
     let mut add = |run: &Run| coverage.add("script", &run.report, &RunCoverage::of(&run.trace));
     add(&run([crash("disk.sync", 2)]));
     let cell = |coverage: &Coverage, phase| {
-        coverage
-            .cells()
-            .into_iter()
-            .find(|cell| cell.fault == "crash" && cell.phase == phase)
+        let mut cells = coverage.cells().into_iter();
+        cells.find(|cell| cell.fault == "crash" && cell.phase == phase)
     };
     let empty = cell(&coverage, ProtocolPhase::Replacing).unwrap();
-    assert_eq!(
-        (empty.effective, &*empty.possible_in),
-        (0, &["script".to_owned()][..])
-    );
+    assert_eq!(empty.effective, 0);
+    assert_eq!(empty.possible_in, ["script"]);
     coverage.add("script", &run([]).report, &RunCoverage::default());
     let filling = run([crash("disk.replace", 2)]);
     coverage.add("script", &filling.report, &RunCoverage::of(&filling.trace));
-    assert_eq!(
-        cell(&coverage, ProtocolPhase::Replacing).unwrap().effective,
-        1
-    );
+    let filled = cell(&coverage, ProtocolPhase::Replacing).unwrap();
+    assert_eq!(filled.effective, 1);
     let never = cell(&coverage, ProtocolPhase::Electing).unwrap();
     assert!(never.effective == 0 && never.possible_in.is_empty());
     let unseen = coverage.events_never_seen();
@@ -95,11 +82,6 @@ fn features_depend_only_on_the_trace() {
     assert!(!calm.is_empty() && calm.is_sorted());
     assert_eq!(calm, features(&run([])));
     let struck = features(&run([crash("disk.replace", 1)]));
-    assert!(
-        struck
-            .iter()
-            .filter(|feature| !calm.contains(feature))
-            .count()
-            > 3
-    );
+    let new = struck.iter().filter(|feature| !calm.contains(feature));
+    assert!(new.count() > 3);
 }

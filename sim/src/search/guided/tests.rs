@@ -9,7 +9,8 @@ use super::mutation::mutate;
 use crate::coverage::RunCoverage;
 use crate::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trigger};
 use crate::plan::{Key, Operation, Plan};
-use crate::record::{Outcome, PlannedRun, Run, RunReport};
+use crate::record::{Outcome, PlannedRun};
+use crate::trace::fixture::{CRASH, crash_on, permanent};
 
 fn generated(seed: u64) -> Plan {
     let mut plan = Plan::new("guided", seed, 4);
@@ -31,28 +32,26 @@ fn generated(seed: u64) -> Plan {
 }
 
 fn passed(plan: Plan) -> PlannedRun {
-    PlannedRun {
-        plan,
-        run: Run {
-            report: RunReport::lost(Outcome::Passed),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        },
-    }
+    PlannedRun::lost(plan, Outcome::Passed)
+}
+
+const fn on(node: u32) -> Target {
+    Target::Node(NodeId(node))
+}
+
+/// Returns a fault from one second to another.
+const fn during(fault: Fault, target: Target, start: u64, end: u64) -> Episode {
+    let time = Duration::from_secs(start)..Duration::from_secs(end);
+    Episode::during(fault, target, time)
 }
 
 #[test]
 fn mutated_plan_is_valid_and_heals_no_later() {
-    let end = |plan: &Plan| {
-        let ends = plan
-            .episodes
-            .iter()
-            .filter_map(|episode| match episode.start {
-                Start::At(at) => Some(at + episode.duration?),
-                Start::On { .. } => None,
-            });
-        ends.max()
+    let end_of = |episode: &Episode| match episode.start {
+        Start::At(at) => Some(at + episode.duration?),
+        Start::On { .. } => None,
     };
+    let end = |plan: &Plan| plan.episodes.iter().filter_map(end_of).max();
     let mut different = 0;
     for seed in 0..400 {
         let plan = generated(seed);
@@ -72,17 +71,12 @@ fn mutated_plan_is_valid_and_heals_no_later() {
 #[test]
 fn mutation_neither_stacks_faults_nor_lengthens_them() {
     let seconds = Duration::from_secs;
-    let on = |node| Target::Node(NodeId(node));
-    let slow = Episode {
-        duration: None,
-        ..Episode::during(Fault::Slow { factor: 2.0 }, on(3), seconds(0)..seconds(1))
-    };
-    let crash = Fault::Crash { wipe_disk: false };
+    let slow = permanent(Fault::Slow { factor: 2.0 }, on(3), seconds(0));
     let mut plan = Plan::new("guided", 0, 3);
     plan.episodes = vec![
         slow.clone(),
-        Episode::during(crash, on(1), seconds(2)..seconds(4)),
-        Episode::during(crash, on(2), seconds(18)..seconds(19)),
+        during(CRASH, on(1), 2, 4),
+        during(CRASH, on(2), 18, 19),
     ];
     let mut has_grown = false;
     for seed in 0..200 {
@@ -91,8 +85,8 @@ fn mutation_neither_stacks_faults_nor_lengthens_them() {
             changed = mutate(&changed, Key::new(seed, "test").with(change));
         }
         has_grown |= changed.episodes.len() > plan.episodes.len();
-        let (crashes, others): (Vec<_>, Vec<_>) =
-            changed.episodes.iter().partition(|it| it.fault == crash);
+        let is_crash = |episode: &&Episode| episode.fault == CRASH;
+        let (crashes, others): (Vec<_>, Vec<_>) = changed.episodes.iter().partition(is_crash);
         assert!(others.is_empty() || others == [&slow], "{others:?}");
         let mut periods = Vec::from_iter(crashes.iter().map(|it| match (&it.start, it.duration) {
             (Start::At(at), Some(length)) if length <= seconds(2) && it.target != on(3) => {
@@ -108,30 +102,20 @@ fn mutation_neither_stacks_faults_nor_lengthens_them() {
 
 #[test]
 fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
-    let during = |fault, target, start, end| {
-        Episode::during(
-            fault,
-            target,
-            Duration::from_secs(start)..Duration::from_secs(end),
-        )
-    };
-    let on = |node| Target::Node(NodeId(node));
     let wipe = Fault::Crash { wipe_disk: true };
     let mut plan = Plan::new("guided", 0, 3);
     plan.episodes = vec![
         during(Fault::Pause, on(1), 0, 1),
         during(Fault::Pause, Target::All, 20, 35),
         during(wipe, on(3), 40, 41),
-        during(Fault::Crash { wipe_disk: false }, on(2), 50, 51),
+        during(CRASH, on(2), 50, 51),
     ];
     for seed in 0..500 {
         for episode in mutate(&plan, Key::new(seed, "test")).episodes {
             let is_short = episode.duration <= Some(Duration::from_secs(1));
             assert!(is_short || episode.target == Target::All, "{episode:?}");
-            assert!(
-                episode.fault != wipe || episode.target == on(3),
-                "{episode:?}"
-            );
+            let is_wipe = episode.fault == wipe;
+            assert!(!is_wipe || episode.target == on(3), "{episode:?}");
         }
     }
 }
@@ -140,20 +124,12 @@ fn mutation_keeps_long_and_permanent_faults_off_other_targets() {
 fn mutation_keeps_a_step_of_the_driver_but_not_a_fault_at_an_event() {
     let are_kept = |event: Trigger, counts: &[u32]| {
         let mut plan = Plan::new("guided", 0, 3);
-        plan.episodes = Vec::from_iter(counts.iter().map(|&count| Episode {
-            fault: Fault::Crash { wipe_disk: false },
-            target: Target::All,
-            start: Start::On {
-                event: event.clone(),
-                count,
-            },
-            duration: Some(Duration::from_secs(1)),
-        }));
+        let crash = |&count: &u32| crash_on(event.clone(), count, Target::All, 1_000);
+        plan.episodes = counts.iter().map(crash).collect();
         (0..200).all(|seed| {
             let episodes = mutate(&plan, Key::new(seed, "test")).episodes;
-            plan.episodes
-                .iter()
-                .all(|step| episodes.iter().any(|it| it.start == step.start))
+            let is_kept = |step: &Episode| episodes.iter().any(|other| other.start == step.start);
+            plan.episodes.iter().all(is_kept)
         })
     };
     let note = || Trigger::Note("the workload has ended".into());
@@ -175,10 +151,8 @@ fn plans_with_new_coverage_are_kept_and_mutated() {
                 guide.learn(&passed(generated(seed)), &coverage);
             }
             Choice::Plan(plan) => {
-                assert_eq!(
-                    guide.learn(&passed((*plan).clone()), &RunCoverage::default()),
-                    0
-                );
+                let planned = passed((*plan).clone());
+                assert_eq!(guide.learn(&planned, &RunCoverage::default()), 0);
                 plans.push(*plan);
             }
         }

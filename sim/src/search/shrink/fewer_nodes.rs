@@ -63,19 +63,14 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::fault::{Episode, Fault, Start, Target};
+    use crate::fault::{Fault, Target};
     use crate::plan::Operation;
+    use crate::trace::fixture::permanent;
 
     fn plan(targets: Vec<Target>, operations: &[u32]) -> Plan {
         let mut plan = Plan::new("any", 1, 5);
-        plan.episodes = (targets.into_iter())
-            .map(|target| Episode {
-                fault: Fault::Hold,
-                target,
-                start: Start::At(Duration::ZERO),
-                duration: None,
-            })
-            .collect();
+        let hold = |target| permanent(Fault::Hold, target, Duration::ZERO);
+        plan.episodes = targets.into_iter().map(hold).collect();
         plan.operations = (operations.iter())
             .map(|node| Operation {
                 at: Duration::ZERO,
@@ -88,36 +83,21 @@ mod tests {
     }
 
     fn targets(plan: &Plan) -> Vec<Target> {
-        plan.episodes
-            .iter()
-            .map(|episode| episode.target.clone())
-            .collect()
+        Vec::from_iter(plan.episodes.iter().map(|episode| episode.target.clone()))
     }
 
     #[test]
     fn referenced_nodes_are_kept_and_renumbered() {
-        let two = NodeId(2);
-        let four = NodeId(4);
-        let link = Target::Link {
-            from: two,
-            to: four,
+        let link_and_disks = |from, to| {
+            let link = Target::Link { from, to };
+            vec![link, Target::disk(to), Target::disk(Target::LEADER)]
         };
-        let disks = [Target::disk(four), Target::disk(Target::LEADER)];
-        let old = plan([vec![link], disks.to_vec()].concat(), &[4, 4, 5]);
+        let old = plan(link_and_disks(NodeId(2), NodeId(4)), &[4, 4, 5]);
         let smaller = with_nodes(&old, 2);
         assert_eq!(smaller.validate(), Ok(()));
-        let link = Target::Link {
-            from: NodeId(1),
-            to: two,
-        };
-        let disks = [Target::disk(two), Target::disk(Target::LEADER)];
-        assert_eq!(targets(&smaller), [vec![link], disks.to_vec()].concat());
-        let nodes: Vec<_> = smaller
-            .operations
-            .iter()
-            .map(|operation| operation.node.0)
-            .collect();
-        assert_eq!(nodes, [2, 2, 1]);
+        assert_eq!(targets(&smaller), link_and_disks(NodeId(1), NodeId(2)));
+        let nodes = smaller.operations.iter().map(|operation| operation.node.0);
+        assert_eq!(Vec::from_iter(nodes), [2, 2, 1]);
     }
 
     #[test]

@@ -74,12 +74,11 @@ pub(crate) fn is_same_failure(one: &PlannedRun, other: &PlannedRun) -> bool {
 mod tests {
     use super::*;
     use crate::plan::Plan;
-    use crate::shrink::tests::lost_run;
     use crate::sweep::WALL_CLOCK;
     use crate::trace::fixture::{stalled, violation};
 
     fn failure(outcome: Outcome) -> Option<Failure> {
-        Failure::from_run(&lost_run(Plan::new("any", 1, 3), outcome))
+        Failure::from_run(&PlannedRun::lost(Plan::new("any", 1, 3), outcome))
     }
 
     fn violated(checker: &str, detail: &str) -> Option<Failure> {

@@ -91,7 +91,6 @@ fn count(number: u64, noun: &str) -> String {
 mod tests {
     use super::*;
     use crate::record::Outcome;
-    use crate::shrink::tests::lost_run;
 
     fn text(before: [u64; 2], after: [u64; 2], runs: u64) -> String {
         let size = |[episodes, operations]: [u64; 2]| PlanSize {
@@ -101,7 +100,7 @@ mod tests {
         };
 
         let shrunk = Shrunk {
-            planned: lost_run(Plan::new("any", 1, 3), Outcome::Passed),
+            planned: PlannedRun::lost(Plan::new("any", 1, 3), Outcome::Passed),
             before: size(before),
             after: size(after),
             runs,

@@ -5,22 +5,19 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Incarnation, NodeId};
 
 use super::minimize::{Oracle, minimize};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::plan::{Operation, Plan};
-use crate::record::{Outcome, Run, RunReport};
 use crate::run::isolation::relay;
 use crate::run::{Scenario, ScenarioBuilder};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
-use crate::trace::fixture::{stalled, violation};
+use crate::trace::fixture::{CRASH, on_node, stalled, violation};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 const WATCHDOG: Watchdog = Watchdog::new(Duration::from_secs(60));
 
@@ -69,17 +66,7 @@ impl<F: Fn(&Plan) -> bool> Oracle for FakeOracle<F> {
 }
 
 fn failed(plan: Plan) -> PlannedRun {
-    lost_run(plan, violation("any", "all", "", 0, u64::MAX))
-}
-
-/// Returns a run that has an outcome but no trace.
-pub(super) fn lost_run(plan: Plan, outcome: Outcome) -> PlannedRun {
-    let run = Run {
-        report: RunReport::lost(outcome),
-        trace: Vec::new(),
-        prefix_digests: Vec::new(),
-    };
-    PlannedRun { plan, run }
+    PlannedRun::lost(plan, violation("any", "all", "", 0, u64::MAX))
 }
 
 /// Returns the shrunk plan, whether shrinking finished, and the number of runs.
@@ -94,11 +81,15 @@ fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, b
 }
 
 fn crash(node: u32, at: Duration) -> Episode {
-    Episode::during(CRASH, Target::Node(NodeId(node)), at..at + SECOND / 3)
+    on_node(CRASH, node, at..at + SECOND / 3)
 }
 
 fn targets(plan: &Plan) -> Vec<Vec<NodeId>> {
     Vec::from_iter(plan.episodes.iter().map(|episode| episode.target.nodes()))
+}
+
+fn values(plan: &Plan) -> impl Iterator<Item = u64> {
+    plan.operations.iter().map(|operation| operation.value)
 }
 
 /// Returns a plan with many faults and operations on 5 nodes.
@@ -130,11 +121,9 @@ fn required_faults_and_operations_are_kept_and_simplified() {
     assert!(finished);
     assert!(runs < 200, "{runs} runs");
     assert_eq!(targets(&plan), [[NodeId(2)], [NodeId(4)]]);
-    assert!(
-        plan.episodes
-            .iter()
-            .all(|episode| episode.duration == Some(SECOND / 1_000))
-    );
+    for episode in &plan.episodes {
+        assert_eq!(episode.duration, Some(SECOND / 1_000));
+    }
     let [write] = plan.operations.as_slice() else {
         panic!("{:?}", plan.operations);
     };
@@ -148,10 +137,8 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
     let mut plan = busy_plan();
     plan.episodes[3].fault = limit(123_456);
     let (plan, finished, _) = reduced(plan, u64::MAX, |plan| {
-        let mut rates = plan
-            .episodes
-            .iter()
-            .filter_map(|episode| episode.fault.extended()?.rate());
+        let episodes = plan.episodes.iter();
+        let mut rates = episodes.filter_map(|episode| episode.fault.extended()?.rate());
         rates.any(|rate| rate < 5_000_000)
     });
     let faults: Vec<_> = plan.episodes.iter().map(|episode| episode.fault).collect();
@@ -169,11 +156,7 @@ fn stall_is_not_tried_with_fewer_nodes() {
 #[test]
 fn result_always_fails() {
     let fails = |plan: &Plan| {
-        let sum: u64 = plan
-            .operations
-            .iter()
-            .map(|operation| operation.value)
-            .sum();
+        let sum: u64 = values(plan).sum();
         plan.episodes.len().is_multiple_of(3) && sum.is_multiple_of(8) && plan.topology.nodes != 2
     };
     assert!(fails(&busy_plan()));
@@ -202,22 +185,14 @@ fn values_that_identify_operations_are_kept() {
         operation.value = name;
     }
     let (plan, ..) = reduced(named, u64::MAX, |plan| plan.operations.len() > 1);
-    assert!(
-        plan.operations
-            .iter()
-            .all(|operation| operation.value >= 1_000),
-        "{plan:?}"
-    );
+    assert!(values(&plan).all(|value| value >= 1_000), "{plan:?}");
 }
 
 #[test]
 fn smaller_cluster_that_fails_without_faults_is_rejected() {
     let (plan, ..) = reduced(busy_plan(), u64::MAX, |plan| {
-        plan.topology.nodes < 3
-            || plan
-                .episodes
-                .iter()
-                .any(|episode| episode.target.covers_node(NodeId(1)))
+        let is_on_first = |episode: &Episode| episode.target.covers_node(NodeId(1));
+        plan.topology.nodes < 3 || plan.episodes.iter().any(is_on_first)
     });
     assert_eq!((plan.episodes.len(), plan.topology.nodes), (1, 3));
 }
@@ -226,20 +201,14 @@ fn smaller_cluster_that_fails_without_faults_is_rejected() {
 fn brittle() -> Arc<dyn Scenario> {
     ScenarioBuilder::new("brittle", "breaks by two crashes and a write")
         .plan(|plan| {
-            let seed = plan.seed;
-            let scheduler_seed = plan.scheduler_seed;
+            let seeds = (plan.seed, plan.scheduler_seed);
             *plan = busy_plan();
-            plan.seed = seed;
-            plan.scheduler_seed = scheduler_seed;
+            (plan.seed, plan.scheduler_seed) = seeds;
         })
         .drive(|world| async move {
             for operation in &world.plan().operations {
                 world.sleep_until(operation.at).await;
-                let has_crashed = |node| {
-                    world
-                        .incarnation(NodeId(node))
-                        .is_some_and(|incarnation| incarnation.0 > 1)
-                };
+                let has_crashed = |node| world.incarnation(NodeId(node)) > Some(Incarnation(1));
                 if &*operation.action == "write" && has_crashed(2) && has_crashed(4) {
                     return Err(format!("{} was written", operation.value).into());
                 }
@@ -266,24 +235,16 @@ fn shrunk(seed: u64, limits: ShrinkLimits) -> Shrunk {
 fn shrunk_run_fails_for_the_same_reason() {
     let shrunk = shrunk(3, runs(300));
     let PlannedRun { plan, run } = &shrunk.planned;
-    let Outcome::Violated(violation) = &run.report.outcome else {
-        panic!("{:?}", run.report.outcome);
-    };
+    let violation = run.report.outcome.unwrap_violation();
     assert!(violation.detail.ends_with("was written"), "{violation}");
     assert_eq!(targets(plan), [[NodeId(2)], [NodeId(4)]]);
-    let actions: Vec<_> = plan
-        .operations
-        .iter()
-        .map(|operation| &*operation.action)
-        .collect();
-    assert_eq!(actions, ["write"]);
+    let actions = plan.operations.iter().map(|operation| &*operation.action);
+    assert_eq!(Vec::from_iter(actions), ["write"]);
     assert!(plan.limits.safety < SECOND, "{:?}", plan.limits);
     assert!(shrunk.finished);
     assert!(!run.report.tail.is_empty());
-    let line = format!(
-        "12 faults and 20 operations became 2 and 1 after {} runs",
-        shrunk.runs
-    );
+    let runs = shrunk.runs;
+    let line = format!("12 faults and 20 operations became 2 and 1 after {runs} runs");
     assert_eq!(shrunk.to_string(), line);
 }
 

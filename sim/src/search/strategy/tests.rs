@@ -8,9 +8,10 @@ use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, Test
 use steadfast::runtime::NodeId;
 
 use super::{episodes, extended_episodes, faults, operations, plans};
-use crate::fault::{Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Target};
+use crate::fault::{Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind};
 use crate::plan::Plan;
 use crate::run::ScenarioBuilder;
+use crate::trace::fixture::{CRASH, on_node};
 use crate::{assert_passes, test};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -50,12 +51,8 @@ fn failing_test_shrinks_to_the_relevant_crash() {
             });
         Ok(())
     });
-    let crash = Fault::Crash { wipe_disk: false };
     let time = Duration::ZERO..Duration::from_millis(1);
-    assert_eq!(
-        smallest,
-        [Episode::during(crash, Target::Node(NodeId(2)), time)]
-    );
+    assert_eq!(smallest, [on_node(CRASH, 2, time)]);
     assert!(text.contains("n2 has crashed"), "{text}");
     assert!(runs.get() < 200, "{} runs", runs.get());
 }
@@ -64,12 +61,8 @@ fn failing_test_shrinks_to_the_relevant_crash() {
 fn failing_plan_shrinks_to_the_relevant_operation() {
     let scenario = ScenarioBuilder::new("writes", "no value exceeds 7")
         .drive(|world| async move {
-            match world
-                .plan()
-                .operations
-                .iter()
-                .find(|operation| operation.value > 7)
-            {
+            let mut operations = world.plan().operations.iter();
+            match operations.find(|operation| operation.value > 7) {
                 Some(operation) => Err(format!("{} is too much", operation.action).into()),
                 None => Ok(()),
             }
@@ -101,13 +94,12 @@ fn generated_plans_are_valid() {
     let mut runner = TestRunner::deterministic();
     for nodes in 1..4 {
         let plans = plans(Plan::new("any", 1, nodes), &kinds.concat(), &["act"], 3);
-        runner
-            .run(&plans, |plan| {
-                assert_eq!(plan.validate(), Ok(()));
-                assert!(plan.operations.is_sorted_by_key(|operation| operation.at));
-                Ok(())
-            })
-            .unwrap();
+        let result = runner.run(&plans, |plan| {
+            assert_eq!(plan.validate(), Ok(()));
+            assert!(plan.operations.is_sorted_by_key(|operation| operation.at));
+            Ok(())
+        });
+        result.unwrap();
     }
 }
 
@@ -123,35 +115,22 @@ fn single_faults_and_operations_shrink_to_their_simplest_form() {
 
 #[test]
 fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
+    let disk_rate = |episode: &Episode| match episode.fault.extended() {
+        Some(ExtendedFault::DiskThroughput { bytes_per_second }) => Some(bytes_per_second),
+        _ => None,
+    };
     let strategy = extended_episodes(ExtendedFaultKind::ALL, 3, SECOND);
     let (smallest, _) = smallest(&strategy, |episodes| {
         let mut plan = Plan::new("extended", 1, 3);
         plan.episodes = episodes;
         assert_eq!(plan.validate(), Ok(()));
-        let mut faults = plan
-            .episodes
-            .iter()
-            .filter_map(|episode| episode.fault.extended());
-        let is_slow_disk = |fault: ExtendedFault| {
-            matches!(
-                fault,
-                ExtendedFault::DiskThroughput {
-                    bytes_per_second: ..1_000_000
-                }
-            )
-        };
-        if faults.any(is_slow_disk) {
+        let is_slow_disk =
+            |episode: &Episode| disk_rate(episode).is_some_and(|rate| rate < 1_000_000);
+        if plan.episodes.iter().any(is_slow_disk) {
             return Err(TestCaseError::fail("the disk is slow"));
         }
         Ok(())
     });
-    let faults: Vec<_> = smallest
-        .iter()
-        .map(|episode| episode.fault.extended())
-        .collect();
-    let bytes_per_second = 800_000;
-    assert_eq!(
-        faults,
-        [Some(ExtendedFault::DiskThroughput { bytes_per_second })]
-    );
+    let rates = Vec::from_iter(smallest.iter().map(disk_rate));
+    assert_eq!(rates, [Some(800_000)]);
 }

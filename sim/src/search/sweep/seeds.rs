@@ -148,22 +148,17 @@ mod tests {
 
     #[test]
     fn malformed_range_is_rejected() {
+        let error = |text: &str| text.parse::<Seeds>().unwrap_err();
         for text in ["", "..", "1..", "..5", "a..b", "-1..4", "1...4", "1..4..9"] {
-            let error = text.parse::<Seeds>().unwrap_err();
+            let error = error(text);
             assert!(
                 matches!(error, SeedsError::Form { .. } | SeedsError::Number { .. }),
                 "{text}"
             );
         }
         let long = "99999999999999999999";
-        assert!(matches!(
-            long.parse::<Seeds>(),
-            Err(SeedsError::Number { .. })
-        ));
+        assert!(matches!(error(long), SeedsError::Number { .. }));
         let last = u64::MAX.to_string();
-        assert!(matches!(
-            last.parse::<Seeds>(),
-            Err(SeedsError::TooLarge { .. })
-        ));
+        assert!(matches!(error(&last), SeedsError::TooLarge { .. }));
     }
 }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
 
 use super::checker::check_actor;
 use super::handling_order::Handled;
@@ -14,6 +12,7 @@ use super::model::ActorModel;
 use super::requests::{Calls, OPERATION};
 use crate::check::linearizability::Verdict;
 use crate::history::{Invocation, Moment, Operation, Outcome, Value, Vocabulary};
+use crate::trace::fixture::pid;
 
 /// Appends a digit, and replies with the earlier ones.
 #[derive(Default, Serialize, Deserialize)]
@@ -69,12 +68,8 @@ fn check(
         completed: Some(Moment::at(100 + digit.unsigned_abs())),
     }));
     let handled = Handled::from_iter((0..).zip(instances).map(|(local, digits)| {
-        let instance = ProcessId {
-            node: NodeId(1),
-            incarnation: Incarnation(1),
-            local,
-        };
-        (instance, digits.iter().map(|it| call(*it).digest).collect())
+        let digests = digits.iter().map(|digit| call(*digit).digest);
+        (pid(1, local), digests.collect())
     }));
     let operations = Vec::from_iter(&operations);
     check_actor(&model, name.clone(), &operations, Some(&handled), steps)

@@ -68,13 +68,12 @@ fn operations_depend_on_the_seed_and_overlap() {
 fn only_linearizable_histories_pass() {
     let correct = map_clients().operation("put", put).operation("get", get);
     test("fair").seeds(0..5).run_clients(correct);
-    let lossy = map_clients()
-        .operation("put", put)
-        .operation("get", |map, call| async move {
-            let found = get(map, call.clone()).await?;
-            // Some reads miss existing values.
-            Ok(if call.number() % 5 > 0 { found } else { None })
-        });
+    let writers = map_clients().operation("put", put);
+    let lossy = writers.operation("get", |map, call| async move {
+        let found = get(map, call.clone()).await?;
+        // Some reads miss existing values.
+        Ok(if call.number() % 5 > 0 { found } else { None })
+    });
     let text = failure(|| test("forgetful").seeds(0..5).run_clients(lossy));
     assert_contains(&text, &["clients: linearizable"]);
 }
@@ -108,10 +107,8 @@ fn every_model_accepts_its_generated_operations() {
     });
     test("counter").seeds(0..5).run_clients(counter);
     let lock = Clients::new(Lock, |client| async move {
-        Ok((
-            client.name().to_owned(),
-            client.world().shared_state::<Mutex<Option<String>>>(),
-        ))
+        let holder = client.world().shared_state::<Mutex<Option<String>>>();
+        Ok((client.name().to_owned(), holder))
     })
     .operation("acquire", |client, _| async move {
         let (name, holder) = &*client;

@@ -12,7 +12,7 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
 
-use super::{SECOND, assert_fails, quick};
+use super::{SECOND, assert_contains, assert_fails, quick};
 use crate::sync::Mutex;
 use crate::testing::Test;
 use crate::{TestError, World};
@@ -96,12 +96,11 @@ fn stored_actor_that_cannot_start_fails_even_if_its_type_is_allowed() {
 #[test]
 fn stored_actor_that_cannot_start_after_a_rollback_fails() {
     let test = upgrade::<Account<START_FAILS>, Account<WORKS>>(1, 1);
-    assert_fails(&["after the rollback", "unknown currency"], || {
-        test.run(async |world| {
-            world.sleep_until(SECOND * 15).await;
-            open_account(world).await
-        });
+    let text = test.failure(async |world| {
+        world.sleep_until(SECOND * 15).await;
+        open_account(world).await
     });
+    assert_contains(&text, &["after the rollback", "unknown currency"]);
 }
 
 #[test]
@@ -135,9 +134,8 @@ fn inactive_actor_in_a_database_that_cannot_start_fails() {
     }
     let test =
         test(1, 0).rolling_upgrade(release::<Account<WORKS>>, release::<Account<START_FAILS>>);
-    assert_fails(&["account/a", "unknown currency"], || {
-        test.run(open_account);
-    });
+    let text = test.failure(open_account);
+    assert_contains(&text, &["account/a", "unknown currency"]);
 }
 
 #[test]
@@ -182,9 +180,8 @@ async fn call_throughout<const RELEASE: u8>(world: World) -> Result<(), TestErro
 #[test]
 fn handler_that_hangs_for_a_workload_that_ignores_errors_fails() {
     let test = upgrade::<Account<WORKS>, Account<CALL_HANGS>>(1, 0);
-    assert_fails(&["a handler of account/a under the new release"], || {
-        test.run(call_throughout::<CALL_HANGS>);
-    });
+    let text = test.failure(call_throughout::<CALL_HANGS>);
+    assert_contains(&text, &["a handler of account/a under the new release"]);
 }
 
 #[test]
@@ -194,9 +191,8 @@ fn handler_that_fails_only_some_calls_fails() {
         new.actors_with(ActorType::<Account<LATER_CALLS_FAIL>>::new().intensity(100, SECOND))
     };
     let test = test(1, 0).rolling_upgrade(SystemBuilder::actors::<Account<WORKS>>, new);
-    assert_fails(&["has failed none of 40", "overflow"], || {
-        test.run(call_throughout::<LATER_CALLS_FAIL>);
-    });
+    let text = test.failure(call_throughout::<LATER_CALLS_FAIL>);
+    assert_contains(&text, &["has failed none of 40", "overflow"]);
 }
 
 #[test]
@@ -211,15 +207,12 @@ fn child_that_is_given_up_fails_unless_allowed() {
     };
     async fn start_job(world: World) -> Result<(), TestError> {
         let system = world.system(NodeId(1)).await;
-        system
-            .cluster()?
-            .start_child("job", "a", SECOND * 5, ())
-            .await?;
+        let cluster = system.cluster()?;
+        cluster.start_child("job", "a", SECOND * 5, ()).await?;
         Ok(())
     }
-    assert_fails(&["job/a is given up", "no setting"], || {
-        upgrade().run(start_job);
-    });
+    let text = upgrade().failure(start_job);
+    assert_contains(&text, &["job/a is given up", "no setting"]);
     upgrade().allow_site("job").run(start_job);
 }
 
@@ -295,29 +288,27 @@ fn rejected_version_fails_unless_allowed() {
 
 #[test]
 fn state_that_only_the_old_release_loads_fails_despite_the_rollback() {
-    assert_fails(&["the new release cannot load the state"], || {
-        upgrade::<Meter, NextStateVersion>(1, 1).run(async |world| {
-            let system = world.system(NodeId(1)).await;
-            system.actor::<Meter>("0")?.call(0).await?;
-            world.sleep_until(SECOND * 15).await;
-            let system = world.system(NodeId(1)).await;
-            let meter = system.actor::<NextStateVersion>("0")?;
-            drop(meter.within(SECOND * 2).call(0).await);
-            Ok(())
-        });
+    let text = upgrade::<Meter, NextStateVersion>(1, 1).failure(async |world| {
+        let system = world.system(NodeId(1)).await;
+        system.actor::<Meter>("0")?.call(0).await?;
+        world.sleep_until(SECOND * 15).await;
+        let system = world.system(NodeId(1)).await;
+        let meter = system.actor::<NextStateVersion>("0")?;
+        drop(meter.within(SECOND * 2).call(0).await);
+        Ok(())
     });
+    assert_contains(&text, &["the new release cannot load the state"]);
 }
 
 #[test]
 fn call_to_a_removed_actor_type_without_states_fails() {
     let test = upgrade::<Meter, Account<WORKS>>(1, 0);
-    assert_fails(&["which is still called"], || {
-        test.run(async |world| {
-            let system = world.system(NodeId(1)).await;
-            system.actor::<Meter>("0")?.stop().await?;
-            call_meters::<Meter>(world).await
-        });
+    let text = test.failure(async |world| {
+        let system = world.system(NodeId(1)).await;
+        system.actor::<Meter>("0")?.stop().await?;
+        call_meters::<Meter>(world).await
     });
+    assert_contains(&text, &["which is still called"]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use std::{env, fs, process, thread};
 
 use steadfast::process::Node;
 
-use super::{assert_contains, failure_if_any};
+use super::{SECOND, assert_contains, failure_if_any};
 use crate::run::runtime::SimRuntime;
 use crate::testing::test;
 
@@ -28,13 +28,9 @@ fn divergence(observe: fn() -> String) -> Option<String> {
         Ok(())
     };
     failure_if_any(|| {
-        let test = test("twice")
-            .nodes(1)
-            .seeds(0..2)
-            .jobs(1)
-            .shrink(Duration::ZERO);
-        let test = test.duration(Duration::from_millis(10)).boot(boot);
-        test.check_determinism().run_programs();
+        let test = test("twice").nodes(1).seeds(0..2).jobs(1);
+        let test = test.shrink(Duration::ZERO).duration(SECOND / 100);
+        test.boot(boot).check_determinism().run_programs();
     })
 }
 
@@ -61,10 +57,8 @@ fn nondeterminism_is_detected_and_located() {
     ];
     for &(kind, observe) in kinds {
         let text = divergence(observe).unwrap_or_else(|| panic!("{kind} is not caught"));
-        assert!(
-            text.starts_with("twice seed 0: not deterministic"),
-            "{kind}: {text}"
-        );
+        let start = "twice seed 0: not deterministic";
+        assert!(text.starts_with(start), "{kind}: {text}");
         assert_eq!(text.matches("note found").count(), 2, "{kind}: {text}");
         assert!(text.contains("first process:  +0."), "{kind}: {text}");
     }

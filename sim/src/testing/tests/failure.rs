@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Incarnation, NodeId};
 
 use super::{after, assert_contains, assert_starts_with, crash};
 use crate::fault::{FaultKind, Swarm};
@@ -39,18 +39,12 @@ fn fragile(jobs: usize) -> Test {
 }
 
 fn failure(test: Test) -> String {
-    super::failure(|| {
-        test.run(|world| async move {
-            world.sleep(Duration::from_millis(900)).await;
-            let crashed = world
-                .incarnation(NodeId(2))
-                .is_some_and(|incarnation| incarnation.0 > 1);
-            if crashed {
-                Err("n2 has crashed")?
-            } else {
-                Ok(())
-            }
-        });
+    test.failure(|world| async move {
+        world.sleep(Duration::from_millis(900)).await;
+        if world.incarnation(NodeId(2)) > Some(Incarnation(1)) {
+            Err("n2 has crashed")?;
+        }
+        Ok(())
     })
 }
 
@@ -74,12 +68,8 @@ fn failure_is_shrunk_and_replays_from_its_capsule() {
     let page = fs::read_to_string(after(&text, "HTML page: ")).unwrap();
     assert!(page.contains("<html") && page.contains("n2 has crashed"));
     let capsule = fs::read_to_string(after(&text, "capsule: ")).unwrap();
-    let again = failure(
-        fragile(1)
-            .seeds(0..1)
-            .shrink(Duration::ZERO)
-            .replay(&capsule),
-    );
+    let unshrunk = fragile(1).seeds(0..1).shrink(Duration::ZERO);
+    let again = failure(unshrunk.replay(&capsule));
     assert_contains(&again, &["n2 has crashed"]);
     // The failure comes from a kept capsule, so the command to repeat it needs no seed.
     assert_starts_with(again.lines().last().unwrap(), "cargo test");
@@ -108,23 +98,17 @@ fn failure_files_overwrite_nothing_and_are_bounded() {
     let target = tempfile::tempdir().unwrap();
     let open = || FailureDirectory::open_in(target.path(), "suite-works");
     let directory = open().unwrap();
-    let files = directory.files("seed-1", "a capsule").unwrap();
-    let path = files.capsule();
-    assert_eq!(
-        directory.files("seed-1", "a capsule").unwrap().capsule(),
-        path
-    );
+    let capsule = || directory.files("seed-1", "a capsule").unwrap().capsule();
+    let path = capsule();
+    assert_eq!(capsule(), path);
     // A manually edited file is not overwritten.
     fs::write(&path, "edited").unwrap();
-    let other = directory.files("seed-1", "a capsule").unwrap().capsule();
-    assert_eq!(other.file_name().unwrap(), "seed-1-2.json");
+    assert_eq!(capsule().file_name().unwrap(), "seed-1-2.json");
     assert_eq!(fs::read(&path).unwrap(), b"edited");
     let count = |directory: &Path| fs::read_dir(directory).unwrap().count();
     for number in 0..100 {
-        let files = open()
-            .unwrap()
-            .files(&format!("seed-{number}0"), "a capsule")
-            .unwrap();
+        let stem = format!("seed-{number}0");
+        let files = open().unwrap().files(&stem, "a capsule").unwrap();
         files.write("txt", |out| out.write_all(b"a trace")).unwrap();
     }
     assert!(count(path.parent().unwrap()) <= 30);
@@ -136,9 +120,8 @@ fn failure_files_overwrite_nothing_and_are_bounded() {
     let foreign = tempfile::tempdir().unwrap();
     fs::create_dir(foreign.path().join("steadfast-failures")).unwrap();
     fs::write(foreign.path().join("steadfast-failures/thesis.txt"), "").unwrap();
-    let error = FailureDirectory::open_in(foreign.path(), "suite")
-        .map(drop)
-        .unwrap_err();
+    let opened = FailureDirectory::open_in(foreign.path(), "suite");
+    let error = opened.map(drop).unwrap_err();
     assert_contains(&error.to_string(), &["not created by the simulator"]);
 }
 

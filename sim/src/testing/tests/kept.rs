@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
-use super::{after, assert_contains, assert_fails, crash, failure, note, output_of};
-use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use super::{after, assert_contains, crash, failure, note, output_of};
+use crate::fault::{Episode, Start, Target, Trigger};
 use crate::plan::SimulationModel;
 use crate::run::host_support::record_external_kill;
 use crate::run::isolation::Separation;
@@ -19,6 +19,7 @@ use crate::search::capsule::StoredRun;
 use crate::search::kept::{Replayed, replay_stored};
 use crate::sweep::Watchdog;
 use crate::testing::{Test, replay, test};
+use crate::trace::fixture::crash_on;
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -55,9 +56,7 @@ fn crashing(times: &'static [u64]) -> Test {
 
 /// Returns the capsule of a failure that has kept only its crash at 10 ms.
 fn shrunk_capsule() -> String {
-    capsule_of(&failure(|| {
-        crashing(&[10, 700]).run(|world| loses_its_value(world, millis(5)));
-    }))
+    capsule_of(&crashing(&[10, 700]).failure(|world| loses_its_value(world, millis(5))))
 }
 
 fn replayed(scenario: &dyn Scenario, text: &str) -> Replayed {
@@ -119,12 +118,10 @@ fn kept_failure_warns_only_if_its_events_no_longer_occur() {
 #[test]
 fn format_1_capsule_runs_under_its_model_and_is_rewritten_in_format_1() {
     let capsule = in_format_1(&shrunk_capsule());
-    let text = failure(|| {
-        let test = test("kept").seeds(0..1).replay(&capsule);
-        test.run(|world| async move {
-            let model = world.shared().lock().behaviors.model;
-            Err(format!("model {model:?}").into())
-        });
+    let test = test("kept").seeds(0..1).replay(&capsule);
+    let text = test.failure(|world| async move {
+        let model = world.shared().lock().behaviors.model;
+        Err(format!("model {model:?}").into())
     });
     assert_contains(&text, &["model V1"]);
     let rewritten: Value = serde_json::from_str(&capsule_of(&text)).unwrap();
@@ -158,15 +155,8 @@ fn scheduled_fault_that_misses_its_event_is_a_warning() {
 
 #[test]
 fn triggered_fault_is_tried_at_other_occurrences() {
-    let crash = |count| Episode {
-        fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(NodeId(1)),
-        start: Start::On {
-            event: Trigger::Note("debited".into()),
-            count,
-        },
-        duration: Some(millis(5)),
-    };
+    let debited = || Trigger::Note("debited".into());
+    let crash = move |count| crash_on(debited(), count, Target::Node(NodeId(1)), 5);
     let check = |counts: &'static [u32]| {
         let booking = || {
             let faults = move |seed| Vec::from_iter(counts.get(seed as usize).copied().map(crash));
@@ -244,31 +234,21 @@ fn stored_run_must_reach_its_assertions() {
     for assertion in ["held", "evaluated", "removed"] {
         let mut plan = serde_json::to_value(scenario.plan(0)).unwrap();
         plan["reaches"] = vec![assertion].into();
-        let is_unreached = matches!(
-            replayed(&*scenario, &plan.to_string()),
-            Replayed::Unreached(_)
-        );
+        let replayed = replayed(&*scenario, &plan.to_string());
+        let is_unreached = matches!(replayed, Replayed::Unreached(_));
         assert_eq!(is_unreached, assertion != "held");
     }
 }
 
 #[test]
 fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
-    let scheduled = |at| {
-        test("kept")
-            .nodes(1)
-            .crash("n1", millis(at)..millis(at + 5))
-    };
-    let capsule = capsule_of(&failure(|| {
-        scheduled(10)
-            .shrink(Duration::ZERO)
-            .run(|world| loses_its_value(world, millis(5)));
-    }));
-    assert_fails(&["but the plan of its seed fails"], || {
-        scheduled(3_010)
-            .replay(&capsule)
-            .run(|world| loses_its_value(world, millis(3_000)));
-    });
+    let one_node = || test("kept").nodes(1);
+    let scheduled = |at| one_node().crash("n1", millis(at)..millis(at + 5));
+    let unshrunk = scheduled(10).shrink(Duration::ZERO);
+    let capsule = capsule_of(&unshrunk.failure(|world| loses_its_value(world, millis(5))));
+    let moved = scheduled(3_010).replay(&capsule);
+    let text = moved.failure(|world| loses_its_value(world, millis(3_000)));
+    assert_contains(&text, &["but the plan of its seed fails"]);
     let text = warnings(&*scheduled(3_010).into_program_scenario(), &capsule);
     assert_contains(&text, &["other scheduled faults", "without shrinking"]);
 }

@@ -26,11 +26,12 @@ use steadfast::{SystemBuilder, SystemError};
 
 use super::{Test, test, this_test};
 use crate::assert_trace_snapshot;
-use crate::fault::{Episode, Fault, Target};
+use crate::fault::Episode;
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run::runtime::SimRuntime;
 use crate::run::{TestError, World};
+use crate::trace::fixture::{CRASH, on_node};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
@@ -40,8 +41,7 @@ fn quick() -> Test {
 }
 
 pub(super) fn crash(node: u32, time: Range<Duration>) -> Episode {
-    let fault = Fault::Crash { wipe_disk: false };
-    Episode::during(fault, Target::Node(NodeId(node)), time)
+    on_node(CRASH, node, time)
 }
 
 /// A workload that only sleeps.
@@ -68,6 +68,16 @@ fn failure_if_any(run: impl FnOnce()) -> Option<String> {
 
 pub(super) fn failure(run: impl FnOnce()) -> String {
     failure_if_any(run).expect("the test fails")
+}
+
+impl Test {
+    /// Runs a test that must fail, and returns its report.
+    fn failure<F>(self, body: impl Fn(World) -> F + Send + Sync + 'static) -> String
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        failure(|| self.run(body))
+    }
 }
 
 #[track_caller]
@@ -113,14 +123,12 @@ fn output_of(name: &str) -> String {
 
 #[test]
 fn failure_names_its_seed_and_the_command() {
-    let text = failure(|| {
-        test("fails").seeds(0..20).run(|world| async move {
-            world.note("the story so far");
-            if world.plan().seed == 13 {
-                Err("thirteen")?;
-            }
-            Ok(())
-        });
+    let text = test("fails").seeds(0..20).failure(|world| async move {
+        world.note("the story so far");
+        if world.plan().seed == 13 {
+            Err("thirteen")?;
+        }
+        Ok(())
     });
     assert_starts_with(&text, "fails seed 13: violated");
     assert_contains(&text, &["thirteen", "the story so far"]);
@@ -133,11 +141,9 @@ fn failure_names_its_seed_and_the_command() {
 
 #[test]
 fn panic_in_the_test_body_fails_the_test() {
-    let text = failure(|| {
-        test("panics").seeds(4..5).run(|world| async move {
-            assert!(!world.is_up(NodeId(1)), "n1 is up");
-            Ok(())
-        });
+    let text = test("panics").seeds(4..5).failure(|world| async move {
+        assert!(!world.is_up(NodeId(1)), "n1 is up");
+        Ok(())
     });
     assert_starts_with(&text, "panics seed 4: panicked\n  n1 is up\n  at ");
 }
@@ -151,13 +157,11 @@ fn failure_is_announced_once_on_the_uncaptured_stderr() {
 
 #[test]
 fn report_of_diverging_runs_keeps_both_failures() {
-    let text = failure(|| {
-        let test = test("diverges").seeds(0..1).shrink(Duration::ZERO);
-        test.run(|world| async move {
-            world.note(format!("process {}", process::id()));
-            assert!(!world.is_up(NodeId(1)), "n1 is up");
-            Ok(())
-        });
+    let test = test("diverges").seeds(0..1).shrink(Duration::ZERO);
+    let text = test.failure(|world| async move {
+        world.note(format!("process {}", process::id()));
+        assert!(!world.is_up(NodeId(1)), "n1 is up");
+        Ok(())
     });
     assert_starts_with(&text, "diverges seed 0: diverged");
     let own = concat!("\n    n1 is up\n    at ", file!(), ":");
@@ -168,23 +172,16 @@ fn report_of_diverging_runs_keeps_both_failures() {
 
 #[test]
 fn hang_and_abort_fail_their_seed() {
-    let text = failure(|| {
-        let hangs = test("hangs")
-            .seeds(0..1)
-            .shrink(Duration::ZERO)
-            .watchdog(Duration::from_millis(200));
-        hangs.run(|_| async {
-            loop {
-                std::hint::spin_loop();
-            }
-        });
+    let hangs = test("hangs").seeds(0..1).shrink(Duration::ZERO);
+    let hangs = hangs.watchdog(Duration::from_millis(200));
+    let text = hangs.failure(|_| async {
+        loop {
+            std::hint::spin_loop();
+        }
     });
     assert_starts_with(&text, "hangs seed 0: stalled\n  the run was killed");
-    assert_fails(&["SIGABRT"], || {
-        test("aborts")
-            .seeds(0..1)
-            .run(|_| async { process::abort() });
-    });
+    let aborts = test("aborts").seeds(0..1);
+    assert_fails(&["SIGABRT"], || aborts.run(|_| async { process::abort() }));
 }
 
 #[test]
@@ -221,11 +218,9 @@ fn trace_includes_boot_faults_and_settling() {
 
 #[test]
 fn unfinished_test_body_fails_and_names_the_limit() {
-    let late = failure(|| {
-        test("late").seeds(0..3).run(|world| async move {
-            world.sleep(20 * SECOND).await;
-            Err("this must fail")?
-        });
+    let late = test("late").seeds(0..3).failure(|world| async move {
+        world.sleep(20 * SECOND).await;
+        Err("this must fail")?
     });
     let hangs = failure(|| {
         let log = test("hangs").duration(SECOND);
@@ -251,12 +246,8 @@ fn fixed_stored_run_gets_the_full_duration() {
     let mut plan = Plan::new("repaired", 0, 3);
     plan.limits.safety = Duration::from_millis(100);
     let stored = serde_json::to_string(&plan).unwrap();
-    let ends_after = |time| {
-        test("repaired")
-            .seeds(0..1)
-            .replay(&stored)
-            .run(move |world| idle(world, time));
-    };
+    let repaired = || test("repaired").seeds(0..1).replay(&stored);
+    let ends_after = |time| repaired().run(move |world| idle(world, time));
     ends_after(SECOND);
     let too_late = failure(|| ends_after(20 * SECOND));
     assert_contains(&too_late, &["the workload did not finish"]);
@@ -293,10 +284,8 @@ fn endless_test_body_may_outlast_the_run() {
 
 #[test]
 fn nodes_that_do_not_settle_fail_and_name_the_limit() {
-    let text = failure(|| {
-        let torn = test("torn").duration(SECOND);
-        torn.settle(|_| std::future::pending()).run_programs();
-    });
+    let torn = test("torn").duration(SECOND);
+    let text = failure(|| torn.settle(|_| std::future::pending()).run_programs());
     let parts = ["had not converged", "after 30s", "plan.limits.liveness"];
     assert_contains(&text, &parts);
 }
@@ -409,10 +398,8 @@ fn unobserved_panic_fails_the_test_with_its_location() {
     ];
     for (site, expected) in expected {
         let text = run_with_panic(site).unwrap_or_else(|| panic!("{site:?} passes"));
-        assert!(
-            text.starts_with("beside seed 0: panicked\n  on purpose\n  in "),
-            "{site:?}: {text}"
-        );
+        let start = "beside seed 0: panicked\n  on purpose\n  in ";
+        assert!(text.starts_with(start), "{site:?}: {text}");
         for part in [expected, concat!("\n  at ", file!(), ":")] {
             assert!(text.contains(part), "{site:?}: {part}: {text}");
         }
@@ -495,9 +482,8 @@ fn service(system: SystemBuilder) -> SystemBuilder {
         .names("jobs")
         .store()
         .worker("worker", async |context: Context| {
-            context
-                .register("jobs", format!("{}", context.id().node))
-                .await?;
+            let name = context.id().node.to_string();
+            context.register("jobs", name).await?;
             std::future::pending::<Result<(), SystemError>>().await
         })
 }
@@ -535,16 +521,13 @@ fn systems_share_names_and_locks_and_restart_after_a_crash() {
 
 #[test]
 fn failed_start_fails_a_test_without_faults() {
-    assert_fails(&["the application did not start"], || {
-        let fails = |system: SystemBuilder| {
-            let child = ChildSpec::worker("worker", |_| async {
-                ExitReason::failed("no configuration")
-            });
-            system.child(child.acknowledged(SECOND))
-        };
-        test("bad_start")
-            .seeds(0..1)
-            .system(fails)
-            .run(|world| idle(world, SECOND));
-    });
+    let fails = |system: SystemBuilder| {
+        let child = ChildSpec::worker("worker", |_| async {
+            ExitReason::failed("no configuration")
+        });
+        system.child(child.acknowledged(SECOND))
+    };
+    let test = test("bad_start").seeds(0..1).system(fails);
+    let text = test.failure(|world| idle(world, SECOND));
+    assert_contains(&text, &["the application did not start"]);
 }

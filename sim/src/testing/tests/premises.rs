@@ -6,13 +6,12 @@ use steadfast::runtime::{NodeId, Observer as _};
 
 use super::kept::capsule_of;
 use super::{SECOND, assert_contains, crash, failure, note, output_of};
-use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm, Target};
+use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm};
 use crate::plan::Plan;
 use crate::search::capsule::StoredRun;
 use crate::testing::actors::default_faults;
 use crate::testing::{Test, test};
-
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
+use crate::trace::fixture::{CRASH, on_node};
 
 /// Returns the shrunk plan of a test that fails regardless of its plan.
 fn shrunk(test: Test) -> Plan {
@@ -58,23 +57,15 @@ fn shrinking_keeps_a_generated_fault_inside_its_swarm() {
     let swarm = Swarm::of(&[FaultKind::Crash])
         .nodes([NodeId(3)])
         .between(SECOND * 4, SECOND * 5);
-    let report = failure(|| {
-        test("window").swarm(swarm).run(|world| async move {
-            let is_down = || (1..=3).any(|node| !world.is_up(NodeId(node)));
-            assert!(!world.until(SECOND * 8, is_down).await);
-            Ok(())
-        });
+    let report = test("window").swarm(swarm).failure(|world| async move {
+        let is_down = || (1..=3).any(|node| !world.is_up(NodeId(node)));
+        assert!(!world.until(SECOND * 8, is_down).await);
+        Ok(())
     });
     let stored = StoredRun::parse(&capsule_of(&report)).unwrap();
     assert_eq!(stored.plan.episodes.len(), 1, "{report}");
-    assert!(
-        stored
-            .original()
-            .unwrap()
-            .episodes
-            .contains(&stored.plan.episodes[0]),
-        "{report}"
-    );
+    let original = &stored.original().unwrap().episodes;
+    assert!(original.contains(&stored.plan.episodes[0]), "{report}");
 }
 
 #[test]
@@ -94,13 +85,9 @@ fn scheduled_fault_adds_to_the_defaults() {
 #[test]
 fn defaults_have_clock_faults_only_if_the_build_supports_them() {
     for with_clocks in [false, true] {
-        let mut episodes = (0..20).flat_map(|seed| {
-            default_faults(
-                &Plan::new("any", seed, 3),
-                Swarm::draw_for_test,
-                with_clocks,
-            )
-        });
+        let plans = (0..20).map(|seed| Plan::new("any", seed, 3));
+        let mut episodes =
+            plans.flat_map(|plan| default_faults(&plan, Swarm::draw_for_test, with_clocks));
         assert_eq!(episodes.any(|it| it.fault.is_clock()), with_clocks);
     }
 }
@@ -108,32 +95,24 @@ fn defaults_have_clock_faults_only_if_the_build_supports_them() {
 #[test]
 fn fault_point_does_not_shift_the_decisions_of_another() {
     let decisions = |with_other: bool| {
-        let test = test("points").nodes(1).inject(
-            ExtendedFault::FaultPoints,
-            "n1",
-            Duration::ZERO..SECOND * 5,
-        );
-        let report = failure(|| {
-            test.boot(move |node| async move {
-                let runtime = node.runtime();
-                let fired = (0..40).filter(|_| {
-                    let _fired = with_other && runtime.fault_point("other");
-                    runtime.fault_point("own")
-                });
-                match Vec::from_iter(fired) {
-                    fired if (1..40).contains(&fired.len()) => {
-                        Err(format!("fired at {fired:?}").into())
-                    }
-                    _ => Ok(()),
+        let test = test("points").nodes(1);
+        let test = test.inject(ExtendedFault::FaultPoints, "n1", Duration::ZERO..SECOND * 5);
+        let test = test.boot(move |node| async move {
+            let runtime = node.runtime();
+            let fired = (0..40).filter(|_| {
+                let _fired = with_other && runtime.fault_point("other");
+                runtime.fault_point("own")
+            });
+            match Vec::from_iter(fired) {
+                fired if (1..40).contains(&fired.len()) => {
+                    Err(format!("fired at {fired:?}").into())
                 }
-            })
-            .run_programs();
+                _ => Ok(()),
+            }
         });
-        report
-            .lines()
-            .find(|it| it.contains("fired at"))
-            .unwrap()
-            .to_owned()
+        let report = failure(|| test.run_programs());
+        let line = report.lines().find(|line| line.contains("fired at"));
+        line.unwrap().to_owned()
     };
     assert_eq!(decisions(false), decisions(true));
 }
@@ -146,10 +125,8 @@ fn digest_ignores_source_locations() {
             .digests(move |world| note(world, text))
     };
     let first = digests("failed at src/a.rs:9:1 with 1");
-    assert_eq!(
-        first,
-        digests("failed at /srv/shop-0.1/src/moved.rs:120:14 with 1")
-    );
+    let moved = digests("failed at /srv/shop-0.1/src/moved.rs:120:14 with 1");
+    assert_eq!(first, moved);
     assert_eq!(first, digests("failed at /My Old Shop/a.rs:9:1 with 1"));
     assert_eq!(first, digests("failed at my shop/src/a.rs:9:1 with 1"));
     assert_ne!(digests("task 1 src/a.rs:9"), digests("task 2 src/a.rs:9"));
@@ -159,22 +136,14 @@ fn digest_ignores_source_locations() {
 #[test]
 fn shrinking_ends_when_its_work_exceeds_the_budget() {
     let report = |notes| {
-        let pause = |at| {
-            Episode::during(
-                Fault::Pause,
-                Target::Node(NodeId(1)),
-                SECOND * at / 10..SECOND * (at + 1) / 10,
-            )
-        };
+        let pause = |at| on_node(Fault::Pause, 1, SECOND * at / 10..SECOND * (at + 1) / 10);
         let faults = move |seed| (0..40).filter(|_| seed == 0).map(pause).collect();
         let test = test("budget").nodes(1).seeds(0..1).faults(faults);
-        failure(|| {
-            test.run(move |world| async move {
-                (0..notes).for_each(|_| world.note("work"));
-                world.sleep(SECOND * 5).await;
-                assert!(world.plan().episodes.len() < 40);
-                Ok(())
-            });
+        test.failure(move |world| async move {
+            (0..notes).for_each(|_| world.note("work"));
+            world.sleep(SECOND * 5).await;
+            assert!(world.plan().episodes.len() < 40);
+            Ok(())
         })
     };
     assert!(!report(0).contains("not shrunk"));

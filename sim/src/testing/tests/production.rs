@@ -195,12 +195,9 @@ fn failed_operations_do_not_fail_a_test() {
     };
     quick().run_clients(clients());
     // The node has nothing to run, so the pause has no effect.
-    quick()
-        .pause("n1", Duration::ZERO..SECOND)
-        .run_clients(clients());
-    quick()
-        .crash("n1", Duration::ZERO..SECOND)
-        .run_clients(clients());
+    let time = Duration::ZERO..SECOND;
+    quick().pause("n1", time.clone()).run_clients(clients());
+    quick().crash("n1", time).run_clients(clients());
 }
 
 #[test]
@@ -241,14 +238,13 @@ fn restarted_worker_and_large_message_get_warnings() {
 
 #[test]
 fn report_names_the_actor_that_did_not_reply() {
-    assert_fails(&["actor Mailroom fails a request", "no response"], || {
-        quick().system(|system| system).run(|world| async move {
-            let system = world.system(NodeId(1)).await;
-            let mailroom = system.spawn(Mailroom::default).await?;
-            mailroom.within(SECOND / 100).call(Vec::new()).await?;
-            Ok(())
-        });
+    let text = quick().system(|system| system).failure(|world| async move {
+        let system = world.system(NodeId(1)).await;
+        let mailroom = system.spawn(Mailroom::default).await?;
+        mailroom.within(SECOND / 100).call(Vec::new()).await?;
+        Ok(())
     });
+    assert_contains(&text, &["actor Mailroom fails a request", "no response"]);
 }
 
 #[test]

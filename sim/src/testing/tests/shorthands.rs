@@ -9,7 +9,7 @@ use steadfast::failure::Severity;
 use steadfast::process::Context;
 use steadfast::runtime::NodeId;
 
-use super::{SECOND, assert_contains, assert_fails, assert_starts_with, failure, idle};
+use super::{SECOND, assert_contains, assert_starts_with, failure, idle};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::testing::this_test;
 
@@ -50,11 +50,9 @@ fn fault_with_an_unknown_name_or_a_reversed_time_is_rejected() {
     let text = failure(|| server().crash("n2", TIME).run_programs());
     let expected = r#"the crash of "n2" names no host or node: use one of the hosts ["server"]"#;
     assert_contains(&text, &[expected]);
-    assert_fails(&["ends before it starts"], || {
-        server()
-            .pause("server", TIME.end..TIME.start)
-            .run_programs();
-    });
+    let reversed = TIME.end..TIME.start;
+    let text = failure(|| server().pause("server", reversed).run_programs());
+    assert_contains(&text, &["ends before it starts"]);
 }
 
 #[test]
@@ -99,10 +97,8 @@ fn incidents_of_one_node_remain_after_its_crash() {
                 ("failure.incident", "no space"),
                 ("child.exited", "gave up"),
             ] {
-                let incident = incidents
-                    .iter()
-                    .find(|incident| incident.event == event)
-                    .unwrap_or_else(|| panic!("{incidents:?}"));
+                let found = incidents.iter().find(|incident| incident.event == event);
+                let incident = found.unwrap_or_else(|| panic!("{incidents:?}"));
                 assert_eq!(incident.node, NodeId(2));
                 assert_eq!(incident.severity, Severity::Warning);
                 assert!(incident.what.contains(what), "{incident:?}");

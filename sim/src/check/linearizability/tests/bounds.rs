@@ -1,6 +1,6 @@
 //! Tests of the bounds on checks that would otherwise not finish.
 
-use super::fixture::{checked, history, witness_of};
+use super::fixture::{at_most, checked, history, witness_of};
 use crate::check::linearizability::search::{Search, SearchResult, all_items};
 use crate::check::linearizability::{
     Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
@@ -18,9 +18,8 @@ fn pathological(writers: u32) -> String {
     for writer in 0..writers {
         lines.push(format!("{writer} :ok :append [a t{writer}]"));
     }
-    lines.push(format!(
-        "999 :invoke :get [a nil]|999 :ok :get [a \"{seen}x\"]"
-    ));
+    lines.push("999 :invoke :get [a nil]".to_owned());
+    lines.push(format!("999 :ok :get [a \"{seen}x\"]"));
     lines.join("|")
 }
 
@@ -50,10 +49,7 @@ fn pathological_history_is_unknown_at_memory_limit() {
 
 #[test]
 fn pathological_history_is_unknown_at_step_limit() {
-    let result = within(Bounds {
-        steps: 5_000,
-        ..Bounds::default()
-    });
+    let result = within(at_most(5_000));
     let Verdict::Unknown(reason) = result.verdict else {
         panic!("{result:?}");
     };
@@ -71,11 +67,7 @@ fn illegal_key_takes_precedence_over_unknown_key() {
     let mut text = pathological(20);
     // The undecidable key comes first.
     text += "|1000 :invoke :get [z nil]|1000 :ok :get [z wrong]";
-    let bounds = Bounds {
-        steps: 5_000,
-        ..Bounds::default()
-    };
-    let result = check(&Kv, &history(&Kv, &text), bounds);
+    let result = check(&Kv, &history(&Kv, &text), at_most(5_000));
     assert_eq!(witness_of(result).key, "z");
 }
 
@@ -107,9 +99,7 @@ fn many_indeterminate_writes_take_few_steps() {
 #[test]
 fn states_count_towards_memory_limit() {
     let long = "x".repeat(1_000);
-    let lines: Vec<String> = (0..1_000)
-        .map(|_| format!("1 :invoke :append [k {long}]|1 :ok :append [k {long}]"))
-        .collect();
+    let lines = vec![format!("1 :invoke :append [k {long}]|1 :ok :append [k {long}]"); 1_000];
     let bytes = 16 << 20;
     let bounds = Bounds {
         memory_bytes: bytes,

@@ -4,7 +4,7 @@ use steadfast::Label;
 
 use super::fixture::witness_of;
 use crate::check::linearizability::{
-    Bounds, Register, RegisterAnswer, RegisterCall, Verdict, check,
+    Bounds, Register, RegisterAnswer, RegisterCall, Verdict, Witness, check,
 };
 use crate::history::{Completion, History, Moment, Outcome, Value};
 use crate::plan::Key;
@@ -12,68 +12,73 @@ use crate::plan::Key;
 type Registers = History<RegisterCall, RegisterAnswer>;
 
 /// An operation that has been invoked and has not completed.
-struct OpenOperation {
+struct OpenOperation<C, A> {
     process: Label,
-    call: RegisterCall,
+    call: C,
     /// The result, once the call has taken effect.
-    answer: Option<RegisterAnswer>,
+    answer: Option<A>,
+}
+
+/// Generates a history of overlapping clients on one key. In each turn, a random client invokes,
+/// performs or completes an operation. `invoke` returns a process and its call, given the random
+/// key of the turn, the client and the turn.
+pub(super) fn overlapping<C: Clone, A>(
+    (operations, clients): (usize, u64),
+    random: Key,
+    key: &str,
+    invoke: impl Fn(Key, u64, u64) -> (Label, C),
+    mut perform: impl FnMut(&C) -> A,
+    complete: impl Fn(Key, A) -> Completion<A>,
+) -> History<C, A> {
+    // Callers may append one operation.
+    let mut history = History::new(operations + 1);
+    let mut open: Vec<Option<OpenOperation<C, A>>> = (0..clients).map(|_| None).collect();
+    let mut turn = 0_u64;
+    while history.operations().len() < operations || open.iter().any(Option::is_some) {
+        turn += 1;
+        let (random, moment) = (random.with(turn), Moment::at(turn));
+        let client = random.with(1).below(clients);
+        let slot = &mut open[usize::try_from(client).unwrap()];
+        if let Some(operation) = slot {
+            let Some(answer) = operation.answer.take() else {
+                operation.answer = Some(perform(&operation.call));
+                continue;
+            };
+            let completed = history.complete(&operation.process, complete(random, answer), moment);
+            completed.unwrap();
+            *slot = None;
+        } else if history.operations().len() < operations {
+            let (process, call) = invoke(random, client, turn);
+            let invoked = history.invoke(process.clone(), key.into(), call.clone(), moment);
+            invoked.unwrap();
+            *slot = Some(OpenOperation {
+                process,
+                call,
+                answer: None,
+            });
+        }
+    }
+    history
 }
 
 /// Generates a history of a correct register with overlapping clients: each call takes
 /// effect between its invocation and its completion. `unknown` per thousand calls are
 /// indeterminate; a lost call has no effect.
 pub(super) fn registers(operations: usize, clients: u64, values: u64, unknown: u64) -> Registers {
-    // Callers may append one operation.
-    let mut history = History::new(operations + 1);
-    let mut open: Vec<Option<OpenOperation>> = Vec::new();
-    open.resize_with(usize::try_from(clients).unwrap(), || None);
     let mut value = Value::Null;
-    let mut position = 0;
-    let mut turn = 0_u64;
-    while history.operations().len() < operations || open.iter().any(Option::is_some) {
-        turn += 1;
-        let key = Key::new(7, "registers").with(turn);
-        let client = usize::try_from(key.with(1).below(clients)).unwrap();
-        position += 1;
-        let moment = Moment::at(position);
-        match &mut open[client] {
-            None if history.operations().len() < operations => {
-                let call = call(key, values);
-                // After an indeterminate call, the client continues under a new process ID.
-                let process = Label::from(format!("{client}.{turn}"));
-                history
-                    .invoke(process.clone(), "".into(), call.clone(), moment)
-                    .unwrap();
-                open[client] = Some(OpenOperation {
-                    process,
-                    call,
-                    answer: None,
-                });
-            }
-            None => {}
-            Some(OpenOperation {
-                call,
-                answer: answer @ None,
-                ..
-            }) => *answer = Some(perform(call, &mut value)),
-            Some(OpenOperation {
-                process,
-                answer: Some(answer),
-                ..
-            }) => {
-                let completion = match answer {
-                    _ if key.with(3).below(1_000) < unknown => Completion::Unknown,
-                    RegisterAnswer::Differed => Completion::Failed,
-                    RegisterAnswer::Value(_) | RegisterAnswer::Done => {
-                        Completion::Ok(answer.clone())
-                    }
-                };
-                history.complete(process, completion, moment).unwrap();
-                open[client] = None;
-            }
-        }
-    }
-    history
+    overlapping(
+        (operations, clients),
+        Key::new(7, "registers"),
+        "",
+        // After an indeterminate call, the client continues under a new process ID.
+        |key, client, turn| (format!("{client}.{turn}").into(), call(key, values)),
+        |call| perform(call, &mut value),
+        |key, answer| match answer {
+            _ if key.with(3).below(1_000) < unknown => Completion::Unknown,
+            RegisterAnswer::Differed => Completion::Failed,
+            RegisterAnswer::Value(_) | RegisterAnswer::Done => Completion::Ok(answer),
+        },
+    )
 }
 
 fn call(key: Key, values: u64) -> RegisterCall {
@@ -103,22 +108,29 @@ fn perform(call: &RegisterCall, value: &mut Value) -> RegisterAnswer {
     }
 }
 
-/// Appends a read of `value` to a register history.
-pub(super) fn with_a_wrong_read(mut history: Registers, position: u64, value: Value) -> Registers {
+/// Appends a successful operation of the process `reader`, long after all others.
+pub(super) fn with_read<C, A>(
+    mut history: History<C, A>,
+    key: &str,
+    call: C,
+    answer: A,
+) -> History<C, A> {
     let reader = Label::from("reader");
+    let (start, end) = (Moment::at(1_000_000), Moment::at(1_000_001));
+    let invoked = history.invoke(reader.clone(), key.into(), call, start);
+    invoked.unwrap();
+    let completed = history.complete(&reader, Completion::Ok(answer), end);
+    completed.unwrap();
     history
-        .invoke(
-            reader.clone(),
-            "".into(),
-            RegisterCall::Read,
-            Moment::at(position),
-        )
-        .unwrap();
+}
+
+/// Appends a read of `value` to a register history, and returns the witness against it.
+pub(super) fn wrong_read(history: Registers, value: Value) -> Witness {
     let answer = RegisterAnswer::Value(value);
-    history
-        .complete(&reader, Completion::Ok(answer), Moment::at(position + 1))
-        .unwrap();
-    history
+    let history = with_read(history, "", RegisterCall::Read, answer);
+    let witness = witness_of(check(&Register, &history, Bounds::default()));
+    assert_eq!(witness.culprit.process, "reader");
+    witness
 }
 
 #[test]
@@ -134,10 +146,7 @@ fn ten_thousand_operations_of_ten_clients_take_few_steps() {
 #[test]
 fn wrong_read_at_end_of_long_history_is_found() {
     // This value was never written.
-    let history = with_a_wrong_read(registers(2_000, 10, 5, 5), 1_000_000, Value::Int(-1));
-    let result = check(&Register, &history, Bounds::default());
-    let witness = witness_of(result);
-    assert_eq!(witness.culprit.process, "reader");
+    let witness = wrong_read(registers(2_000, 10, 5, 5), Value::Int(-1));
     assert!(witness.earliest && witness.minimal, "{witness}");
     assert_eq!(witness.facts_count, 1, "{witness}");
 }
@@ -157,19 +166,13 @@ fn many_unknown_outcomes_among_many_values_are_decided_in_few_steps() {
 /// One of the last reads returns a value that was overwritten long before it began.
 #[test]
 fn stale_read_among_unknown_outcomes_has_minimal_witness() {
-    let mut history = registers(10_000, 10, 1_000_000, 50);
-    let reads: Vec<Value> = history
-        .operations()
-        .iter()
-        .filter_map(|operation| match &operation.outcome {
-            Outcome::Ok(RegisterAnswer::Value(value)) => Some(value.clone()),
-            Outcome::Ok(_) | Outcome::Failed | Outcome::Unknown => None,
-        })
-        .collect();
-    history = with_a_wrong_read(history, 1_000_000, reads[reads.len() - 60].clone());
-    let result = check(&Register, &history, Bounds::default());
-    let witness = witness_of(result);
-    assert_eq!(witness.culprit.process, "reader");
+    let history = registers(10_000, 10, 1_000_000, 50);
+    let operations = history.operations().iter();
+    let reads = Vec::from_iter(operations.filter_map(|operation| match &operation.outcome {
+        Outcome::Ok(RegisterAnswer::Value(value)) => Some(value.clone()),
+        Outcome::Ok(_) | Outcome::Failed | Outcome::Unknown => None,
+    }));
+    let witness = wrong_read(history, reads[reads.len() - 60].clone());
     assert!(witness.earliest && witness.minimal, "{witness}");
     assert!(witness.facts_count <= 3, "{witness}");
 }

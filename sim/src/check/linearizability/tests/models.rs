@@ -8,12 +8,8 @@ const NO: &str = "not linearizable";
 
 #[test]
 fn read_returns_last_write() {
-    let read = |value: &str| {
-        verdict(
-            &Register,
-            &format!("1 :invoke :write 3|1 :ok :write 3|2 :invoke :read nil|2 :ok :read {value}"),
-        )
-    };
+    let text = "1 :invoke :write 3|1 :ok :write 3|2 :invoke :read nil|2 :ok :read";
+    let read = |value: &str| verdict(&Register, &format!("{text} {value}"));
     assert_eq!(read("3"), YES);
     assert_eq!(read("nil"), NO);
     assert_eq!(read("4"), NO);
@@ -21,12 +17,8 @@ fn read_returns_last_write() {
 
 #[test]
 fn read_concurrent_with_write_returns_either_value() {
-    let read = |value: &str| {
-        verdict(
-            &Register,
-            &format!("1 :invoke :write 3|2 :invoke :read nil|2 :ok :read {value}|1 :ok :write 3"),
-        )
-    };
+    let text = "1 :invoke :write 3|2 :invoke :read nil|2 :ok :read";
+    let read = |value: &str| verdict(&Register, &format!("{text} {value}|1 :ok :write 3"));
     assert_eq!([read("3"), read("nil"), read("4")], [YES, YES, NO]);
 }
 
@@ -58,13 +50,9 @@ fn failed_write_has_no_effect() {
 
 #[test]
 fn cas_succeeds_only_if_value_matches() {
+    let text = "1 :invoke :write 1|1 :ok :write 1|2 :invoke :cas";
     let cas = |old: u8, answer: &str| {
-        verdict(
-            &Register,
-            &format!(
-                "1 :invoke :write 1|1 :ok :write 1|2 :invoke :cas [{old} 5]|2 :ok :cas {answer}"
-            ),
-        )
+        verdict(&Register, &format!("{text} [{old} 5]|2 :ok :cas {answer}"))
     };
     assert_eq!([cas(1, "[1 5]"), cas(1, "true"), cas(1, "nil")], [YES; 3]);
     assert_eq!(cas(2, "true"), NO);
@@ -85,13 +73,10 @@ fn appends_concatenate_and_empty_string_is_not_missing() {
     // The response has the same key as the call.
     assert_eq!(verdict(&Kv, &format!("{text} [k ab]")), YES);
     assert_eq!(verdict(&Kv, &format!("{text} [k ba]")), NO);
+    let get = "2 :invoke :get [k nil]|2 :ok :get";
     let put = |text: &str, seen: &str| {
-        verdict(
-            &Kv,
-            &format!(
-                "1 :invoke :{text}|1 :ok :{text}|2 :invoke :get [k nil]|2 :ok :get [k {seen}]"
-            ),
-        )
+        let history = format!("1 :invoke :{text}|1 :ok :{text}|{get} [k {seen}]");
+        verdict(&Kv, &history)
     };
     assert_eq!(put("put [k \"\"]", "\"\""), YES);
     assert_eq!(put("put [k \"\"]", "nil"), NO);
@@ -118,13 +103,9 @@ fn lock_has_one_holder() {
 #[test]
 fn indeterminate_release_admits_holder_with_higher_token() {
     let text = "1 :invoke :acquire nil|1 :ok :acquire 7|1 :invoke :release nil|1 :info :release nil|2 :invoke :acquire nil|2 :ok :acquire";
-    assert_eq!(verdict(&Lock, &format!("{text} 8")), YES);
-    assert_eq!(
-        verdict(&Lock, &format!("{text} 7")),
-        NO,
-        "the token must rise"
-    );
-    assert_eq!(verdict(&Lock, &format!("{text} nil")), YES);
+    let acquire = |token: &str| verdict(&Lock, &format!("{text} {token}"));
+    assert_eq!([acquire("8"), acquire("nil")], [YES, YES]);
+    assert_eq!(acquire("7"), NO, "the token must rise");
 }
 
 #[test]
@@ -134,10 +115,7 @@ fn counter_includes_each_addition_once() {
         let read = "3 :invoke :read nil|3 :ok :read";
         verdict(&Counter, &format!("{text}|{read} {value}"))
     };
-    assert_eq!(
-        [read("2"), read("5"), read("3"), read("8")],
-        [YES, YES, NO, NO]
-    );
+    assert_eq!(["2", "5", "3", "8"].map(read), [YES, YES, NO, NO]);
 }
 
 #[test]
@@ -150,9 +128,7 @@ fn counter_starts_at_zero_and_add_returns_sum() {
     // Jepsen repeats what was added.
     assert_eq!(add("-1"), YES);
     let full = "1 :invoke :write 9223372036854775807|1 :ok :write nil|1 :invoke :add 1|1";
-    assert_eq!(verdict(&Counter, &format!("{full} :ok :add nil")), NO);
-    assert_eq!(
-        verdict(&Counter, &format!("{full} :info :add :timed-out")),
-        YES
-    );
+    let overflow = |end: &str| verdict(&Counter, &format!("{full} {end}"));
+    assert_eq!(overflow(":ok :add nil"), NO);
+    assert_eq!(overflow(":info :add :timed-out"), YES);
 }

@@ -2,8 +2,9 @@
 
 use steadfast::runtime::NodeId;
 
+use super::fixture::at_most;
 use crate::check::fixture::Trace;
-use crate::check::linearizability::{Bounds, Linearizable, Lock, Register};
+use crate::check::linearizability::{Linearizable, Lock, Register};
 use crate::history::HistoryRecorder;
 use crate::record::Violation;
 use crate::run::{TestError, World, script};
@@ -31,23 +32,16 @@ fn illegal_history_is_reported_with_witness() {
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":2}"#,
     ];
-    let violations = violations(
-        recorded_trace(&lines)
-            .note("another")
-            .note("history other {}"),
-    );
+    let trace = recorded_trace(&lines).note("another");
+    let violations = violations(trace.note("history other {}"));
     let [violation] = violations.as_slice() else {
         panic!("{violations:?}");
     };
-    assert_eq!(
-        (&*violation.checker, &*violation.invariant),
-        ("registers", "linearizable")
-    );
-    assert!(
-        violation.detail.contains("process b: read -> 2"),
-        "{violation}"
-    );
-    assert!(violation.detail.contains("up to record 4"), "{violation}");
+    assert_eq!(violation.checker, "registers");
+    assert_eq!(violation.invariant, "linearizable");
+    for part in ["process b: read -> 2", "up to record 4"] {
+        assert!(violation.detail.contains(part), "{violation}");
+    }
 }
 
 #[test]
@@ -64,10 +58,7 @@ fn second_invocation_abandons_the_first() {
 
 #[test]
 fn unknown_verdict_is_a_violation() {
-    let mut checker = Linearizable::new("registers", Register).bounds(Bounds {
-        steps: 1,
-        ..Bounds::default()
-    });
+    let mut checker = Linearizable::new("registers", Register).bounds(at_most(1));
     // Either write may be the one that was read.
     let lines = [
         WRITTEN[0],
@@ -91,11 +82,8 @@ fn unknown_verdict_is_a_violation() {
 #[test]
 fn malformed_or_empty_history_is_a_violation() {
     let invariants = |lines: &[&str]| -> Vec<String> {
-        let violations = violations(recorded_trace(lines));
-        violations
-            .into_iter()
-            .map(|violation| violation.invariant)
-            .collect()
+        let violations = violations(recorded_trace(lines)).into_iter();
+        violations.map(|violation| violation.invariant).collect()
     };
     assert_eq!(invariants(&[]), ["recorded"]);
     assert_eq!(invariants(&[WRITTEN[0], "nonsense", "more"]), ["readable"]);
@@ -137,14 +125,11 @@ where
 #[test]
 fn run_is_checked_against_recorded_history() {
     assert_eq!(locks(false).report.outcome, crate::Outcome::Passed);
-    let crate::Outcome::Violated(violation) = locks(true).report.outcome else {
-        panic!("two holders passed the check");
-    };
+    let outcome = locks(true).report.outcome;
+    let violation = outcome.unwrap_violation();
     assert_eq!(violation.invariant, "linearizable");
-    assert!(
-        violation.detail.contains("held by first (token 1)"),
-        "{violation}"
-    );
+    let holder = "held by first (token 1)";
+    assert!(violation.detail.contains(holder), "{violation}");
 }
 
 #[test]

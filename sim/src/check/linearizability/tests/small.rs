@@ -14,7 +14,7 @@ use crate::check::linearizability::{
     Bounds, Counter, CounterAnswer, CounterCall, Kv, KvAnswer, KvCall, Lock, LockAnswer, LockCall,
     Model, Register, RegisterAnswer, RegisterCall,
 };
-use crate::history::{Moment, Operation, Outcome, Value};
+use crate::history::{Moment, Operation, Outcome, Value, Vocabulary};
 
 /// The number of positions in a tick, the unit of time of a small history. Each event has an offset
 /// of its own within its tick, so no two events have the same position.
@@ -33,10 +33,8 @@ enum End {
     Weakened,
 }
 
-type SmallHistory<M> = Vec<(
-    Operation<<M as crate::history::Vocabulary>::Call, <M as crate::history::Vocabulary>::Answer>,
-    End,
-)>;
+type SmallHistory<M> = Vec<(SmallOperation<M>, End)>;
+type SmallOperation<M> = Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>;
 
 /// Generates up to seven operations that overlap a little, most of them successful.
 fn small_history<M>(
@@ -158,10 +156,8 @@ fn extends<M: Model>(
         || (0..items.len()).any(|index| {
             let item = &items[index];
             // An operation that had ended before another one began comes before it.
-            let is_too_late = order
-                .iter()
-                .any(|before| item.ended < items[*before].invoked);
-            if order.contains(&index) || is_too_late {
+            let began_later = |before: &usize| item.ended < items[*before].invoked;
+            if order.contains(&index) || order.iter().any(began_later) {
                 return false;
             }
             let Some(next) = model.step(state, item.call, item.answer) else {
@@ -230,10 +226,8 @@ fn assert_witness_is_accurate<M: Model>(model: &M, operations: &Operations<'_, M
     let witness = explain(model, "".into(), operations, &between, Bounds::default());
     let (_, end) = witness.window;
     let is_linearizable_until = |end, keep: &[usize]| -> bool {
-        has_order(
-            model,
-            &items_until(model, operations, end, |index| keep.contains(&index)),
-        )
+        let items = items_until(model, operations, end, |index| keep.contains(&index));
+        has_order(model, &items)
     };
     let all: Vec<usize> = (0..operations.len()).collect();
     assert!(witness.earliest);
@@ -252,12 +246,8 @@ fn assert_witness_is_accurate<M: Model>(model: &M, operations: &Operations<'_, M
         "the operations of the conflict must not be linearizable"
     );
     for fact in &conflict.facts {
-        let others: Vec<usize> = conflict
-            .facts
-            .iter()
-            .copied()
-            .filter(|other| other != fact)
-            .collect();
+        let mut others = conflict.facts.clone();
+        others.retain(|other| other != fact);
         assert!(
             is_linearizable_until(end, &others),
             "the conflict must be minimal, but remains without operation {fact}"

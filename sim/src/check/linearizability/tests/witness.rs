@@ -7,6 +7,10 @@ fn witness(text: &str) -> Witness {
     witness_of(checked(&Register, text))
 }
 
+fn is_short(line: &str) -> bool {
+    line.chars().count() <= 200
+}
+
 const STALE: &str = "\
 1 :invoke :write 1
 1 :ok :write 1
@@ -27,10 +31,8 @@ const STALE: &str = "\
 fn stale_read_is_shown_with_the_missed_write() {
     let witness = witness(STALE);
     // The read of 7 is wrong, too, but later.
-    assert_eq!(
-        (witness.culprit.invoked, witness.culprit.completed),
-        (9, Some(10))
-    );
+    let culprit = &witness.culprit;
+    assert_eq!((culprit.invoked, culprit.completed), (9, Some(10)));
     assert!(witness.earliest && witness.minimal);
     let facts: Vec<u64> = witness.facts.iter().map(|fact| fact.invoked).collect();
     assert_eq!(facts, [5, 9]);
@@ -38,12 +40,8 @@ fn stale_read_is_shown_with_the_missed_write() {
     assert_eq!(witness.window, (5, 10));
     let others: Vec<u64> = witness.others.iter().map(|fact| fact.invoked).collect();
     assert_eq!(others, [6]);
-    let order: Vec<_> = witness
-        .order
-        .iter()
-        .map(|placed| placed.operation.invoked)
-        .collect();
-    assert_eq!(order, [1, 3, 5]);
+    let order = witness.order.iter().map(|placed| placed.operation.invoked);
+    assert_eq!(Vec::from_iter(order), [1, 3, 5]);
     insta::assert_snapshot!(witness);
     // The first lines alone identify the operation that cannot be linearized.
     let text = witness.to_string();
@@ -67,10 +65,7 @@ fn witness_has_at_most_forty_short_lines() {
     }
     let text = witness(&lines.join("|")).to_string();
     assert!(text.lines().count() <= 40, "{text}");
-    assert!(
-        text.lines().all(|line| line.chars().count() <= 200),
-        "{text}"
-    );
+    assert!(text.lines().all(is_short), "{text}");
 }
 
 #[test]
@@ -81,12 +76,7 @@ fn long_values_are_truncated_in_the_middle() {
     );
     let witness = witness_of(checked(&Kv, &text));
     let text = witness.to_string();
-    assert!(
-        text.contains("\"beginxxx") && text.contains("xxend\""),
-        "{text}"
-    );
-    assert!(
-        text.lines().all(|line| line.chars().count() <= 200),
-        "{text}"
-    );
+    assert!(text.contains("\"beginxxx"), "{text}");
+    assert!(text.contains("xxend\""), "{text}");
+    assert!(text.lines().all(is_short), "{text}");
 }

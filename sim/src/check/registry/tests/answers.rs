@@ -68,10 +68,8 @@ fn results_that_match_a_scan_pass() {
         limit: Some(1),
         ..prefix("w/")
     };
-    let (joined, elsewhere) = (
-        RegistryKey::new("groups", "g"),
-        RegistryKey::new("t", "w/3"),
-    );
+    let joined = RegistryKey::new("groups", "g");
+    let elsewhere = RegistryKey::new("t", "w/3");
     let held = vec![joined, key("w/2"), key("x"), elsewhere];
     let first = || row("w/1", pid(1, 2), tier(2));
     let by_prefix = vec![first(), row("w/2", pid(1, 1), tier(1))];

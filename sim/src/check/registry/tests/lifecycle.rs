@@ -51,10 +51,8 @@ fn names_removed_before_exit_pass() {
 
 #[test]
 fn name_held_at_exit_is_reported() {
-    assert_eq!(
-        dead_holders(held().exited(2, NORMAL)),
-        ["the_dead_hold_nothing"]
-    );
+    let unique = held().exited(2, NORMAL);
+    assert_eq!(dead_holders(unique), ["the_dead_hold_nothing"]);
     let group = tree().joined("g", pid(1, 2), 1).exited(2, NORMAL);
     assert_eq!(dead_holders(group), ["the_dead_hold_nothing"]);
     // Other nodes remove the registration later.

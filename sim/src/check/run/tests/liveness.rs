@@ -25,8 +25,6 @@ fn phases_out_of_order_are_reported() {
 
 #[test]
 fn run_that_ends_in_liveness_phase_is_reported() {
-    assert_eq!(
-        violated(&[Boot, Phase::Liveness]),
-        ["the_healed_core_converges"]
-    );
+    let unfinished = [Boot, Phase::Liveness];
+    assert_eq!(violated(&unfinished), ["the_healed_core_converges"]);
 }

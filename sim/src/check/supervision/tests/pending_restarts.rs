@@ -31,9 +31,8 @@ fn b_waits(ms: u64) -> Trace {
 /// A dynamic supervisor whose child a runs as process 2.
 fn dynamic() -> Trace {
     let supervisor = Trace::top().dynamic_supervisor(3, 5_000);
-    supervisor
-        .child("a", 0, Restart::Permanent)
-        .start_child("a", 2)
+    let added = supervisor.child("a", 0, Restart::Permanent);
+    added.start_child("a", 2)
 }
 
 #[test]

@@ -20,11 +20,7 @@ fn bars(run: &SampleRun) -> String {
             let label = &bar.text;
             let ended = &bar.end;
             let style = bar.style;
-            writeln!(
-                text,
-                "  {from}-{end} {rank}{label} -> {ended} {style:?}{mark}"
-            )
-            .unwrap();
+            text += &format!("  {from}-{end} {rank}{label} -> {ended} {style:?}{mark}\n");
         }
     }
     text.replace(super::fixture::HOSTILE, "HOSTILE")

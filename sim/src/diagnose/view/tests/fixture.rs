@@ -73,6 +73,16 @@ impl SampleRun {
         self.push(node, TraceEvent::Run(RunEvent::Note { text }))
     }
 
+    fn invoke(&mut self, node: u32, process: &str, op: &str, key: &str) -> u64 {
+        let fields = [
+            ("process", process),
+            ("type", "invoke"),
+            ("op", op),
+            ("key", key),
+        ];
+        self.note(node, line(&fields))
+    }
+
     fn send(&mut self, from: u32, to: u32, ordinal: u64) -> MessageId {
         let message = message(from, to, ordinal);
         let sent = NetEvent::Sent {
@@ -133,12 +143,9 @@ pub(super) fn failed() -> SampleRun {
         target: Target::Node(NodeId(3)),
     };
     run.push(None, TraceEvent::Fault(fired));
-    let lost = run.send(1, 3, 1);
+    let message = run.send(1, 3, 1);
     let cause = DropCause::Cut;
-    let dropped = NetEvent::Dropped {
-        message: lost,
-        cause,
-    };
+    let dropped = NetEvent::Dropped { message, cause };
     run.push(1, TraceEvent::Net(dropped));
     let episode = 0;
     run.push(None, TraceEvent::Fault(FaultEvent::Effective { episode }));
@@ -160,13 +167,7 @@ pub(super) fn failed() -> SampleRun {
     let crashed = NodeEvent::Crashed { incarnation, wiped };
     run.push(1, TraceEvent::Node(crashed));
     let [write, read] = ["write", "read"].map(|op| {
-        let invocation = [
-            ("process", op),
-            ("type", "invoke"),
-            ("op", op),
-            ("key", HOSTILE),
-        ];
-        let invoked = run.note(2, line(&invocation));
+        let invoked = run.invoke(2, op, op, HOSTILE);
         let completion = [("process", op), ("type", "ok"), ("value", "old")];
         (invoked, run.note(2, line(&completion)))
     });
@@ -196,10 +197,7 @@ pub(super) fn with_history(events: &[(&str, &str, &str, &str)]) -> SampleRun {
             ("op", *op),
             ("value", *value),
         ];
-        let fields: Vec<_> = all
-            .into_iter()
-            .filter(|(_, text)| !text.is_empty())
-            .collect();
+        let fields = Vec::from_iter(all.into_iter().filter(|(_, text)| !text.is_empty()));
         run.note(1, line(&fields));
     }
     run
@@ -221,10 +219,8 @@ pub(super) fn with_outcomes() -> SampleRun {
         run.note(2, invocation.clone());
         run.time = invoked + latency;
         // A result must not be mistaken for an outcome.
-        run.note(
-            2,
-            line(&[("process", HOSTILE), ("type", kind), ("value", "failed")]),
-        );
+        let completion = [("process", HOSTILE), ("type", kind), ("value", "failed")];
+        run.note(2, line(&completion));
         run.time += 1_000_000;
     }
     run.note(2, invocation);
@@ -244,15 +240,7 @@ pub(super) fn long(events: usize) -> SampleRun {
         if ordinal.is_multiple_of(3) {
             let process = format!("client-{}", ordinal % 5);
             let key = format!("register/{}", ordinal % 9);
-            let invocation = [
-                ("process", process.as_str()),
-                ("type", "invoke"),
-                ("op", "write"),
-            ];
-            run.note(
-                from,
-                line(&[invocation.as_slice(), &[("key", &key)]].concat()),
-            );
+            run.invoke(from, &process, "write", &key);
             let completion = [("process", process.as_str()), ("type", "ok")];
             run.note(from, line(&completion));
         }

@@ -23,10 +23,8 @@ fn sequence_diagram_is_bounded_and_reports_omissions() {
     assert!(drawn(&run).lines().count() < 50);
     let diagram = Diagram::new(&run.plan, &run.records, &run.outcome);
     let mut text = Vec::new();
-    diagram
-        .only((0..1_000).collect())
-        .mermaid(&mut text)
-        .unwrap();
+    let part = diagram.only((0..1_000).collect());
+    part.mermaid(&mut text).unwrap();
     let text = String::from_utf8(text).unwrap();
     assert!(text.lines().count() < 50, "{text}");
     assert!(text.contains("960 events omitted"), "{text}");
@@ -46,10 +44,8 @@ fn events(run: &SampleRun) -> SortedMap<String, Vec<Value>> {
 }
 
 fn track(event: &Value) -> (u64, u64) {
-    (
-        event["pid"].as_u64().unwrap(),
-        event["tid"].as_u64().unwrap(),
-    )
+    let id = |name: &str| event[name].as_u64().unwrap();
+    (id("pid"), id("tid"))
 }
 
 #[test]
@@ -92,10 +88,7 @@ fn nodes_faults_locks_and_clients_have_tracks_and_the_failure_is_marked() {
         "n3",
     ];
     assert_eq!(names, expected);
-    let across: Vec<&Value> = events["i"]
-        .iter()
-        .filter(|event| event["s"] == "g")
-        .collect();
+    let across = Vec::from_iter(events["i"].iter().filter(|event| event["s"] == "g"));
     assert_eq!(across.len(), 1);
     assert_eq!(across[0]["name"], "linearizable (registers)");
 }

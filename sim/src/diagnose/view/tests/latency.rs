@@ -57,15 +57,11 @@ fn operations_are_plotted_by_latency_and_outcome_and_a_click_selects_one() {
         ("ok", "0"),
         ("info", "no response"),
     ];
-    assert_eq!(
-        plot.points,
-        points.map(|(outcome, level)| (outcome.into(), level.into()))
-    );
+    let points = points.map(|(outcome, level)| (outcome.into(), level.into()));
+    assert_eq!(plot.points, points);
     let invocations = run.records[run.records.len() - 9..].iter().step_by(2);
-    assert_eq!(
-        plot.clicked,
-        Vec::from_iter(invocations.map(|record| record.index))
-    );
+    let indexes = Vec::from_iter(invocations.map(|record| record.index));
+    assert_eq!(plot.clicked, indexes);
     assert!(plot.is_ringed && !plot.is_harmed, "{plot:?}");
     assert_eq!(plot.tip, format!("{HOSTILE} → failed"));
     assert!(plot.fault_tip.contains("n3"), "{plot:?}");

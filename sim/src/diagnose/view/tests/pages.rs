@@ -130,11 +130,9 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
         return;
     };
     assert_eq!(state.title, "run seed 7: violated");
-    assert!(
-        state.failure.contains("linearizable (registers)"),
-        "{state:?}"
-    );
-    assert!(state.failure.contains("read -> old"), "{state:?}");
+    for part in ["linearizable (registers)", "read -> old"] {
+        assert!(state.failure.contains(part), "{state:?}");
+    }
     // The non-linearizable response, not the end of the run.
     assert_eq!(state.chosen, run.records.len() as u64 - 2);
     assert!(state.in_sight, "{state:?}");
@@ -268,11 +266,8 @@ fn counts_are_plotted_and_are_not_events() {
     };
     let mut annotations: Vec<_> = (0..9).map(|site| count(0, &site.to_string(), 1)).collect();
     let page = annotated_page(&[STOP], &Outcome::Passed, &annotations);
-    assert!(
-        String::from_utf8(page)
-            .unwrap()
-            .contains(r#""census":null"#)
-    );
+    let page = String::from_utf8(page).unwrap();
+    assert!(page.contains(r#""census":null"#));
 
     // The count grows for a minute, and falls at the shutdown.
     annotations.extend((1..=100_000).map(|live| count(live * 600_000, HOSTILE, live)));

@@ -34,10 +34,7 @@ fn draw_valid(swarm: &Swarm, seed: u64) -> Vec<Episode> {
 }
 
 fn words(episodes: &[Episode]) -> SortedSet<&'static str> {
-    episodes
-        .iter()
-        .map(|episode| episode.fault.word())
-        .collect()
+    SortedSet::from_iter(episodes.iter().map(|episode| episode.fault.word()))
 }
 
 #[test]
@@ -71,10 +68,8 @@ fn each_kind_occurs_in_some_seeds_and_not_in_others() {
     let all: SortedSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
     assert_eq!(all.len(), 17, "{all:?}");
     for word in all {
-        let with = swarms
-            .iter()
-            .filter(|swarm| words(swarm).contains(word))
-            .count();
+        let has_word = |swarm: &&Vec<Episode>| words(swarm).contains(word);
+        let with = swarms.iter().filter(has_word).count();
         assert!((20..500).contains(&with), "{word} in {with}");
     }
     let alone = swarms.iter().filter(|swarm| words(swarm).len() == 1);
@@ -83,11 +78,12 @@ fn each_kind_occurs_in_some_seeds_and_not_in_others() {
 
 #[test]
 fn episodes_respect_allowed_kinds_nodes_and_times() {
+    let [shortest, longest] = [100, 200].map(Duration::from_millis);
     let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Drop])
         .weight(FaultKind::Drop, 0)
         .nodes([NodeId(2), NodeId(4)])
         .between(Duration::from_secs(2), Duration::from_secs(3))
-        .lengths(Duration::from_millis(100), Duration::from_millis(200));
+        .lengths(shortest, longest);
     for seed in 0..SEEDS {
         for episode in draw(&swarm, seed) {
             assert_eq!(episode.fault, Fault::Crash { wipe_disk: false });
@@ -97,12 +93,8 @@ fn episodes_respect_allowed_kinds_nodes_and_times() {
                 panic!("{:?}", episode.start);
             };
             assert!((2.0..=3.0).contains(&at.as_secs_f64()), "{at:?}");
-            let lengths = Duration::from_millis(100)..=Duration::from_millis(200);
-            assert!(
-                episode
-                    .duration
-                    .is_none_or(|length| lengths.contains(&length))
-            );
+            let is_allowed = |length| (shortest..=longest).contains(&length);
+            assert!(episode.duration.is_none_or(is_allowed));
         }
     }
 }
@@ -111,12 +103,8 @@ fn episodes_respect_allowed_kinds_nodes_and_times() {
 fn weight_increases_the_frequency_of_a_kind() {
     let swarm = Swarm::of(FaultKind::MESSAGES).weight(FaultKind::Hold, 10);
     let drawn: Vec<_> = (0..SEEDS).flat_map(|seed| draw(&swarm, seed)).collect();
-    let of = |word| {
-        drawn
-            .iter()
-            .filter(|episode| episode.fault.word() == word)
-            .count()
-    };
+    let words = Vec::from_iter(drawn.iter().map(|episode| episode.fault.word()));
+    let of = |word| words.iter().filter(|other| **other == word).count();
     assert!(of("hold") > 4 * of("cut"), "{} {}", of("hold"), of("cut"));
     assert!(of("cut") > 50);
 }
@@ -178,10 +166,8 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
             let next = &added[index + 1];
             assert_eq!(episode.fault.word(), "crash");
             assert!(next.fault.corrupts());
-            assert_eq!(
-                (&next.target, &next.start),
-                (&episode.target, &episode.start)
-            );
+            assert_eq!(next.target, episode.target);
+            assert_eq!(next.start, episode.start);
             crashes += 1;
         }
     }
@@ -224,10 +210,8 @@ fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
     for seed in 0..SEEDS {
         let episodes = draw_valid(&more, seed);
         let before = draw(&everything(), seed);
-        assert!(
-            before.iter().all(|episode| episodes.contains(episode)),
-            "seed {seed}"
-        );
+        let is_kept = |episode| episodes.contains(episode);
+        assert!(before.iter().all(is_kept), "seed {seed}");
         total += episodes.len() - before.len();
         let waits = |episode: &&Episode| {
             let named = events.map(Trigger::event);
@@ -251,14 +235,11 @@ fn sequence_across_nodes_heals_in_varying_order() {
         if nodes.len() < 4 || episodes.len() != 4 {
             continue;
         }
-        let mut ends: Vec<_> = (0..4)
-            .map(
-                |index| match (&episodes[index].start, episodes[index].duration) {
-                    (Start::At(at), Some(duration)) => (*at + duration, index),
-                    other => panic!("{other:?}"),
-                },
-            )
-            .collect();
+        let end = |episode: &Episode| match (&episode.start, episode.duration) {
+            (Start::At(at), Some(duration)) => *at + duration,
+            other => panic!("{other:?}"),
+        };
+        let mut ends = Vec::from_iter(episodes.iter().map(end).zip(0..));
         ends.sort_unstable();
         orders.insert(ends.into_iter().map(|(_, index)| index).collect::<Vec<_>>());
     }

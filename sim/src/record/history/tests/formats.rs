@@ -94,132 +94,95 @@ fn json_is_parsed() {
     );
 }
 
-/// Asserts that each text is rejected with the given error.
-fn assert_errors(cases: &[(&str, &str)]) {
-    for (text, expected) in cases {
-        assert_eq!(error_of(text), *expected, "{text}");
+/// Asserts that each input is rejected with the error on the line after it. In an input, `|` stands
+/// for a line break.
+fn assert_errors(cases: &str) {
+    let lines = Vec::from_iter(cases.trim().lines().map(str::trim));
+    for case in lines.chunks(2) {
+        assert_eq!(error_of(&case[0].replace('|', "\n")), case[1], "{case:?}");
     }
 }
 
 #[test]
 fn invalid_jepsen_line_is_rejected_with_its_cause() {
-    let invoke = "0 :invoke :read nil\n";
-    assert_errors(&[
-        ("", "no operations in 0 lines"),
-        ("\n\n", "no operations in 2 lines"),
-        ("INFO  jepsen.core - hello\n", "no operations in 1 lines"),
-        (
-            "hello\n",
-            "line 1: unknown format: expected a Jepsen log, EDN or JSON",
-        ),
-        (
-            "0 :invoke :dance nil",
-            "line 1: unknown register operation \"dance\": expected read, write or cas",
-        ),
-        ("0 :invoke :cas 4", "line 1: a cas takes [old new], not 4"),
-        (
-            "x :invoke :read nil",
-            "line 1: column 1: a process must be an integer, not \"x\"",
-        ),
-        (
-            "0 :invoke :write 99999999999999999999",
-            "line 1: column 18: \"99999999999999999999\" is not a valid operation value",
-        ),
-        (
-            &format!("{invoke}0 :invoke :read nil"),
-            "line 2: process 0 invokes again, but its operation at 1 is still pending",
-        ),
-        (
-            &format!("{invoke}1 :ok :read nil"),
-            "line 2: process 1 has no pending operation to complete",
-        ),
-        (
-            &format!("{invoke}0 :done :read nil"),
-            "line 2: column 3: a type is :invoke, :ok, :fail or :info, not \":done\"",
-        ),
-        (
-            &format!("{invoke}0 :ok :read 1 2"),
-            "line 2: column 15: \"2\" comes after the value",
-        ),
-        (
-            &format!("{invoke}0 :ok :read [1"),
-            "line 2: column 15: expected a value, found end of input",
-        ),
-        (
-            &format!("{invoke}0 :ok :read ]"),
-            "line 2: column 13: expected a value, found ']'",
-        ),
-        (
-            &format!("{invoke}0 :ok :write 3"),
-            "line 2: process 0 completes operation \"write\", but invoked \"read\"",
-        ),
-        (
-            "0 :invoke :write 3\n0 :ok :write 4",
-            "line 2: 4 is not a valid result of write 3",
-        ),
-    ]);
+    assert_eq!(error_of(""), "no operations in 0 lines");
+    assert_eq!(error_of("\n\n"), "no operations in 2 lines");
+    let cases = r#"
+        INFO  jepsen.core - hello|
+            no operations in 1 lines
+        hello|
+            line 1: unknown format: expected a Jepsen log, EDN or JSON
+        0 :invoke :dance nil
+            line 1: unknown register operation "dance": expected read, write or cas
+        0 :invoke :cas 4
+            line 1: a cas takes [old new], not 4
+        x :invoke :read nil
+            line 1: column 1: a process must be an integer, not "x"
+        0 :invoke :write 99999999999999999999
+            line 1: column 18: "99999999999999999999" is not a valid operation value
+        0 :invoke :read nil|0 :invoke :read nil
+            line 2: process 0 invokes again, but its operation at 1 is still pending
+        0 :invoke :read nil|1 :ok :read nil
+            line 2: process 1 has no pending operation to complete
+        0 :invoke :read nil|0 :done :read nil
+            line 2: column 3: a type is :invoke, :ok, :fail or :info, not ":done"
+        0 :invoke :read nil|0 :ok :read 1 2
+            line 2: column 15: "2" comes after the value
+        0 :invoke :read nil|0 :ok :read [1
+            line 2: column 15: expected a value, found end of input
+        0 :invoke :read nil|0 :ok :read ]
+            line 2: column 13: expected a value, found ']'
+        0 :invoke :read nil|0 :ok :write 3
+            line 2: process 0 completes operation "write", but invoked "read"
+        0 :invoke :write 3|0 :ok :write 4
+            line 2: 4 is not a valid result of write 3"#;
+    assert_errors(cases);
 }
 
 #[test]
 fn invalid_edn_is_rejected_with_its_cause() {
-    assert_errors(&[
-        (
-            "{:process 0, :type :invoke, :f :read",
-            "line 1: column 37: expected a value, found end of input",
-        ),
-        ("{:process 0, :type :invoke}", "line 1: :f is missing"),
-        (
-            "{:process 0, :type :jump, :f :read}",
-            "line 1: :type is :invoke, :ok, :fail or :info, not \"jump\"",
-        ),
-        ("{:process 0, :process 1}", "line 1: :process appears twice"),
-        (
-            "{:process [1], :type :ok}",
-            "line 1: :process must be a string or an integer, not [1]",
-        ),
-        (
-            "{:process 0, :type :invoke, :f :read} x",
-            "line 1: column 39: an event is a map, not \"x\"",
-        ),
-        ("{}", "line 1: :process is missing"),
-    ]);
+    let cases = r#"
+        {:process 0, :type :invoke, :f :read
+            line 1: column 37: expected a value, found end of input
+        {:process 0, :type :invoke}
+            line 1: :f is missing
+        {:process 0, :type :jump, :f :read}
+            line 1: :type is :invoke, :ok, :fail or :info, not "jump"
+        {:process 0, :process 1}
+            line 1: :process appears twice
+        {:process [1], :type :ok}
+            line 1: :process must be a string or an integer, not [1]
+        {:process 0, :type :invoke, :f :read} x
+            line 1: column 39: an event is a map, not "x"
+        {}
+            line 1: :process is missing"#;
+    assert_errors(cases);
 }
 
 #[test]
 fn invalid_json_is_rejected_with_its_cause() {
-    assert_errors(&[
-        ("{\"process\":0}", "line 1: type is missing"),
-        ("{\"type\":\"ok\"}", "line 1: process is missing"),
-        (
-            "{\"process\":0,\"type\":\"invoke\"}",
-            "line 1: op is missing",
-        ),
-        (
-            "{\"process\":0,\"type\":\"begin\"}",
-            "line 1: type is invoke, ok, fail or info, not \"begin\"",
-        ),
-        (
-            "{\"history_version\":2}",
-            "line 1: history_version is 2, and only 1 can be read",
-        ),
-        ("{\"history_version\":1}", "no operations in 1 lines"),
-        (
-            "{\"history_version\":1}\n{\"history_version\":1}",
-            "line 2: history_version must be on the first line",
-        ),
-        (
-            "{\"process\":0,\"type\":\"invoke\",\"op\":\"write\",\"vaule\":5}",
-            "line 1: unknown field vaule; did you mean value?",
-        ),
-        (
-            "{\"process\":0.5,\"type\":\"ok\"}",
-            "line 1: process must be a string or an integer, not a fraction or a map",
-        ),
-        (
-            "{\"process\":0,\"type\":\"invoke\",\"op\":\"read\",\"key\":\"a\"}\n{\"process\":0,\"type\":\"ok\",\"key\":\"b\"}",
-            "line 2: process 0 completes key \"b\", but invoked \"a\"",
-        ),
-    ]);
+    let cases = r#"
+        {"process":0}
+            line 1: type is missing
+        {"type":"ok"}
+            line 1: process is missing
+        {"process":0,"type":"invoke"}
+            line 1: op is missing
+        {"process":0,"type":"begin"}
+            line 1: type is invoke, ok, fail or info, not "begin"
+        {"history_version":2}
+            line 1: history_version is 2, and only 1 can be read
+        {"history_version":1}
+            no operations in 1 lines
+        {"history_version":1}|{"history_version":1}
+            line 2: history_version must be on the first line
+        {"process":0,"type":"invoke","op":"write","vaule":5}
+            line 1: unknown field vaule; did you mean value?
+        {"process":0.5,"type":"ok"}
+            line 1: process must be a string or an integer, not a fraction or a map
+        {"process":0,"type":"invoke","op":"read","key":"a"}|{"process":0,"type":"ok","key":"b"}
+            line 2: process 0 completes key "b", but invoked "a""#;
+    assert_errors(cases);
     // The message comes from the JSON parser; only the location is ours.
     for text in ["{\"process\":0,\"process\":1}", "{\"process\":", "[]{"] {
         let error_of = error_of(&format!("{{\"history_version\":1}}\n{text}"));

@@ -37,12 +37,9 @@ fn succeeded(process: &str, call: RegisterCall, answer: RegisterAnswer) -> Regis
 /// Returns the operations of [`CLEAN`], without their timing.
 fn clean_operations() -> Vec<RegisterOperation> {
     let three = Value::Int(3);
+    let write = RegisterCall::Write(three.clone());
     vec![
-        succeeded(
-            "0",
-            RegisterCall::Write(three.clone()),
-            RegisterAnswer::Done,
-        ),
+        succeeded("0", write, RegisterAnswer::Done),
         succeeded("1", RegisterCall::Read, RegisterAnswer::Value(three)),
     ]
 }
@@ -87,10 +84,8 @@ fn edn_maps_may_be_enclosed_or_span_lines() {
     ] {
         assert_eq!(parse(&text), (clean_operations(), Format::Edn), "{text}");
     }
-    assert_eq!(
-        (place(CLEAN), place(&format!("[{one_line}]"))),
-        ("line", "event")
-    );
+    assert_eq!(place(CLEAN), "line");
+    assert_eq!(place(&format!("[{one_line}]")), "event");
 }
 
 #[test]
@@ -156,11 +151,7 @@ lein run test --time-limit 180
 
 #[test]
 fn every_encoding_and_line_end_gives_the_same_history() {
-    let units = |text: &str| {
-        text.encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect::<Vec<u8>>()
-    };
+    let units = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
     for bytes in [
         CLEAN.replace('\n', "\r\n").into_bytes(),
         CLEAN.replace('\n', "\r").into_bytes(),
@@ -197,10 +188,8 @@ fn timestamps_may_be_late_or_missing_but_must_not_restart() {
         r#"{"process":1,"type":"ok","time":880}"#,
     ];
     let message = error_of(&logs.join("\n"));
-    assert!(
-        message.starts_with("line 3: time 110 is long before 900"),
-        "{message}"
-    );
+    let start = "line 3: time 110 is long before 900";
+    assert!(message.starts_with(start), "{message}");
     assert!(message.contains("sort the lines by time"), "{message}");
 }
 
@@ -232,10 +221,8 @@ fn truncated_input_is_reported_at_its_start() {
     );
     let cut = CLEAN_JSON.replacen(r#","index":0}"#, "", 1);
     let message = error_of(&cut);
-    assert!(
-        message.starts_with("line 1: column ") && message.contains("EOF"),
-        "{message}"
-    );
+    assert!(message.starts_with("line 1: column "), "{message}");
+    assert!(message.contains("EOF"), "{message}");
 }
 
 fn counter_is_linearizable(lines: &[&str]) -> bool {
@@ -268,11 +255,8 @@ fn jepsen_add_results_are_amounts_unless_one_differs_from_its_amount() {
             "{:process 0, :type :invoke, :f :read}",
             &format!("{{:process 0, :type :ok, :value {read_result}}}"),
         ];
-        assert_eq!(
-            counter_is_linearizable(&lines),
-            is_linearizable,
-            "{lines:?}"
-        );
+        let verdict = counter_is_linearizable(&lines);
+        assert_eq!(verdict, is_linearizable, "{lines:?}");
     }
 }
 
@@ -306,15 +290,10 @@ fn size_limit_applies_after_decompression() {
         ..HistoryLimits::default()
     };
     assert!(packed.len() < 10_000);
-    let message = read(&packed[..], None, &Register, limits)
-        .map(|_| ())
-        .unwrap_err();
-    assert!(
-        message
-            .to_string()
-            .ends_with("larger than the limit of 10000 bytes"),
-        "{message}"
-    );
+    let result = read(&packed[..], None, &Register, limits);
+    let message = result.map(drop).unwrap_err().to_string();
+    let end = "larger than the limit of 10000 bytes";
+    assert!(message.ends_with(end), "{message}");
 }
 
 #[test]
@@ -336,10 +315,8 @@ fn empty_string_means_missing_in_kv_but_not_in_exact_kv() {
     assert!(ExactKv::is_meant(&deleted));
     let verdict = check(&ExactKv, &deleted, Bounds::default()).verdict;
     assert!(matches!(verdict, Verdict::Illegal(_)));
-    assert_eq!(
-        check(&Kv, &deleted, Bounds::default()).verdict,
-        Verdict::Linearizable
-    );
+    let verdict = check(&Kv, &deleted, Bounds::default()).verdict;
+    assert_eq!(verdict, Verdict::Linearizable);
     let never_written = history(&["0 :invoke :get [k nil]", r#"0 :ok :get [k ""]"#]);
     assert!(!ExactKv::is_meant(&never_written));
 }

@@ -1,10 +1,10 @@
 //! Trace files round-trip, and modified files are rejected.
 
 use super::*;
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Fault, Target};
 use crate::plan::Plan;
 use crate::record::outcome::Outcome;
-use crate::trace::fixture::{delivered, message, note, sent, trace};
+use crate::trace::fixture::{delivered, message, note, permanent, sent, trace};
 use crate::trace::{NodeEvent, Record, RunEvent, TraceEvent, digest_of};
 
 macro_rules! assert_error {
@@ -15,15 +15,10 @@ macro_rules! assert_error {
 
 fn a_trace() -> (Header, Vec<Record>, Footer) {
     let mut plan = Plan::new("echo", u64::MAX, 2);
-    plan.episodes.push(Episode {
-        // A number whose last bit an imprecise float parser gets wrong.
-        fault: Fault::Drop {
-            probability: 0.123_456_789_012_345_67,
-        },
-        target: Target::All,
-        start: Start::At(std::time::Duration::from_nanos(1)),
-        duration: None,
-    });
+    // A number whose last bit an imprecise float parser gets wrong.
+    let probability = 0.123_456_789_012_345_67;
+    let start = std::time::Duration::from_nanos(1);
+    plan.episodes = vec![permanent(Fault::Drop { probability }, Target::All, start)];
     let message = message(1, 2, 1);
     let started = |incarnation| {
         TraceEvent::Node(NodeEvent::Started {
@@ -56,17 +51,9 @@ fn written() -> String {
 
 /// The error for the text after line `line` (from 1) went through `change`.
 fn error_after(line: usize, change: impl Fn(&str) -> String) -> TraceFileError {
-    let text: String = written()
-        .lines()
-        .enumerate()
-        .map(|(index, text)| {
-            if index + 1 == line {
-                change(text)
-            } else {
-                format!("{text}\n")
-            }
-        })
-        .collect();
+    let mut lines = Vec::from_iter(written().lines().map(|text| format!("{text}\n")));
+    lines[line - 1] = change(lines[line - 1].trim_end_matches('\n'));
+    let text = lines.concat();
     read(text.as_bytes()).unwrap_err()
 }
 
@@ -81,10 +68,8 @@ fn replaced(line: usize, from: &str, to: &str) -> TraceFileError {
 fn trace_file_round_trips() {
     let (header, records, footer) = a_trace();
     let file = read(written().as_bytes()).unwrap();
-    assert_eq!(
-        (file.header, file.records, file.footer),
-        (header, records, footer)
-    );
+    assert_eq!((file.header, file.footer), (header, footer));
+    assert_eq!(file.records, records);
     assert_eq!(written().lines().count(), 8);
 }
 
@@ -144,23 +129,18 @@ fn misplaced_lines_are_rejected() {
 
 #[test]
 fn malformed_line_is_rejected_with_its_position() {
-    for (line, from, to) in [
+    for (changed, from, to) in [
         (1, "\"build\"", "\"built\""),
         (2, "\"time\"", "\"times\""),
         (2, "\"Started\"", "\"Begun\""),
         (8, "\"Passed\"", "\"Won\""),
         (2, "{", "["),
     ] {
-        let error = replaced(line, from, to);
-        let TraceFileError::Malformed {
-            line: found,
-            reason,
-            ..
-        } = &error
-        else {
+        let error = replaced(changed, from, to);
+        let TraceFileError::Malformed { line, reason, .. } = &error else {
             panic!("{error}");
         };
-        assert_eq!(*found, line as u64);
+        assert_eq!(*line, changed as u64);
         assert!(!reason.is_empty() && !reason.contains("line"), "{reason}");
     }
     let error = read(&b"\xff\xfe\n"[..]).unwrap_err();
@@ -193,12 +173,8 @@ fn every_error_names_its_line_and_a_remedy() {
         replaced(2, "{", "["),
         read(&b""[..]).unwrap_err(),
     ] {
-        assert!(
-            error
-                .to_string()
-                .starts_with(&format!("line {}", error.line())),
-            "{error}"
-        );
+        let start = format!("line {}", error.line());
+        assert!(error.to_string().starts_with(&start), "{error}");
         assert!(error.remedy().ends_with('.'));
     }
 }

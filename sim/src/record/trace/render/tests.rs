@@ -139,10 +139,7 @@ fn quoting_changes_only_names_and_sessions() {
     ]);
     let options = Options::STORY.without_times();
     let lines = |mut renderer: Renderer| -> Vec<String> {
-        records
-            .iter()
-            .filter_map(|record| renderer.line(record))
-            .collect()
+        Vec::from_iter(records.iter().filter_map(|record| renderer.line(record)))
     };
     insta::assert_snapshot!(lines(Renderer::new(options).quoted()).join("\n"), @r#"
     n1 process "top/\"a\"\\n" spawned, a root

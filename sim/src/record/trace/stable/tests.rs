@@ -75,8 +75,6 @@ fn identifiers_in_free_text_are_renumbered_and_other_words_are_kept() {
         note: text "<process 1> on node B: token 1 < token 2, #1, session 1 at revision 1; n7x run2 Zoë\n"
     "#);
     let named = notes.keep_node_names().render(&records).unwrap();
-    assert!(
-        named.contains("on n3\n") && named.contains("on n7:"),
-        "{named}"
-    );
+    assert!(named.contains("on n3\n"), "{named}");
+    assert!(named.contains("on n7:"), "{named}");
 }

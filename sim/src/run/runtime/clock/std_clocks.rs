@@ -184,11 +184,8 @@ mod tests {
     #[test]
     fn model_v1_keeps_clock_faults_from_the_standard_clocks() {
         // The sleep takes 1 second, and then 3 seconds at one and a half times the rate.
-        run(
-            &measuring((3_000, 3_000)),
-            &[OFFSET, DRIFT],
-            SimulationModel::V1,
-        );
+        let script = measuring((3_000, 3_000));
+        run(&script, &[OFFSET, DRIFT], SimulationModel::V1);
     }
 
     #[test]

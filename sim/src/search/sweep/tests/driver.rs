@@ -1,8 +1,8 @@
 //! A seed produces the same run alone, in a batch, and with any number of workers.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::collect;
 use super::scripted::{Behavior, scripted};
 use crate::record::Outcome;
 use crate::run::isolation::{Separation, relay};
@@ -21,15 +21,8 @@ fn sweep(behavior: Behavior, workers: usize) -> Vec<SeedResult> {
     relay(|_| {
         let scenarios = vec![scripted(behavior)];
         let sweep = Sweep::new(scenarios, workers, watchdog());
-        let mut results = Vec::new();
-        let take = |result| {
-            results.push(result);
-            ControlFlow::Continue(())
-        };
-        sweep
-            .run(Seeds::new(0..SEEDS).unwrap(), |_| (), take)
-            .unwrap();
-        results
+        let seeds = Seeds::new(0..SEEDS).unwrap();
+        collect(|take| sweep.run(seeds, |_| (), take).unwrap())
     })
     .unwrap()
 }
@@ -56,25 +49,17 @@ fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
 
 #[test]
 fn process_global_state_is_the_same_alone_and_in_any_batch() {
-    let expected = alone(Behavior::RecordGlobalState, Separation::Process);
+    let behavior = Behavior::RecordGlobalState;
+    let expected = alone(behavior, Separation::Process);
     assert!(expected.windows(2).all(|pair| pair[0].1 != pair[1].1));
-    assert_eq!(
-        alone(Behavior::RecordGlobalState, Separation::Process),
-        expected
-    );
+    assert_eq!(alone(behavior, Separation::Process), expected);
     for workers in [1, 2, 3] {
-        assert_eq!(
-            digests(&sweep(Behavior::RecordGlobalState, workers)),
-            expected,
-            "{workers} workers"
-        );
+        let batch = digests(&sweep(behavior, workers));
+        assert_eq!(batch, expected, "{workers} workers");
     }
     // A fresh thread does not reset process-global counters; if it did, this test could not
     // fail.
-    assert_ne!(
-        alone(Behavior::RecordGlobalState, Separation::Thread),
-        expected
-    );
+    assert_ne!(alone(behavior, Separation::Thread), expected);
 }
 
 #[test]
@@ -104,10 +89,8 @@ fn figures_add_up_and_their_digest_covers_every_run() {
     let total = all.total();
     assert_eq!(total.runs, SEEDS);
     assert_eq!((total.passed, total.violated), (27, 13));
-    assert_eq!(
-        all.digest(),
-        figures(&sweep(Behavior::FailSometimes, 1)).digest()
-    );
+    let one_worker = sweep(Behavior::FailSometimes, 1);
+    assert_eq!(all.digest(), figures(&one_worker).digest());
     let mut changed = results.clone();
     changed[7].planned.run.report.digest = Digest(1);
     assert_ne!(all.digest(), figures(&changed).digest());
@@ -119,10 +102,9 @@ fn aborting_and_panicking_seeds_do_not_end_the_sweep() {
     for behavior in [Behavior::Abort, Behavior::Panic] {
         let results = sweep(behavior, 2);
         assert_eq!(results.len() as u64, SEEDS);
-        let panicked = |result: &SeedResult| {
-            matches!(result.planned.run.report.outcome, Outcome::Panicked { .. })
-        };
-        assert!(results.iter().all(panicked));
+        for result in &results {
+            result.planned.run.report.outcome.unwrap_panic();
+        }
     }
 }
 
@@ -136,17 +118,10 @@ fn search_stops_at_the_first_failing_seed() {
             first,
             seeds_max: 4,
         });
-        let mut ends = Vec::new();
-        let take = |result: SeedResult| {
-            let passed = result.planned.run.report.outcome == Outcome::Passed;
-            ends.push((result.seed, passed));
-            ControlFlow::Continue(())
-        };
-        sweep.hunt(hunts, |_| (), take).unwrap();
-        ends
+        collect(|take| sweep.hunt(hunts, |_| (), take).unwrap())
     });
-    assert_eq!(
-        hunted.unwrap(),
-        [(2, false), (5, false), (5, false), (3, true)]
-    );
+    let passed = |result: &SeedResult| result.planned.run.report.outcome == Outcome::Passed;
+    let results = hunted.unwrap();
+    let ends = Vec::from_iter(results.iter().map(|result| (result.seed, passed(result))));
+    assert_eq!(ends, [(2, false), (5, false), (5, false), (3, true)]);
 }

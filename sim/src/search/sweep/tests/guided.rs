@@ -1,8 +1,8 @@
 //! The results of a guided sweep do not depend on the number of workers.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::collect;
 use super::scripted::{Behavior, scripted};
 use crate::record::Outcome;
 use crate::run::Watchdog;
@@ -10,24 +10,18 @@ use crate::run::isolation::relay;
 use crate::sweep::{CoveredResult, Exploration, Explored, Hunt, Seeds, Sweep};
 
 fn sweep(behavior: Behavior, workers: usize) -> Sweep {
-    let scenario = scripted(behavior);
-    Sweep::new(
-        vec![scenario; 2],
-        workers,
-        Watchdog::new(Duration::from_secs(60)),
-    )
+    let watchdog = Watchdog::new(Duration::from_secs(60));
+    Sweep::new(vec![scripted(behavior); 2], workers, watchdog)
 }
 
 fn explore(exploration: Exploration, workers: usize) -> (Vec<CoveredResult>, Vec<Explored>) {
     relay(|_| {
-        let mut results = Vec::new();
-        let take = |result| {
-            results.push(result);
-            ControlFlow::Continue(())
-        };
         let seeds = Seeds::new(5..85).unwrap();
         let sweep = sweep(Behavior::FailSometimes, workers);
-        let explored = sweep.explore(exploration, seeds, |_| (), take).unwrap();
+        let mut explored = Vec::new();
+        let results = collect(|take| {
+            explored = sweep.explore(exploration, seeds, |_| (), take).unwrap();
+        });
         (results, explored)
     })
     .unwrap()
@@ -36,14 +30,10 @@ fn explore(exploration: Exploration, workers: usize) -> (Vec<CoveredResult>, Vec
 #[test]
 fn guided_runs_are_the_same_with_any_number_of_workers() {
     let (results, explored) = explore(Exploration::guided(), 1);
-    assert_eq!(
-        explore(Exploration::guided(), 3),
-        (results.clone(), explored.clone())
-    );
-    assert_eq!(
-        explored.iter().map(|one| one.runs).collect::<Vec<_>>(),
-        [80, 80]
-    );
+    let parallel = explore(Exploration::guided(), 3);
+    assert_eq!(parallel, (results.clone(), explored.clone()));
+    let runs = Vec::from_iter(explored.iter().map(|one| one.runs));
+    assert_eq!(runs, [80, 80]);
     let drawn = results.iter().filter(|result| result.is_drawn).count();
     assert!((60..140).contains(&drawn), "{drawn}");
     for result in &results {
@@ -59,14 +49,10 @@ fn guided_runs_are_the_same_with_any_number_of_workers() {
 #[test]
 fn exploration_stops_early_once_coverage_is_stable() {
     let (results, explored) = explore(Exploration::of_seeds().until_stable(30), 2);
-    assert!(
-        explored.iter().all(|one| one.is_stable && one.runs < 80),
-        "{explored:?}"
-    );
-    assert_eq!(
-        results.len() as u64,
-        explored.iter().map(|one| one.runs).sum::<u64>()
-    );
+    let ended_early = |one: &Explored| one.is_stable && one.runs < 80;
+    assert!(explored.iter().all(ended_early), "{explored:?}");
+    let runs: u64 = explored.iter().map(|one| one.runs).sum();
+    assert_eq!(results.len() as u64, runs);
     assert!(results.iter().all(|result| result.is_drawn));
 }
 
@@ -78,14 +64,10 @@ fn guided_search_stops_at_the_first_failure_and_counts_its_runs() {
             first: 3,
             seeds_max: 50,
         };
-        let mut found = None;
-        let take = |result: CoveredResult| {
-            found = Some((result.run, result.result.seed));
-            ControlFlow::Continue(())
-        };
         let sweep = sweep(Behavior::FailSometimes, 1);
-        sweep.hunt_guided([hunt], |_| (), take).unwrap();
-        found.unwrap()
+        let results = collect(|take| sweep.hunt_guided([hunt], |_| (), take).unwrap());
+        let found = results.last().unwrap();
+        (found.run, found.result.seed)
     })
     .unwrap();
     assert_eq!((run, seed), (3, 5));

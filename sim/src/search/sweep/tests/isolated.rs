@@ -45,30 +45,19 @@ fn passing_run_returns_the_requested_data() {
 fn hung_run_is_stalled_by_the_wall_clock() {
     // The limit also applies to the process that recovers the plan, which must not time out.
     let planned = run(Behavior::Hang, Keep::Report, Duration::from_secs(3));
-    let stalled = matches!(
-        &planned.run.report.outcome,
-        Outcome::Stalled { bound, .. } if bound == WALL_CLOCK
-    );
-    assert!(stalled, "{:?}", planned.run.report.outcome);
+    assert_eq!(planned.run.report.outcome.unwrap_stall().0, WALL_CLOCK);
     assert_eq!(planned.run.report.known_digest(), None);
     assert_eq!(planned.plan.topology.nodes, 2);
 }
 
 #[test]
 fn run_that_waits_forever_stalls_at_its_liveness_limit() {
-    let outcome = outcome(Behavior::Wait);
-    let stalled = matches!(&outcome, Outcome::Stalled { bound, .. } if bound == "liveness");
-    assert!(stalled, "{outcome:?}");
+    assert_eq!(outcome(Behavior::Wait).unwrap_stall().0, "liveness");
 }
 
 #[test]
 fn process_crash_is_reported_with_its_signal_or_exit_code() {
-    let text = |outcome: Outcome| {
-        let Outcome::Panicked { text, .. } = outcome else {
-            panic!("{outcome:?}");
-        };
-        text
-    };
+    let text = |outcome: Outcome| outcome.unwrap_panic().0.to_owned();
     assert!(text(outcome(Behavior::Abort)).contains("SIGABRT"));
     assert!(text(outcome(Behavior::Exit)).contains("exit code 7"));
     let twice = text(outcome(Behavior::PanicTwice));
@@ -80,34 +69,24 @@ fn process_crash_is_reported_with_its_signal_or_exit_code() {
 #[test]
 fn panic_is_reported_with_its_message_and_location() {
     let outcome = outcome(Behavior::Panic);
-    let is_expected = matches!(
-        &outcome,
-        Outcome::Panicked { text, place: Some(place) }
-            if text == "seed 17 by design" && place.contains("scripted.rs")
-    );
-    assert!(is_expected, "{outcome:?}");
+    let (text, place) = outcome.unwrap_panic();
+    assert_eq!(text, "seed 17 by design");
+    assert!(place.unwrap().contains("scripted.rs"), "{place:?}");
 }
 
 #[test]
 fn panic_during_plan_generation_is_an_outcome() {
     let planned = run(Behavior::PanicInPlan, Keep::Report, LIMIT);
-    let is_expected = matches!(
-        &planned.run.report.outcome,
-        Outcome::Panicked { text, .. } if text == "no plan for seed 17"
-    );
-    assert!(is_expected, "{:?}", planned.run.report.outcome);
+    let (text, _) = planned.run.report.outcome.unwrap_panic();
+    assert_eq!(text, "no plan for seed 17");
     assert_eq!(planned.plan, Plan::new("scripted", 17, 1));
 }
 
 #[test]
 fn nondeterministic_failure_is_reported_as_diverged() {
     let outcome = relay(|_| {
-        let planned = run_seed(
-            &*scripted(Behavior::RecordProcessId),
-            17,
-            Watchdog::new(LIMIT),
-        )
-        .unwrap();
+        let scenario = scripted(Behavior::RecordProcessId);
+        let planned = run_seed(&*scenario, 17, Watchdog::new(LIMIT)).unwrap();
         planned.run.report.outcome
     });
     let outcome = outcome.unwrap();

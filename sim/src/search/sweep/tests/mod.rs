@@ -5,3 +5,15 @@ mod guided;
 mod isolated;
 mod pool;
 mod scripted;
+
+use std::ops::ControlFlow;
+
+/// Returns all the results that `run` passes to its callback.
+fn collect<T>(run: impl FnOnce(&mut dyn FnMut(T) -> ControlFlow<()>)) -> Vec<T> {
+    let mut results = Vec::new();
+    run(&mut |result| {
+        results.push(result);
+        ControlFlow::Continue(())
+    });
+    results
+}

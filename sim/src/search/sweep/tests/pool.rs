@@ -7,18 +7,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::collect;
 use crate::run::isolation::{Ending, Separation, isolate, relay};
 use crate::sweep::{Pool, PoolError};
 
 fn squares(workers: usize, jobs: u64) -> Vec<(u64, u64)> {
     let pool = Pool::fork(workers, |job: u64| Ok((job, job * job))).unwrap();
-    let mut results = Vec::new();
-    let take = |result| {
-        results.push(result);
-        ControlFlow::Continue(())
-    };
-    pool.run(0..jobs, |_| (), take).unwrap();
-    results
+    collect(|take| pool.run(0..jobs, |_| (), take).unwrap())
 }
 
 #[test]
@@ -33,12 +28,9 @@ fn results_are_in_job_order_with_any_number_of_workers() {
 fn worker_exit_is_an_error_and_not_a_hang() {
     let ended = relay(|separation| {
         assert_eq!(separation, Separation::Process);
-        let work = |job: u64| {
-            if job == 30 {
-                std::process::abort()
-            } else {
-                Ok(job)
-            }
+        let work = |job: u64| match job {
+            30 => std::process::abort(),
+            _ => Ok(job),
         };
         let pool = Pool::fork(2, work).unwrap();
         let end = pool.run(0..100, |_| (), |_| ControlFlow::Continue(()));
@@ -113,13 +105,8 @@ fn isolated_thread_state() -> Result<ThreadState, String> {
 fn run_in_a_worker_has_the_same_thread_state_as_a_standalone_run() {
     let (alone, from_worker) = relay(|separation| {
         assert_eq!(separation, Separation::Process);
-        let mut from_worker = Vec::new();
-        let take = |found: ThreadState| {
-            from_worker.push(found);
-            ControlFlow::Continue(())
-        };
         let pool = Pool::fork(1, |_: u64| isolated_thread_state()).unwrap();
-        pool.run(0..3, |_| (), take).unwrap();
+        let from_worker = collect(|take| pool.run(0..3, |_| (), take).unwrap());
         (isolated_thread_state().unwrap(), from_worker)
     })
     .unwrap();

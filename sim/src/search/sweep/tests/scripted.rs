@@ -48,11 +48,8 @@ static COUNTER: AtomicU64 = AtomicU64::new(0);
 pub(super) fn scripted(behavior: Behavior) -> Arc<dyn Scenario> {
     ScenarioBuilder::new("scripted", "does one thing")
         .plan(move |plan| {
-            assert!(
-                behavior != Behavior::PanicInPlan,
-                "no plan for seed {}",
-                plan.seed
-            );
+            let seed = plan.seed;
+            assert!(behavior != Behavior::PanicInPlan, "no plan for seed {seed}");
             plan.topology.nodes = 2;
             plan.limits.safety = Duration::from_millis(100);
         })

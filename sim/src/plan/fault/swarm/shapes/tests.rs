@@ -41,10 +41,8 @@ fn shapes_stay_within_the_window_lengths_and_nodes_of_their_swarm() {
             };
             assert!((SECOND..=SECOND * last).contains(&start), "{episode:?}");
             assert!((SECOND / 2..=SECOND).contains(&episode.duration.unwrap()));
-            assert!(
-                !episode.target.needs_traffic()
-                    && !episode.target.covers_link(NodeId(1), NodeId(7))
-            );
+            assert!(!episode.target.needs_traffic());
+            assert!(!episode.target.covers_link(NodeId(1), NodeId(7)));
             assert!(episode.is_on_links() || !episode.target.covers_node(NodeId(1)));
         }
     }

@@ -164,9 +164,7 @@ impl Litmus {
 
     fn crash(&self, model: SimulationModel, program: &[Op], torn: Option<Key>) -> String {
         let files = self.field("files").unwrap_or_default().split_whitespace();
-        let files: Vec<_> = files
-            .map(|it| (letter(&it[..1]), number(&it[2..])))
-            .collect();
+        let files = Vec::from_iter(files.map(|file| (letter(&file[..1]), number(&file[2..]))));
         let mut tree = run_under(model, FileSystem::Ext4, &files, program);
         tree.crash(torn, Detailed);
         state(&tree)
@@ -299,10 +297,8 @@ fn committed_truncations_discard_the_writes_beyond_them() {
         sync(&mut tree, "/");
     }
     sync(&mut tree, "/f");
-    assert_eq!(
-        (tree.crash(None, Detailed), state(&tree)),
-        (vec![], "f=10o2a3_".into())
-    );
+    assert_eq!(tree.crash(None, Detailed), []);
+    assert_eq!(state(&tree), "f=10o2a3_");
 
     // Each later truncation would visit the changes that remain.
     let mut tree = run(FileSystem::Ext4, &[('f', 10)], &program);

@@ -42,10 +42,7 @@ fn read(tree: &FileTree, path: &str) -> Option<String> {
 #[test]
 fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
     for synced in [None, Some("/state"), Some("/")] {
-        let mut tree = FileTree::new(SimulationModel::V1.into());
-        write(&mut tree, "/state", b"old");
-        sync(&mut tree, "/state");
-        write(&mut tree, "/new", b"new");
+        let mut tree = v1_with_replacement();
         sync(&mut tree, "/new");
         tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
         assert_eq!(read(&tree, "/state").unwrap(), "new");
@@ -72,10 +69,7 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
 fn v1_torn_crash_may_keep_a_rename_without_the_data() {
     let mut seen = SortedSet::new();
     for seed in 0..200 {
-        let mut tree = FileTree::new(SimulationModel::V1.into());
-        write(&mut tree, "/state", b"old");
-        sync(&mut tree, "/state");
-        write(&mut tree, "/new", b"new");
+        let mut tree = v1_with_replacement();
         tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
         tree.crash(Some(Key::new(seed, "crash")), Detailed);
         seen.insert(read(&tree, "/state").unwrap());
@@ -86,7 +80,7 @@ fn v1_torn_crash_may_keep_a_rename_without_the_data() {
 
 #[test]
 fn v1_entries_become_durable_in_order() {
-    let mut tree = FileTree::new(SimulationModel::V1.into());
+    let mut tree = v1();
     write(&mut tree, "/log", b"1");
     sync(&mut tree, "/log");
     tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
@@ -95,6 +89,19 @@ fn v1_entries_become_durable_in_order() {
     tree.crash(None, Detailed);
     assert_eq!(read(&tree, "/log.1").as_deref(), Some("1"));
     assert_eq!(read(&tree, "/log").as_deref(), Some("2"));
+}
+
+fn v1() -> FileTree {
+    FileTree::new(SimulationModel::V1.into())
+}
+
+/// Returns a tree with `old` in the synced file `/state`, and `new` in the unsynced file `/new`.
+fn v1_with_replacement() -> FileTree {
+    let mut tree = v1();
+    write(&mut tree, "/state", b"old");
+    sync(&mut tree, "/state");
+    write(&mut tree, "/new", b"new");
+    tree
 }
 
 fn v2() -> FileTree {
@@ -106,11 +113,7 @@ fn rename(tree: &mut FileTree, from: &str, to: &str) {
 }
 
 fn paths(tree: &FileTree) -> String {
-    tree.names
-        .keys()
-        .map(|path| path.to_str().unwrap())
-        .collect::<Vec<_>>()
-        .join(" ")
+    Vec::from_iter(tree.names.keys().map(|path| path.to_str().unwrap())).join(" ")
 }
 
 /// Returns the distinct states that torn crashes leave after `prepare`.
@@ -232,7 +235,7 @@ fn torn_crash_never_mixes_data_from_before_and_after_a_truncation() {
 
 #[test]
 fn renamed_directory_keeps_its_contents() {
-    let mut tree = FileTree::new(SimulationModel::V1.into());
+    let mut tree = v1();
     tree.create_folders(Path::new("/a/b")).unwrap();
     write(&mut tree, "/a/b/file", b"x");
     tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
@@ -247,7 +250,7 @@ fn renamed_directory_keeps_its_contents() {
 
 #[test]
 fn errors_match_linux() {
-    let mut tree = FileTree::new(SimulationModel::V1.into());
+    let mut tree = v1();
     let read_only = OpenFlags {
         read: true,
         ..OpenFlags::default()

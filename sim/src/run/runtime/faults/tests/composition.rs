@@ -6,18 +6,16 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::observed::chatter;
-use super::{CRASH, MILLISECOND, episode, ms, node, plan};
+use super::{CRASH, MILLISECOND, episode, ms, node, plan, seeded};
 use crate::check::standard;
 use crate::fault::{Episode, Fault, FaultKind, Swarm, Target, Trigger};
 use crate::record::{Outcome, Run};
 use crate::run::script::{events, of_node};
+use crate::trace::fixture::permanent;
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
-fn forever(fault: Fault, target: Target) -> Episode {
-    Episode {
-        duration: None,
-        ..episode(fault, target, 300, 300)
-    }
+const fn forever(fault: Fault, target: Target) -> Episode {
+    permanent(fault, target, ms(300))
 }
 
 /// Runs with permanent faults; returns the healed quorum and which nodes were up after it
@@ -34,9 +32,7 @@ fn settled(episodes: Vec<Episode>, seed: u64) -> (Run, Vec<NodeId>, Vec<bool>) {
             Ok(())
         }
     });
-    let mut plan = plan(episodes);
-    plan.seed = seed;
-    let run = script.run_passing(&plan);
+    let run = script.run_passing(&seeded(seed, episodes));
     let (core, up) = seen.lock().unwrap().clone();
     (run, core, up)
 }
@@ -93,9 +89,7 @@ fn episode_within_the_quorum_ends_when_the_quorum_is_healed() {
 #[test]
 fn episode_is_armed_fired_effective_and_healed_in_order() {
     let run = chatter().run(&plan([episode(CRASH, node(1), 100, 350)]));
-    let timeline: Vec<_> = events!(run.trace.iter(), Fault)
-        .map(|(_, event)| event)
-        .collect();
+    let timeline = Vec::from_iter(events!(run.trace.iter(), Fault).map(|(_, event)| event));
     let [
         FaultEvent::Armed { episode: 0 },
         FaultEvent::Fired { episode: 0, .. },
@@ -113,10 +107,8 @@ fn episode_after_the_safety_phase_never_starts() {
     let late = episode(Fault::Pause, node(1), 1_001, 2_000);
     let (run, ..) = settled(vec![late], 1);
     let report = &run.report.episodes[0];
-    assert!(
-        report.armed && !report.fired && !report.healed,
-        "{report:?}"
-    );
+    assert!(report.armed, "{report:?}");
+    assert!(!report.fired && !report.healed, "{report:?}");
 }
 
 #[test]
@@ -133,8 +125,7 @@ fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
     let script = chatter().checkers(standard);
     let mut effective = SortedSet::new();
     for seed in 0..60 {
-        let mut plan = plan([]);
-        plan.seed = seed;
+        let mut plan = seeded(seed, []);
         plan.scheduler_seed = seed;
         plan.episodes = swarm.draw(seed, &plan.topology);
         let runs = [(); 2].map(|()| script.run(&plan));

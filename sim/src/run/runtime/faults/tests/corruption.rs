@@ -5,7 +5,7 @@ use std::path::Path;
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{FileName, Storage};
 
-use super::{CRASH, episode, ms, node, plan, runtime};
+use super::{CRASH, episode, ms, node, plan, runtime, seeded};
 use crate::fault::{Corruption, Episode, ExtendedFault};
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
@@ -53,11 +53,8 @@ impl Interface {
         if matches!(self, Self::Storage) {
             return runtime.read(&FileName::new(name).unwrap()).await.ok();
         }
-        let file = runtime
-            .files()
-            .open(Path::new(name), reading())
-            .await
-            .ok()?;
+        let files = runtime.files();
+        let file = files.open(Path::new(name), reading()).await.ok()?;
         file.read_at(0, 2 * LEN).await.ok()
     }
 }
@@ -78,8 +75,7 @@ fn corrupt(how: Corruption) -> Episode {
 /// its contents.
 fn damage(interface: Interface, how: Corruption, seed: u64) -> (bool, Option<Vec<u8>>) {
     const NAMES: [&str; 2] = ["data/older", "data/newer"];
-    let mut plan = plan([corrupt(how), episode(CRASH, node(1), 500, 600)]);
-    plan.seed = seed;
+    let plan = seeded(seed, [corrupt(how), episode(CRASH, node(1), 500, 600)]);
     let (run, found) = run_workload(&plan, move |world| async move {
         let files = [1, 2].map(|id| NAMES.map(|name| (id, name))).concat();
         for &(id, name) in &files {
@@ -112,11 +108,8 @@ fn damage(interface: Interface, how: Corruption, seed: u64) -> (bool, Option<Vec
 
 /// Returns the results of many seeds for each interface.
 fn damages(how: Corruption) -> [Vec<(bool, Option<Vec<u8>>)>; 2] {
-    [Interface::Storage, Interface::Paths].map(|interface| {
-        (0..SEEDS)
-            .map(|seed| damage(interface, how, seed))
-            .collect()
-    })
+    let of_seeds = |interface| Vec::from_iter((0..SEEDS).map(|seed| damage(interface, how, seed)));
+    [Interface::Storage, Interface::Paths].map(of_seeds)
 }
 
 #[test]
@@ -131,17 +124,10 @@ fn flip_inverts_one_bit_and_favors_the_latest_sync() {
             positions.push((is_newer, at / APPEND));
         }
         // A uniform choice would hit the last append in one of eight cases.
-        let latest = positions
-            .iter()
-            .filter(|position| **position == (true, 3))
-            .count();
-        assert!(latest * 4 > positions.len(), "{positions:?}");
-        assert!(
-            positions
-                .iter()
-                .any(|(is_newer, append)| !is_newer && *append < 3),
-            "{positions:?}"
-        );
+        let latest = positions.iter().filter(|position| **position == (true, 3));
+        assert!(latest.count() * 4 > positions.len(), "{positions:?}");
+        let is_early = |&(is_newer, append): &(bool, usize)| !is_newer && append < 3;
+        assert!(positions.iter().any(is_early), "{positions:?}");
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
-use super::{MILLISECOND, episode, ms, node, plan, runtime};
+use super::{MILLISECOND, episode, ms, node, plan, runtime, seeded};
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::record::{Outcome, Run};
 use crate::report::describe_episode;
@@ -24,9 +24,7 @@ fn crash(wipe_disk: bool) -> Episode {
 /// Writes a synced and an unsynced part before the crash, and returns the file's contents
 /// after it.
 fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
-    let mut plan = plan(episodes);
-    plan.seed = seed;
-    run_workload(&plan, |world| async move {
+    run_workload(&seeded(seed, episodes), |world| async move {
         let log = file("log");
         runtime(&world, 1).append(&log, b"synced ").await?;
         runtime(&world, 1).sync(&log).await?;
@@ -75,10 +73,8 @@ fn torn_tail_leaves_a_seeded_prefix_or_zeros() {
         let (run, left) = survivors(vec![torn(), crash(false)], seed);
         let left = left.expect("the synced part is there");
         let kept = left.trim_end_matches('\0');
-        assert!(
-            "synced not synced".starts_with(kept) && kept.len() >= 7,
-            "{left}"
-        );
+        assert!("synced not synced".starts_with(kept), "{left}");
+        assert!(kept.len() >= 7, "{left}");
         assert_eq!(run.report.episodes[0].effective, left.len() > 7);
         assert_eq!(losses(&run), [(17 - kept.len() as u64, left.len() > 7)]);
         let (_, again) = survivors(vec![torn(), crash(false)], seed);
@@ -86,10 +82,8 @@ fn torn_tail_leaves_a_seeded_prefix_or_zeros() {
         seen.insert(left);
     }
     assert!(seen.len() > 5, "{seen:?}");
-    assert!(
-        seen.contains(&format!("synced {}", "\0".repeat(10))),
-        "{seen:?}"
-    );
+    let zeroed = format!("synced {}", "\0".repeat(10));
+    assert!(seen.contains(&zeroed), "{seen:?}");
 }
 
 #[test]
@@ -299,14 +293,10 @@ fn invalid_disk_episode_is_rejected() {
 #[test]
 fn hold_on_a_disk_is_described_as_a_stall() {
     let describe = |target| describe_episode(&episode(Fault::Hold, target, 200, 300));
-    assert_eq!(
-        describe(Target::disk(NodeId(2))),
-        "disk_stall on n2 at 200ms for 100ms"
-    );
-    assert_eq!(
-        describe(Target::disk(Target::LEADER)),
-        "disk_stall on the leader at 200ms for 100ms"
-    );
+    for (node, name) in [(NodeId(2), "n2"), (Target::LEADER, "the leader")] {
+        let expected = format!("disk_stall on {name} at 200ms for 100ms");
+        assert_eq!(describe(Target::disk(node)), expected);
+    }
 }
 
 /// Runs nodes whose boot has a 100 ms disk timeout, with n1's disk stalled until `until`.
@@ -321,11 +311,7 @@ fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
             Ok(())
         }
     });
-    let script = script.drive(|world| async move {
-        world.sleep_until(ms(900)).await;
-        Ok(())
-    });
-    script.run(&plan([stall(1, 0, until)]))
+    script.idle_until(ms(900)).run(&plan([stall(1, 0, until)]))
 }
 
 #[test]
@@ -342,9 +328,6 @@ fn boot_that_times_out_on_a_stalled_disk_is_retried_after_the_stall() {
 fn boot_error_unrelated_to_a_stall_is_a_violation() {
     for until in [50, 500] {
         let outcome = boot_on_stalled_disk(until, true).report.outcome;
-        let Outcome::Violated(violation) = outcome else {
-            panic!("{outcome:?}");
-        };
-        assert_eq!(violation.detail, "n1.2: broken");
+        assert_eq!(outcome.unwrap_violation().detail, "n1.2: broken");
     }
 }

@@ -4,7 +4,7 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::observed::chatter;
-use super::{CRASH, link, ms, node, on, plan};
+use super::{CRASH, link, ms, node, on, plan, seeded};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::PlanError;
 use crate::record::{Outcome, Run};
@@ -112,8 +112,8 @@ fn event_peer_is_the_named_node_or_a_random_other() {
     assert_eq!(timeline(&run).0, Some(link(3, 1)));
     let mut peers = SortedSet::new();
     for seed in 0..20 {
-        let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, to_peer.clone())]);
-        plan.seed = seed;
+        let started = Trigger::NodeStarted(NodeId(2));
+        let plan = seeded(seed, [on(started, 1, cut, to_peer.clone())]);
         let Some(Target::Link { from, to }) = timeline(&chatter().run(&plan)).0 else {
             panic!("no link was cut");
         };
@@ -136,10 +136,8 @@ fn unknown_trigger_event_is_rejected() {
             panic!("{error:?}");
         };
         assert_eq!(name, "disk.replaced");
-        assert!(
-            error.to_string().contains("there are disk.read, "),
-            "{error}"
-        );
+        let text = error.to_string();
+        assert!(text.contains("there are disk.read, "), "{text}");
     }
     let error = refused(Episode {
         start: Start::At(ms(5)),

@@ -4,14 +4,17 @@ use super::{episode, node, plan};
 use crate::fault::{Corruption, ExtendedFault, Fault, Target};
 use crate::report::describe_episode;
 
+/// Returns the limits of a link, an uplink and a disk.
+pub(super) const fn limits(bytes_per_second: u64) -> [ExtendedFault; 3] {
+    [
+        ExtendedFault::LinkBandwidth { bytes_per_second },
+        ExtendedFault::UplinkBandwidth { bytes_per_second },
+        ExtendedFault::DiskThroughput { bytes_per_second },
+    ]
+}
+
 fn all() -> impl Iterator<Item = ExtendedFault> {
-    let rates = [1, u64::MAX].into_iter().flat_map(|bytes_per_second| {
-        [
-            ExtendedFault::LinkBandwidth { bytes_per_second },
-            ExtendedFault::UplinkBandwidth { bytes_per_second },
-            ExtendedFault::DiskThroughput { bytes_per_second },
-        ]
-    });
+    let rates = [1, u64::MAX].into_iter().flat_map(limits);
     let corruptions = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
     rates.chain(corruptions).chain([
         ExtendedFault::Stop,

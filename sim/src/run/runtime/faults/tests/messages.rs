@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use steadfast::runtime::{Network, NodeId, Port, SendError};
 
 use super::observed::Effect::{Delivered, Dropped, Refused};
-use super::observed::{Effect, Observed, chatter};
+use super::observed::{Effect, Observed, chatter, is_on_link};
 use super::{MILLISECOND, episode, link, ms, node, plan, runtime};
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::record::Run;
@@ -128,10 +128,8 @@ fn bimodal_delay_is_mostly_fast_and_sometimes_slow() {
         slow: ms(100),
         slow_probability: 0.2,
     });
-    let slow = delays
-        .iter()
-        .filter(|after| **after >= 100 * MILLISECOND)
-        .count();
+    let is_slow = |after: &&u64| **after >= 100 * MILLISECOND;
+    let slow = delays.iter().filter(is_slow).count();
     assert!((4..24).contains(&slow), "{slow} of {}", delays.len());
     let fast = delays.iter().filter(|after| **after <= 3 * MILLISECOND);
     assert_eq!(fast.count() + slow, delays.len());
@@ -162,10 +160,7 @@ fn reordered_message_falls_behind_later_ones_within_the_window() {
         window: ms(50),
     };
     let observed = run_on_link(1, 2, &[(reorder, 200..800)]);
-    let on_link = observed
-        .arrivals
-        .iter()
-        .filter(|id| (id.from, id.to) == (NodeId(1), NodeId(2)));
+    let on_link = observed.arrivals.iter().filter(|id| is_on_link(id, 1, 2));
     let ordinals: Vec<_> = on_link.map(|id| id.ordinal).collect();
     let overtaken = ordinals.windows(2).filter(|pair| pair[0] > pair[1]).count();
     assert!(overtaken > 5, "{overtaken}");
@@ -177,13 +172,8 @@ fn reordered_message_falls_behind_later_ones_within_the_window() {
 #[test]
 fn held_messages_are_released_in_order() {
     let observed = run_on_link(1, 2, &[(Fault::Hold, 200..500)]);
-    let held: Vec<_> = observed
-        .sent
-        .iter()
-        .filter(|(id, at)| {
-            (id.from, id.to) == (NodeId(1), NodeId(2)) && (200..500).contains(&(*at / MILLISECOND))
-        })
-        .collect();
+    let on_link = observed.sent.iter().filter(|(id, _)| is_on_link(id, 1, 2));
+    let held = Vec::from_iter(on_link.filter(|(_, at)| (200..500).contains(&(*at / MILLISECOND))));
     assert_eq!(held.len(), 30);
     for (id, at) in &held {
         let [Delivered(0, after)] = observed.effects[id][..] else {
@@ -235,11 +225,8 @@ fn cut_drops_new_messages_but_not_those_in_flight() {
 #[test]
 fn cut_with_in_flight_also_drops_messages_in_flight() {
     let observed = cut_with_messages_in_flight(true);
-    let in_flight_messages = observed
-        .link(1, 2)
-        .filter(|(at, _)| (470..500).contains(&(at / MILLISECOND)));
     let mut lost = 0;
-    for (at, effects) in in_flight_messages {
+    for (at, effects) in observed.link_during(1, 2, 470..500) {
         let [Dropped(DropCause::CutInFlight, after)] = effects else {
             panic!("sent at {at}: {effects:?}");
         };
@@ -281,26 +268,21 @@ fn each_partition_target_cuts_only_its_links() {
 /// One episode of every kind on messages, on links that overlap.
 fn storm() -> Vec<Episode> {
     let mean = ms(4);
+    let reorder = Fault::Reorder {
+        probability: 0.3,
+        window: ms(9),
+    };
     let faults = [
         (Fault::Drop { probability: 0.3 }, link(1, 2)),
         (Fault::Drop { probability: 0.2 }, node(1)),
         (Fault::Delay(Delay::Exponential { mean }), link(2, 3)),
         (Fault::Duplicate { probability: 0.4 }, Target::All),
-        (
-            Fault::Reorder {
-                probability: 0.3,
-                window: ms(9),
-            },
-            node(3),
-        ),
+        (reorder, node(3)),
         (Fault::Cut { in_flight: true }, link(3, 1)),
         (Fault::Hold, link(2, 1)),
     ];
-    faults
-        .into_iter()
-        .zip(0..)
-        .map(|((fault, target), k)| episode(fault, target, 100 + 50 * k, 600 + 50 * k))
-        .collect()
+    let staggered = |(k, (fault, target))| episode(fault, target, 100 + 50 * k, 600 + 50 * k);
+    (0_u64..).zip(faults).map(staggered).collect()
 }
 
 #[test]
@@ -320,10 +302,8 @@ fn removing_an_episode_does_not_affect_other_links() {
             let others = &rest.effects[id];
             assert_eq!(effects.len(), others.len(), "{id} without {removed}");
             for (effect, other) in effects.iter().zip(others) {
-                assert!(
-                    is_same(*effect, *other),
-                    "{id} without {removed}: {effect:?} {other:?}"
-                );
+                let is_same = is_same(*effect, *other);
+                assert!(is_same, "{id} without {removed}: {effect:?} {other:?}");
             }
             compared += 1;
         }
@@ -339,12 +319,9 @@ fn faults_on_one_link_are_independent() {
     let (_, both) = run([double.clone(), drop]);
     let (_, doubled) = run([double]);
     let lost = |observed: &Observed| -> Vec<_> {
-        observed
-            .effects
-            .iter()
-            .filter(|(_, effects)| matches!(effects[..], [Dropped(..)]))
-            .map(|(id, _)| *id)
-            .collect()
+        let all = observed.effects.iter();
+        let lost = all.filter(|(_, effects)| matches!(effects[..], [Dropped(..)]));
+        lost.map(|(id, _)| *id).collect()
     };
     assert_eq!(lost(&alone), lost(&both));
     assert!(lost(&alone).len() > 10 && lost(&doubled).is_empty());

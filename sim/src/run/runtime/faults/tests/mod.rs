@@ -20,9 +20,9 @@ use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
 use crate::run::world::World;
+use crate::trace::fixture::CRASH;
 
 const MILLISECOND: u64 = 1_000_000;
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -33,6 +33,13 @@ fn plan(episodes: impl IntoIterator<Item = Episode>) -> Plan {
     let mut plan = Plan::new("script", 23, 3);
     plan.limits.safety = ms(1_000);
     plan.episodes.extend(episodes);
+    plan
+}
+
+/// Like `plan`, with another seed.
+fn seeded(seed: u64, episodes: impl IntoIterator<Item = Episode>) -> Plan {
+    let mut plan = plan(episodes);
+    plan.seed = seed;
     plan
 }
 

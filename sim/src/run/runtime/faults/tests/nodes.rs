@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Spawner, TaskEnd};
 
-use super::observed::{Effect, Observed, chatter};
+use super::observed::{Effect, Observed, chatter, is_on_link};
 use super::{CRASH, MILLISECOND, episode, link, ms, node, on, plan};
 use crate::fault::{Episode, Fault, Target, Trigger};
 use crate::record::Run;
@@ -61,11 +61,10 @@ fn crashed_node_is_silent_and_restarts_when_the_episode_ends() {
 
 #[test]
 fn crash_of_a_node_that_is_down_is_not_effective_and_delays_the_restart() {
-    let overlapping = [
+    let run = run([
         episode(CRASH, node(2), 200, 400),
         episode(CRASH, node(2), 300, 600),
-    ];
-    let run = run(overlapping);
+    ]);
     let expected = [(0, started(1)), (200, crashed(1, false)), (600, started(2))];
     assert_eq!(life_of(&run, 2), expected);
     assert!(run.report.episodes[0].effective);
@@ -91,19 +90,14 @@ fn message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
         episode(cut, link(1, 2), 200, 500),
     ]);
     let observed = Observed::new(&run);
-    let is_meanwhile = |at: u64| (201..500).contains(&(at / MILLISECOND));
-    let mut lost = 0;
-    for (at, effects) in observed.link(1, 2).filter(|(at, _)| is_meanwhile(*at)) {
-        assert!(
-            matches!(effects, [Effect::Dropped(DropCause::Cut, 0)]),
-            "{at}: {effects:?}"
-        );
-        lost += 1;
+    let lost = observed.link_during(1, 2, 201..500);
+    for (at, effects) in &lost {
+        assert_eq!(*effects, [Effect::Dropped(DropCause::Cut, 0)], "{at}");
     }
-    assert!(lost >= 29, "{lost}");
-    let refused = observed.effects.iter().filter(|(id, effects)| {
-        (id.from, id.to) == (NodeId(3), NodeId(2)) && effects[..] == [Effect::Refused]
-    });
+    assert!(lost.len() >= 29, "{}", lost.len());
+    let all = observed.effects.iter();
+    let on_link = all.filter(|(id, _)| is_on_link(id, 3, 2));
+    let refused = on_link.filter(|(_, effects)| effects[..] == [Effect::Refused]);
     assert!((29..=31).contains(&refused.count()));
 }
 
@@ -177,17 +171,11 @@ fn paused_node_does_nothing_until_it_resumes() {
     let expected = [(0, started(1)), (200, Paused), (500, Resumed)];
     assert_eq!(life_of(&run, 2), expected);
     let observed = Observed::new(&run);
-    let sent = |from, to| {
-        let sent = observed.link(from, to).map(|(at, _)| at / MILLISECOND);
-        sent.filter(|at| (201..500).contains(at)).count()
-    };
+    let sent = |from, to| observed.link_during(from, to, 201..500).len();
     assert_eq!((sent(2, 1), sent(2, 3)), (0, 0));
     assert!(sent(1, 2) >= 29 && sent(3, 1) >= 29);
     // Work that became due in the meantime is delayed, not lost.
-    let late = observed
-        .link(2, 1)
-        .filter(|(at, _)| at / MILLISECOND == 500);
-    assert!(late.count() >= 29);
+    assert!(observed.link_during(2, 1, 500..501).len() >= 29);
     assert!(run.report.episodes[0].effective);
 }
 
@@ -218,11 +206,7 @@ fn node_that_crashes_during_a_pause_restarts_paused() {
         (600, Resumed),
     ];
     assert_eq!(life_of(&run, 2), expected);
-    let observed = Observed::new(&run);
-    let sent = observed
-        .link(2, 1)
-        .filter(|(at, _)| (201..600).contains(&(at / MILLISECOND)));
-    assert_eq!(sent.count(), 0);
+    assert_eq!(Observed::new(&run).link_during(2, 1, 201..600), []);
 }
 
 #[test]
@@ -285,11 +269,9 @@ fn episode_begins_at_the_counted_occurrence_of_its_trigger() {
     let crash_times = |episode: Episode| {
         let run = run([episode]);
         let report = run.report.episodes[0].clone();
-        let crashes: Vec<_> = life_of(&run, 2)
-            .into_iter()
-            .filter(|(_, event)| matches!(event, NodeEvent::Crashed { .. }))
-            .map(|(at, _)| at)
-            .collect();
+        let life = life_of(&run, 2).into_iter();
+        let crashes = life.filter(|(_, event)| matches!(event, NodeEvent::Crashed { .. }));
+        let crashes = Vec::from_iter(crashes.map(|(at, _)| at));
         (crashes, report.armed, report.fired)
     };
     assert_eq!(crash_times(on(started_node(2), 1)), (vec![0], true, true));
@@ -327,9 +309,8 @@ fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
     }
     let script = script().boot(|node, _| async move {
         let start = |context: Context<SimRuntime>| async move {
-            let inner = context
-                .runtime()
-                .spawn("inner".into(), std::future::pending());
+            let runtime = context.runtime();
+            let inner = runtime.spawn("inner".into(), std::future::pending());
             inner.ended().await;
         };
         stray();
@@ -339,9 +320,7 @@ fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
     let mut plan = plan([]);
     plan.topology.nodes = 1;
     let run = script.run(&plan);
-    let tasks: Vec<_> = events!(run.trace.iter(), Task)
-        .map(|(_, event)| event)
-        .collect();
+    let tasks = Vec::from_iter(events!(run.trace.iter(), Task).map(|(_, event)| event));
     let [
         TaskEvent::Foreign { count: 0 },
         TaskEvent::Spawned {

@@ -1,5 +1,7 @@
 //! The observed outcome of each message in a run.
 
+use std::ops::Range;
+
 use steadfast::__private::collections::SortedMap;
 use steadfast::failure::Severity;
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port};
@@ -63,24 +65,36 @@ impl Observed {
 
     /// Returns the messages of one link with their send times and outcomes.
     pub(super) fn link(&self, from: u32, to: u32) -> impl Iterator<Item = (u64, &[Effect])> {
-        let of_link = move |id: &MessageId| (id.from, id.to) == (NodeId(from), NodeId(to));
-        let sent = self.sent.iter().filter(move |(id, _)| of_link(id));
+        let all = self.sent.iter();
+        let sent = all.filter(move |(id, _)| is_on_link(id, from, to));
         sent.map(|(id, at)| (*at, self.effects[id].as_slice()))
     }
 
+    /// Like `link`, for the messages that were sent within a range of milliseconds.
+    pub(super) fn link_during(
+        &self,
+        from: u32,
+        to: u32,
+        span: Range<u64>,
+    ) -> Vec<(u64, &[Effect])> {
+        let is_within = |(at, _): &(u64, _)| span.contains(&(at / super::MILLISECOND));
+        self.link(from, to).filter(is_within).collect()
+    }
+
     /// Returns the latencies of messages sent on a link within a range of milliseconds.
-    pub(super) fn delays(&self, from: u32, to: u32, span: std::ops::Range<u64>) -> Vec<u64> {
-        let sent = self
-            .link(from, to)
-            .filter(|(at, _)| span.contains(&(at / super::MILLISECOND)));
-        let delays = sent
-            .flat_map(|(_, effects)| effects)
-            .filter_map(|effect| match effect {
-                Effect::Delivered(0, after) => Some(*after),
-                Effect::Delivered(..) | Effect::Dropped(..) | Effect::Refused => None,
-            });
+    pub(super) fn delays(&self, from: u32, to: u32, span: Range<u64>) -> Vec<u64> {
+        let sent = self.link_during(from, to, span).into_iter();
+        let effects = sent.flat_map(|(_, effects)| effects);
+        let delays = effects.filter_map(|effect| match effect {
+            Effect::Delivered(0, after) => Some(*after),
+            Effect::Delivered(..) | Effect::Dropped(..) | Effect::Refused => None,
+        });
         delays.collect()
     }
+}
+
+pub(super) fn is_on_link(id: &MessageId, from: u32, to: u32) -> bool {
+    (id.from, id.to) == (NodeId(from), NodeId(to))
 }
 
 /// Every node sends to every other one every 10 milliseconds.

@@ -6,7 +6,7 @@ use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
 
-use super::{CRASH, MILLISECOND, episode, ms, node, plan, runtime};
+use super::{CRASH, MILLISECOND, episode, ms, node, plan, runtime, seeded};
 use crate::fault::{Episode, ExtendedFault, Fault};
 use crate::run::script::{events, of_node, run_workload, script};
 use crate::run::world::World;
@@ -22,11 +22,7 @@ fn life(episodes: impl IntoIterator<Item = Episode>) -> Vec<(u64, &'static str)>
         context.exit_requested().await;
         context.runtime().sleep(ms(100)).await;
     });
-    let script = script.drive(|world| async move {
-        world.sleep_until(ms(900)).await;
-        Ok(())
-    });
-    let run = script.run_passing(&plan(episodes));
+    let run = script.idle_until(ms(900)).run_passing(&plan(episodes));
     let life = events!(of_node(&run.trace, 2), Node).map(|(time, event)| {
         let word = match event {
             NodeEvent::Started { .. } => "started",
@@ -81,10 +77,7 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
             found.lock().unwrap().push(len);
         }
     });
-    let script = script.drive(|world| async move {
-        world.sleep_until(ms(900)).await;
-        Ok(())
-    });
+    let script = script.idle_until(ms(900));
     script.run_passing(&plan([
         episode(KILL, node(2), 200, 300),
         episode(CRASH, node(2), 400, 500),
@@ -162,8 +155,7 @@ fn store_errors_are_those_that_an_engine_may_return() {
     let mut seen = SortedSet::new();
     for seed in 0..200 {
         let errors = ExtendedFault::StoreErrors.into();
-        let mut plan = plan([episode(errors, node(1), 200, 600)]);
-        plan.seed = seed;
+        let plan = seeded(seed, [episode(errors, node(1), 200, 600)]);
         seen.insert(run_workload(&plan, workload).1);
     }
     assert_eq!(seen.len(), 7, "{seen:?}");

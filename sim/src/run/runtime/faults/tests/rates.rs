@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::runtime::{Clock, FileName, Network, NodeId, Port, Spawner, Storage};
 
+use super::extended::limits;
 use super::observed::{Effect, Observed};
 use super::{MILLISECOND, episode, link, ms, node, plan, runtime};
-use crate::fault::{Episode, ExtendedFault, Fault, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::record::Run;
 use crate::run::runtime::OpenFlags;
 use crate::run::scenario::TestError;
@@ -22,18 +23,9 @@ use crate::sockets::{TcpListener, TcpStream, address};
 /// One kilobyte per millisecond.
 const RATE: u64 = 1_000_000;
 
-const LINK: Fault = ExtendedFault::LinkBandwidth {
-    bytes_per_second: RATE,
-}
-.to_fault();
-const UPLINK: Fault = ExtendedFault::UplinkBandwidth {
-    bytes_per_second: RATE,
-}
-.to_fault();
-const DISK: Fault = ExtendedFault::DiskThroughput {
-    bytes_per_second: RATE,
-}
-.to_fault();
+const LINK: Fault = limits(RATE)[0].to_fault();
+const UPLINK: Fault = limits(RATE)[1].to_fault();
+const DISK: Fault = limits(RATE)[2].to_fault();
 
 /// Runs a workload from 100 ms on, and checks that it completes.
 fn run<F>(episodes: &[Episode], work: impl Fn(World) -> F + Send + Sync + 'static) -> Run
@@ -116,9 +108,7 @@ fn slow_uplink_is_shared_by_outgoing_messages_only() {
 
 #[test]
 fn lower_of_two_limits_applies() {
-    let faster = ExtendedFault::UplinkBandwidth {
-        bytes_per_second: 2 * RATE,
-    };
+    let [_, faster, _] = limits(2 * RATE);
     let limits = [LINK, faster.into()].map(|fault| episode(fault, node(1), 50, 900));
     assert_queued(&limits, &[(1, 2, 100, 100), (1, 2, 100, 200)]);
 }

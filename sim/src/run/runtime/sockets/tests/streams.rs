@@ -16,11 +16,11 @@ use crate::record::{Outcome, Run};
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
 use crate::sockets::{TcpListener, TcpStream, address, lookup};
+use crate::trace::fixture::{CRASH, note, on_node};
 use crate::trace::{RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 80;
-const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 fn at(node: u32) -> SocketAddr {
     SocketAddr::new(address(NodeId(node)), PORT)
@@ -31,6 +31,11 @@ async fn connect(to: SocketAddr) -> std::io::Result<TcpStream> {
     let stream = TcpStream::connect(&runtime, None, to)?;
     poll_fn(|context| stream.poll_connected(context)).await?;
     Ok(stream)
+}
+
+async fn accept(listener: &TcpListener) -> TcpStream {
+    let accepted = poll_fn(|context| listener.poll_accept(context)).await;
+    accepted.unwrap().0
 }
 
 async fn error_of(to: SocketAddr) -> Option<ErrorKind> {
@@ -66,12 +71,10 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> std::io::Result<()> {
 
 /// Echoes each connection's data, one connection at a time.
 async fn echo(context: Context<SimRuntime>) {
-    let listener =
-        TcpListener::bind(context.runtime(), at(context.runtime().node().0), 16).unwrap();
+    let runtime = context.runtime();
+    let listener = TcpListener::bind(runtime, at(runtime.node().0), 16).unwrap();
     loop {
-        let (stream, _) = poll_fn(|context| listener.poll_accept(context))
-            .await
-            .unwrap();
+        let stream = accept(&listener).await;
         while let Ok(bytes) = read(&stream).await
             && !bytes.is_empty()
         {
@@ -91,7 +94,7 @@ fn plan(nodes: u32) -> Plan {
 /// Returns a plan with one fault on one node.
 fn plan_with(nodes: u32, fault: Fault, node: u32, time: Range<Duration>) -> Plan {
     let mut plan = plan(nodes);
-    plan.episodes = vec![Episode::during(fault, Target::Node(NodeId(node)), time)];
+    plan.episodes = vec![on_node(fault, node, time)];
     plan
 }
 
@@ -239,9 +242,8 @@ fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
         script.run_passing(&plan)
     }));
     for text in ["silent", "refusing"] {
-        let note = TraceEvent::Run(RunEvent::Note { text: text.into() });
         let mut records = runs.iter().flat_map(|run| &run.trace);
-        assert!(records.any(|record| record.event == note), "{text}");
+        assert!(records.any(|record| record.event == note(text)), "{text}");
     }
 }
 
@@ -256,8 +258,7 @@ fn workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
         let taken = TcpListener::bind(runtime, address, 1).err();
         assert_eq!(taken.map(|error| error.kind()), Some(ErrorKind::AddrInUse));
         loop {
-            let accepted = poll_fn(|context| listener.poll_accept(context)).await;
-            let (stream, _) = accepted.unwrap();
+            let stream = accept(&listener).await;
             let name = runtime.node().to_string();
             write(&stream, name.as_bytes()).await.unwrap();
         }

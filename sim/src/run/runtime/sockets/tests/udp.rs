@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Fault, Target};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
 use crate::sockets::{UdpSocket, address};
+use crate::trace::fixture::permanent;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -36,12 +37,8 @@ fn datagrams_are_lost_duplicated_and_reordered_but_never_split() {
             window,
         },
     ] {
-        plan.episodes.push(Episode {
-            fault,
-            target: Target::All,
-            start: Start::At(Duration::ZERO),
-            duration: None,
-        });
+        let episode = permanent(fault, Target::All, Duration::ZERO);
+        plan.episodes.push(episode);
     }
     let echo = script().process(|context| async move {
         let here = SocketAddr::new(address(NodeId(1)), 53);
