@@ -248,22 +248,18 @@ fn faults(seed: u64) -> Vec<Episode> {
         let member = node("member", 3);
         let cut = Fault::Cut { in_flight: true };
         let crash = Fault::Crash { wipe_disk: false };
-        let between = |left, right: &[u32]| Target::Between {
-            left: vec![left],
-            right: right
-                .iter()
-                .copied()
-                .map(NodeId)
-                .filter(|member| *member != left)
-                .collect(),
+        let peers = (1..=3).map(NodeId).filter(|peer| *peer != member).collect();
+        let within_cluster = Target::Between {
+            left: vec![member],
+            right: peers,
         };
         let (fault, target) = match key.with_text("kind").below(8) {
             0 | 1 => (crash, Target::Node(any)),
             // A power failure of the whole etcd cluster.
-            2 => (crash, between(member, &[1, 2, 3])),
+            2 => (crash, within_cluster),
             3 | 4 => (cut, Target::Node(any)),
             // The apps still reach the member.
-            5 => (cut, between(member, &[1, 2, 3])),
+            5 => (cut, within_cluster),
             _ => (Fault::Pause, Target::Node(any)),
         };
         let start = SECOND.mul_f64(3.0 * (f64::from(index) + key.with_text("start").unit()));

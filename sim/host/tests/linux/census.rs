@@ -73,9 +73,8 @@ async fn app() -> Checked {
                 sleep(SECOND / 100).await;
                 std::thread::spawn(|| eprintln!("denied")).join().unwrap();
                 tokio::spawn(sleep(7 * 86_400 * SECOND));
-                timeout(SECOND, tokio::spawn(sleep(9 * SECOND)))
-                    .await
-                    .unwrap_err();
+                let slow = tokio::spawn(sleep(9 * SECOND));
+                timeout(SECOND, slow).await.unwrap_err();
                 tokio::spawn(refuse(false)).await?.unwrap_err();
             }
         }
@@ -96,10 +95,8 @@ fn tasks_of_a_node_are_counted_beside_a_process_host() {
     };
     let test = with_client().host("app", move || serve(leak));
     let idle = Process::command("sleep").args(["infinity"]);
-    assert_fails(
-        test.process_host("db", idle),
-        &["census.rs:", "leak: 3, 6, 9"],
-    );
+    let test = test.process_host("db", idle);
+    assert_fails(test, &["census.rs:", "leak: 3, 6, 9"]);
 }
 
 #[test]
@@ -116,10 +113,8 @@ fn tasks_of_libraries_are_counted() {
 
 #[test]
 fn lost_errors_and_panics_of_tasks_are_found() {
-    assert_fails(
-        with_app("error"),
-        &["3 tasks", "census::refuse", "on app: refused"],
-    );
+    let parts = ["3 tasks", "census::refuse", "on app: refused"];
+    assert_fails(with_app("error"), &parts);
     assert_fails(with_app("panic"), &[") panicked", "on app: broken"]);
     let exiting = Process::new(app).env("MODE", "printed");
     let test = test().check_tasks().client("client", async || {
@@ -128,10 +123,8 @@ fn lost_errors_and_panics_of_tasks_are_found() {
         sleep(SECOND).await;
         io::Result::Ok(())
     });
-    assert_fails(
-        test.process_host("app", exiting),
-        &["panicked at a library"],
-    );
+    let test = test.process_host("app", exiting);
+    assert_fails(test, &["panicked at a library"]);
 }
 
 #[test]

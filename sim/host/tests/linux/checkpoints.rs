@@ -36,10 +36,8 @@ async fn stale_tokens_are_rejected(store: &Postgres) {
     assert_eq!(load(store, "a", 5).await, None);
     store.save(&[row("a", 5, 7, Some("old"))]).await.unwrap();
     assert_eq!(load(store, "a", 6).await.unwrap(), "old");
-    store
-        .save(&[row("a", 5, 8, Some("stale"))])
-        .await
-        .unwrap_err();
+    let stale = [row("a", 5, 8, Some("stale"))];
+    store.save(&stale).await.unwrap_err();
     store.load("a", token(5)).await.unwrap_err();
     assert_eq!(load(store, "a", 6).await.unwrap(), "old");
     // The sequence numbers of the new instance start again.
@@ -53,21 +51,17 @@ async fn late_writes_are_rejected_and_retries_succeed(store: &Postgres) {
     }
     // A repeated load must not reset the sequence number.
     load(store, "b", 1).await;
-    store
-        .save(&[row("b", 1, 1, Some("first"))])
-        .await
-        .unwrap_err();
+    let late = [row("b", 1, 1, Some("first"))];
+    store.save(&late).await.unwrap_err();
     assert_eq!(load(store, "b", 1).await.unwrap(), "second");
 }
 
 async fn deleted_state_is_not_revived(store: &Postgres) {
     load(store, "B", 1).await;
-    store.save(&[row("B", 1, 1, Some("alive"))]).await.unwrap();
+    let alive = [row("B", 1, 1, Some("alive"))];
+    store.save(&alive).await.unwrap();
     store.save(&[row("B", 1, 2, None)]).await.unwrap();
-    store
-        .save(&[row("B", 1, 1, Some("alive"))])
-        .await
-        .unwrap_err();
+    store.save(&alive).await.unwrap_err();
     assert_eq!(load(store, "B", 2).await, None);
 }
 

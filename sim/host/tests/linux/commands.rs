@@ -1,6 +1,7 @@
 //! Installed programs, and what they see of the real machine.
 
 use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::panic::catch_unwind;
 use std::process::Command;
 
@@ -11,28 +12,25 @@ use steadfast_sim::Test;
 
 use super::calls::raw::forbid;
 use super::{
-    CRASH, Checked, assert_contains, assert_fails, deterministic, is_missing, test, test_with,
+    CRASH, Checked, as_client, as_server, assert_contains, assert_fails, deterministic, is_missing,
+    read_capsule, server_log, shell, test, test_with, this_test_again,
 };
 
 /// Marks a new execution of a test.
 const INNER: &str = "STEADFAST_HOST_INNER";
 
-fn shell(script: &str) -> Process {
-    Process::command("sh").args(["-ec", script])
+fn as_script(process: Process) -> Test {
+    test().process_client("script", process)
 }
 
 fn script(script: &str) -> Test {
-    test().process_client("script", shell(script))
+    as_script(shell(script))
 }
 
 /// Executes the calling test again with a variable, and returns its output.
 fn output_with(name: &str, value: &std::ffi::OsStr) -> String {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([
-        std::thread::current().name().unwrap(),
-        "--exact",
-        "--nocapture",
-    ]);
+    let mut command = this_test_again();
+    command.arg("--nocapture");
     let output = command.env(INNER, "1").env(name, value).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
@@ -46,8 +44,8 @@ fn shell_script_is_deterministic_and_sees_a_small_machine() {
          env -i env | grep -q OPENSSL_ia32cap
          timeout 2 sleep 5 || test $? = 124; head -c8 /dev/urandom | od -x; mktemp",
     );
-    let test = deterministic(test()).start_date(1_935_619_200 * super::SECOND);
-    test.process_client("script", process.cpus(5))
+    let test = deterministic(as_script(process.cpus(5)));
+    test.start_date(1_935_619_200 * super::SECOND)
         .run_programs();
 }
 
@@ -57,9 +55,7 @@ fn crash_kills_descendants_and_keeps_only_synced_data() {
         "echo found $(cat /log); echo synced >> /log; sync /log; echo unsynced >> /log
          (sleep 1.5; echo child survived) & sleep 0.2; kill -0 $!; sleep 1.2; kill $!; sleep 100",
     );
-    let log = test_with(CRASH)
-        .process_host("server", process.file("/log", ""))
-        .event_log(0);
+    let log = server_log(CRASH, process.file("/log", ""));
     assert_contains(&log, &["[server] found synced\n"]);
     assert!(!log.contains("child survived"), "{log}");
 }
@@ -72,7 +68,7 @@ fn installed_files_are_read_only_and_others_are_hidden() {
         fs::create_dir(&shown).unwrap();
         fs::write(shown.join("file"), "intact").unwrap();
         fs::write(&hidden, "secret").unwrap();
-        std::os::unix::fs::symlink(&hidden, shown.join("link")).unwrap();
+        symlink(&hidden, shown.join("link")).unwrap();
         let process = shell(
             "cd $0; test $(cat file) = intact; test $(cat /copy/file) = intact
              for change in 'echo >> file' 'rm file' 'mv file other' 'chmod 0 file' \
@@ -85,10 +81,7 @@ fn installed_files_are_read_only_and_others_are_hidden() {
             .args([&shown])
             .visible(&shown)
             .copy(shown.join("file"), "/copy/file");
-        test()
-            .deny_real_io()
-            .process_client("script", process)
-            .run_programs();
+        as_script(process).deny_real_io().run_programs();
         assert_eq!(fs::read_to_string(shown.join("file")).unwrap(), "intact");
         assert_eq!(fs::read_dir(&shown).unwrap().count(), 2);
     });
@@ -105,7 +98,7 @@ fn repeated_lookups_resolve_links_and_stay_within_the_visible_directory() {
             fs::write(path(name).join("file"), "text").unwrap();
         }
         for (target, link) in [("real", "shown/link"), ("missing", "shown/dangling")] {
-            std::os::unix::fs::symlink(target, path(link)).unwrap();
+            symlink(target, path(link)).unwrap();
         }
         let process = shell(
             "cd $0; for round in 1 2; do
@@ -115,7 +108,7 @@ fn repeated_lookups_resolve_links_and_stay_within_the_visible_directory() {
              done",
         );
         let process = process.args([path("shown")]).visible(path("./shown/"));
-        test().process_client("script", process).run_programs();
+        as_script(process).run_programs();
     });
     checked.unwrap();
 }
@@ -123,15 +116,14 @@ fn repeated_lookups_resolve_links_and_stay_within_the_visible_directory() {
 #[test]
 fn host_that_a_shell_has_executed_needs_no_signal_handler() {
     let server = shell("trap exit TERM; exec sleep 1000");
-    script("sleep 1")
-        .process_host("server", server)
-        .run_programs();
+    let test = script("sleep 1").process_host("server", server);
+    test.run_programs();
 }
 
 #[test]
 fn provided_script_is_executable_and_its_output_is_not_taken_for_dev_null() {
     let process = shell("/run.sh").file("/run.sh", "#!/bin/sh\necho found | grep found");
-    let log = test().process_client("script", process).event_log(0);
+    let log = as_script(process).event_log(0);
     assert_contains(&log, &["[script] found"]);
 }
 
@@ -151,12 +143,12 @@ fn program_behind_a_link_sees_its_prefix_and_its_public_configuration() {
             ("/etc/shells", "lib/public"),
             ("../private", "lib/private"),
         ] {
-            std::os::unix::fs::symlink(target, path(link)).unwrap();
+            symlink(target, path(link)).unwrap();
         }
         let script =
             "cd ${0%/bin/sh}; cat pyvenv.cfg lib/public; test ! -e private; test ! -e lib/private";
         let process = Process::command(path("bin/sh")).args(["-ec", script]);
-        test().process_client("script", process).run_programs();
+        as_script(process).run_programs();
     });
     checked.unwrap();
 }
@@ -172,11 +164,7 @@ fn shell_finds_the_programs_of_an_active_environment() {
     fs::write(path("pyvenv.cfg"), "").unwrap();
     for name in ["bin/tool", "bin/cat"] {
         fs::write(path(name), "#!/bin/sh\necho found").unwrap();
-        fs::set_permissions(
-            path(name),
-            std::os::unix::fs::PermissionsExt::from_mode(0o755),
-        )
-        .unwrap();
+        fs::set_permissions(path(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     let search_path = format!("{}:/usr/bin:/bin", path("bin").display());
     assert_contains(&output_with("PATH", search_path.as_ref()), &["1 passed"]);
@@ -185,9 +173,7 @@ fn shell_finds_the_programs_of_an_active_environment() {
 #[test]
 fn minimal_proc_has_only_the_executable_and_the_descriptors() {
     let process = shell("test -x /proc/self/exe; echo > /dev/stderr; test ! -e /proc/self/stat");
-    test()
-        .process_client("script", process.minimal_proc())
-        .run_programs();
+    as_script(process.minimal_proc()).run_programs();
 }
 
 #[test]
@@ -197,12 +183,9 @@ fn replay_reports_installed_files_that_have_changed() {
         let reader = shell("cat $0; exit 1")
             .args([file.path()])
             .visible(file.path());
-        let failing = || test().process_client("script", reader.clone());
+        let failing = || as_script(reader.clone());
         let report = assert_fails(failing(), &["exit code 1"]);
-        let capsule = report
-            .lines()
-            .find_map(|line| line.strip_prefix("  capsule: "));
-        let capsule = fs::read_to_string(capsule.unwrap()).unwrap();
+        let capsule = read_capsule(&report);
         assert_contains(&capsule, &["libc.so", "bin/cat"]);
         let unchanged = assert_fails(failing().replay(&capsule), &[]);
         assert!(!unchanged.contains("installed files"), "{unchanged}");
@@ -216,18 +199,14 @@ fn replay_reports_installed_files_that_have_changed() {
 #[test]
 fn missing_executable_or_file_fails_at_once() {
     let message = |process: Process| {
-        let panic = catch_unwind(|| drop(test().process_host("server", process))).unwrap_err();
+        let panic = catch_unwind(|| drop(as_server(process))).unwrap_err();
         *panic.downcast::<String>().unwrap()
     };
-    assert!(!Process::command("no-such-server").is_installed());
-    assert_contains(
-        &message(Process::command("no-such-server")),
-        &["no-such-server", "install it"],
-    );
-    assert_contains(
-        &message(shell("").visible("/no/such/file")),
-        &["cannot read \"/no/such/file\""],
-    );
+    let missing = Process::command("no-such-server");
+    assert!(!missing.is_installed());
+    assert_contains(&message(missing), &["no-such-server", "install it"]);
+    let unreadable = shell("").visible("/no/such/file");
+    assert_contains(&message(unreadable), &["cannot read \"/no/such/file\""]);
 }
 
 #[test]
@@ -248,7 +227,7 @@ fn unsupported_call_names_the_executable_unless_the_test_chooses_its_error() {
     ];
     assert_fails(script("timeout -s STOP 1 sleep 2"), &parts);
     let refused = shell("kill -STOP $$ 2>&1 | grep 'not permitted'").fail_call("kill", libc::EPERM);
-    test().process_client("script", refused).run_programs();
+    as_script(refused).run_programs();
 }
 
 #[test]
@@ -257,9 +236,7 @@ fn failing_process_leaves_a_core_file_that_a_debugger_reads() {
         std::process::abort();
     }
     if std::env::var_os(INNER).is_some() {
-        return test()
-            .process_host("server", Process::new(give_up))
-            .run_programs();
+        return as_server(Process::new(give_up)).run_programs();
     }
     let directory = tempfile::tempdir().unwrap();
     let report = output_with("STEADFAST_CORE_DIR", directory.path().as_os_str());
@@ -269,14 +246,10 @@ fn failing_process_leaves_a_core_file_that_a_debugger_reads() {
     let (_, files) = command.unwrap_or_else(|| panic!("{report}"));
     if !is_missing(&Process::command("gdb"), "install gdb") {
         let mut gdb = Command::new("gdb");
-        let output = gdb
-            .args(["-nx", "-batch", "-ex", "bt"])
-            .args(files.split(' '))
-            .output();
-        assert_contains(
-            &String::from_utf8_lossy(&output.unwrap().stdout),
-            &["abort", "give_up"],
-        );
+        gdb.args(["-nx", "-batch", "-ex", "bt"]);
+        let output = gdb.args(files.split(' ')).output().unwrap();
+        let backtrace = String::from_utf8_lossy(&output.stdout);
+        assert_contains(&backtrace, &["abort", "give_up"]);
     }
 }
 
@@ -287,15 +260,11 @@ fn linked_program_can_execute_itself() {
         if std::env::args().len() > 1 {
             std::process::exit(7);
         }
-        let status = Command::new(std::env::current_exe()?)
-            .arg("worker")
-            .status()?;
-        assert_eq!(status.code(), Some(7));
+        let mut worker = Command::new(std::env::current_exe()?);
+        assert_eq!(worker.arg("worker").status()?.code(), Some(7));
         Ok(())
     }
-    test()
-        .process_client("client", Process::new(main))
-        .run_programs();
+    as_client(Process::new(main)).run_programs();
 }
 
 #[test]
@@ -312,12 +281,9 @@ print(id(get), {'a', 'b', 'c'}, subprocess.check_output('date'))";
     if is_missing(&python, "install python3") {
         return;
     }
-    let server = python
-        .clone()
-        .args(["-m", "http.server", "-d", "/www"])
-        .file("/www/page", "text");
+    let server = python.clone().args(["-m", "http.server", "-d", "/www"]);
     deterministic(test_with(CRASH))
-        .process_host("web", server)
+        .process_host("web", server.file("/www/page", "text"))
         .process_client("client", python.args(["-c", CLIENT]))
         .run_programs();
 }

@@ -13,24 +13,18 @@ use super::calls::raw::{
     can_trap_cpuid, hardware_random, hidden_inputs, unchecked_hardware_random,
 };
 use super::libraries::http;
-use super::{SECOND, assert_fails, deterministic, has_random_addresses, seeds, test};
+use super::{SECOND, as_client, assert_fails, deterministic, has_random_addresses, seeds, test};
 
 /// Prints values that differ between executions on a real machine.
 fn observer() {
     let observe = || {
         let stack = 0;
         let heap = Box::new(0);
-        println!(
-            "{:p} {heap:p} {:p}",
-            &raw const stack, observer as *const ()
-        );
+        let code = observer as *const ();
+        println!("{:p} {heap:p} {code:p}", &raw const stack);
         println!("{:?} {:?}", Instant::now(), SystemTime::now());
-        println!(
-            "{} {} {:?}",
-            std::process::id(),
-            nix::unistd::gettid(),
-            nix::sched::sched_getcpu()
-        );
+        let (process, thread) = (std::process::id(), nix::unistd::gettid());
+        println!("{process} {thread} {:?}", nix::sched::sched_getcpu());
         println!("{:?}", hidden_inputs());
         println!("{:?}", (0..8).collect::<HashSet<_>>());
         println!("{}", foldhash::fast::RandomState::default().hash_one(0));
@@ -57,17 +51,11 @@ fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
     // Each relayed call runs in a new execution of the test.
     let batch = digests(workload().seeds(seeds.clone()).jobs(2));
     assert_eq!(batch, digests(workload().seeds(seeds.clone()).jobs(1)));
-    let alone = relay(|_| {
-        seeds
-            .clone()
-            .flat_map(|seed| digests(workload().seeds(seed..seed + 1)))
-            .collect::<Vec<_>>()
-    });
+    let run_alone = |seed| digests(workload().seeds(seed..seed + 1));
+    let alone = relay(|_| Vec::from_iter(seeds.clone().flat_map(run_alone)));
     assert_eq!(batch, alone.unwrap());
-    assert_eq!(
-        batch.iter().map(|run| run.0).collect::<BTreeSet<_>>().len(),
-        batch.len()
-    );
+    let distinct: BTreeSet<_> = batch.iter().map(|run| run.0).collect();
+    assert_eq!(distinct.len(), batch.len());
 }
 
 #[test]
@@ -79,7 +67,7 @@ fn payloads_do_not_depend_on_the_environment_of_the_test() {
 fn divergence_names_the_hardware_generator() {
     if hardware_random().is_some() {
         let process = Process::new(|| println!("{}", unchecked_hardware_random()));
-        let test = test().check_determinism().process_client("client", process);
+        let test = as_client(process).check_determinism();
         assert_fails(test, &["not deterministic", "`rdrand`"]);
     }
 }
@@ -88,7 +76,7 @@ fn divergence_names_the_hardware_generator() {
 fn program_that_checks_for_the_hardware_generator_finds_none() {
     if can_trap_cpuid() {
         let process = Process::new(|| assert_eq!(hardware_random(), None));
-        test().process_client("client", process).run_programs();
+        as_client(process).run_programs();
     }
 }
 
@@ -101,12 +89,8 @@ fn seeds_explore_different_orders_of_threads() {
             }
         });
     }
-    let log = |seed| {
-        test()
-            .duration(SECOND)
-            .process_host("s", Process::new(main))
-            .event_log(seed)
-    };
+    let host = || test().process_host("s", Process::new(main));
+    let log = |seed| host().duration(SECOND).event_log(seed);
     let logs: String = relay(|_| (0..20).map(log).collect()).unwrap();
     assert!(logs.contains("[s] ab") && logs.contains("[s] ba"), "{logs}");
 }

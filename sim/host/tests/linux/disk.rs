@@ -8,35 +8,36 @@ use std::thread::{park, sleep};
 
 use nix::libc;
 use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
 use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::files::FileSystem;
 
 use super::calls::raw::{map_shared, sync_first_page};
-use super::{CRASH, Checked, MILLISECOND, SECOND, assert_contains, assert_fails, test, test_with};
+use super::{
+    CRASH, Checked, MILLISECOND, SECOND, assert_contains, assert_fails, server_log, test, test_with,
+};
 
-fn log(fault: impl Into<Fault>, process: Process) -> String {
-    test_with(fault.into())
-        .process_host("server", process)
-        .event_log(0)
+fn under(fault: Fault, process: Process) -> Test {
+    test_with(fault).process_host("server", process)
 }
 
-fn run(fault: Fault, process: Process) {
-    test_with(fault)
-        .process_host("server", process)
-        .run_programs();
+fn on_ext4(process: Process) -> Process {
+    process.file_system(FileSystem::Ext4)
 }
 
 fn open(path: &str) -> std::io::Result<File> {
     File::options().read(true).write(true).open(path)
 }
 
+fn open_for_writing(flags: i32) -> std::io::Result<File> {
+    File::options().write(true).custom_flags(flags).open("file")
+}
+
 /// Changes names without syncing their directory, and fails if a crash has undone that.
 fn rename_files() -> Checked {
     if fs::exists("/started")? {
-        assert!(
-            fs::exists("/data/created")? && !fs::exists("/data/journal")?,
-            "a commit is gone"
-        );
+        let is_committed = fs::exists("/data/created")? && !fs::exists("/data/journal")?;
+        assert!(is_committed, "a commit is gone");
         return Ok(());
     }
     fs::create_dir("/data")?;
@@ -55,7 +56,7 @@ fn rename_files() -> Checked {
 #[test]
 fn report_names_the_changes_that_a_crash_undid_and_ext4_keeps_them() {
     let process = Process::new(rename_files);
-    let host = |process| test_with(CRASH).process_host("server", process);
+    let host = |process| under(CRASH, process);
     let parts = [
         "a commit is gone",
         "undid the creation of /data/created (POSIX only, not on ext4), because the directory /data was not synced",
@@ -63,7 +64,7 @@ fn report_names_the_changes_that_a_crash_undid_and_ext4_keeps_them() {
         "undid the removal of /data/journal",
     ];
     assert_fails(host(process.clone()), &parts);
-    host(process.clone().file_system(FileSystem::Ext4)).run_programs();
+    host(on_ext4(process.clone())).run_programs();
     host(process).file_system(FileSystem::Ext4).run_programs();
 }
 
@@ -78,8 +79,11 @@ fn writes_through_a_mapping_are_durable_only_after_msync() {
         Ok(())
     }
     let process = Process::new(main).file("file", [0; 8_192]);
-    assert_contains(&log(CRASH, process.clone()), &["[server] [1, 0]"]);
-    assert_contains(&log(ExtendedFault::Kill, process), &["[server] [1, 1]"]);
+    assert_contains(&server_log(CRASH, process.clone()), &["[server] [1, 0]"]);
+    assert_contains(
+        &server_log(ExtendedFault::Kill, process),
+        &["[server] [1, 1]"],
+    );
 }
 
 #[test]
@@ -88,18 +92,13 @@ fn synchronous_write_makes_only_its_own_range_durable() {
         println!("{:?}", fs::read("file")?);
         open("file")?.set_len(4)?;
         open("file")?.write_all(b"ab")?;
-        let marker = File::options()
-            .write(true)
-            .custom_flags(libc::O_DSYNC)
-            .open("file")?;
+        let marker = open_for_writing(libc::O_DSYNC)?;
         marker.write_all_at(b"cd", 1)?;
         park();
         Ok(())
     }
-    assert_contains(
-        &log(CRASH, Process::new(main).file("file", "")),
-        &["[0, 99, 100, 0]"],
-    );
+    let process = Process::new(main).file("file", "");
+    assert_contains(&server_log(CRASH, process), &["[0, 99, 100, 0]"]);
 }
 
 #[test]
@@ -114,21 +113,17 @@ fn repeated_msync_does_not_save_what_a_failed_one_has_lost() {
         park();
         Ok(())
     }
-    let test =
-        test_with(Fault::DiskError { probability: 1.0 }).crash("server", 5 * SECOND..6 * SECOND);
-    let log = test
-        .process_host("server", Process::new(main).file("file", [0; 8_192]))
-        .event_log(0);
+    let process = Process::new(main).file("file", [0; 8_192]);
+    let test = under(Fault::DiskError { probability: 1.0 }, process);
+    let log = test.crash("server", 5 * SECOND..6 * SECOND).event_log(0);
     assert_eq!(log.matches("found 0").count(), 2, "{log}");
 }
 
 #[test]
 fn file_in_a_directory_of_the_image_is_durable_without_syncing_others() {
     fn main() -> Checked {
-        println!(
-            "found {:?}",
-            [fs::exists("/home/user/file")?, fs::exists("/data")?]
-        );
+        let found = [fs::exists("/home/user/file")?, fs::exists("/data")?];
+        println!("found {found:?}");
         let home = File::open("/home/user")?;
         fs::create_dir_all("/data")?;
         File::create("/home/user/file")?;
@@ -136,7 +131,8 @@ fn file_in_a_directory_of_the_image_is_durable_without_syncing_others() {
         park();
         Ok(())
     }
-    assert_contains(&log(CRASH, Process::new(main)), &["found [true, false]"]);
+    let log = server_log(CRASH, Process::new(main));
+    assert_contains(&log, &["found [true, false]"]);
 }
 
 #[test]
@@ -148,16 +144,12 @@ fn failed_sync_is_reported_once_to_every_open_descriptor() {
         assert!(other.sync_all().is_err());
         sleep(SECOND);
         let files = [&writer, &writer, &other, &open("file")?];
-        assert_eq!(
-            files.map(|file| file.sync_all().is_ok()),
-            [false, true, true, true]
-        );
+        let are_synced = files.map(|file| file.sync_all().is_ok());
+        assert_eq!(are_synced, [false, true, true, true]);
         Ok(())
     }
-    run(
-        Fault::DiskError { probability: 1.0 },
-        Process::new(main).file("file", ""),
-    );
+    let process = Process::new(main).file("file", "");
+    under(Fault::DiskError { probability: 1.0 }, process).run_programs();
 }
 
 #[test]
@@ -170,14 +162,12 @@ fn full_disk_fails_only_the_changes_that_need_space() {
         reserved.write_all_at(b"x", 99)?;
         reserved.set_len(50)?;
         for (file, offset) in [(reserved, 50), (sparse, 0)] {
-            assert_eq!(
-                file.write_at(b"x", offset).unwrap_err().kind(),
-                ErrorKind::StorageFull
-            );
+            let error = file.write_at(b"x", offset).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::StorageFull);
         }
         Ok(())
     }
-    run(Fault::DiskFull, Process::new(main));
+    under(Fault::DiskFull, Process::new(main)).run_programs();
 }
 
 #[test]
@@ -185,13 +175,12 @@ fn links_are_durable_once_their_directory_is_synced() {
     let script = "test -e kept/hard && { echo $(cat kept/*) $(stat -c %h file) lost/*; exit; }
         for to in kept lost; do ln file $to/hard; ln -s ../file $to/soft; done
         echo unsynced >> kept/hard; sync kept; sleep 100";
-    let process = Process::command("sh").args(["-c", script]);
-    let process = process
-        .file("file", "a")
-        .directory("kept")
-        .directory("lost");
+    let process = Process::command("sh")
+        .args(["-c", script])
+        .file("file", "a");
+    let process = process.directory("kept").directory("lost");
     let parts = ["[server] aa 2 lost/*", "undid the creation of /lost/hard"];
-    assert_contains(&log(CRASH, process), &parts);
+    assert_contains(&server_log(CRASH, process), &parts);
 }
 
 #[test]
@@ -201,7 +190,7 @@ fn sync_makes_all_earlier_changes_durable() {
             "echo found $(cat a/b); mkdir a; echo old > a/b; {sync}; echo new > a/b; sleep 100"
         );
         let process = Process::command("sh").args(["-c", &script]);
-        assert_contains(&log(CRASH, process), &["[server] found old"]);
+        assert_contains(&server_log(CRASH, process), &["[server] found old"]);
     }
 }
 
@@ -236,12 +225,13 @@ fn ext4_keeps_the_data_of_a_replacement_but_not_of_a_new_file() {
     let script = "test -e new && { echo $(cat renamed truncated open new); exit; }
         for to in renamed new; do echo $to > next; mv next $to; done
         echo truncated > truncated; exec 3> open; echo open >&3; sync .; sleep 100";
-    let process = Process::command("sh")
-        .args(["-c", script])
-        .file_system(FileSystem::Ext4);
+    let process = on_ext4(Process::command("sh").args(["-c", script]));
     let files = ["renamed", "truncated", "open"].into_iter();
     let process = files.fold(process, |process, path| process.file(path, "old"));
-    assert_contains(&log(CRASH, process), &["[server] renamed truncated\n"]);
+    assert_contains(
+        &server_log(CRASH, process),
+        &["[server] renamed truncated\n"],
+    );
 }
 
 #[test]
@@ -261,14 +251,12 @@ fn report_prefers_a_damaged_file_that_was_read_to_harmless_losses() {
         park();
         Ok(())
     }
-    let process = Process::new(main)
-        .file("conf", "old")
-        .file_system(FileSystem::Ext4);
+    let process = on_ext4(Process::new(main).file("conf", "old"));
     let parts = [
         "lost 1 bytes of /id in the crash (possible on ext4), an empty file is left",
         "undid the replacement of /conf (possible on ext4)",
     ];
-    assert_fails(test_with(CRASH).process_host("server", process), &parts);
+    assert_fails(under(CRASH, process), &parts);
 }
 
 #[test]
@@ -289,7 +277,7 @@ fn report_shows_the_changed_bytes_of_each_file_that_was_read_again() {
         Ok(())
     }
     let files = ["index", "pages", "undo", "old"].into_iter();
-    let process = Process::new(main).file_system(FileSystem::Ext4);
+    let process = on_ext4(Process::new(main));
     let process = files.fold(process, |process, path| process.file(path, [0; 9_000]));
     let parts = [
         "lost 3 bytes of /index",
@@ -297,7 +285,7 @@ fn report_shows_the_changed_bytes_of_each_file_that_was_read_again() {
         "lost 3 bytes of /undo",
         "undid the rename of /old to /moved",
     ];
-    let report = assert_fails(test_with(CRASH).process_host("server", process), &parts);
+    let report = assert_fails(under(CRASH, process), &parts);
     assert!(!report.contains("bytes of /moved"), "{report}");
 }
 
@@ -313,11 +301,8 @@ fn report_shows_a_failed_call_that_the_program_ignored_long_before() {
         }
         assert!(created.is_ok());
     });
-    let test = test_with(Fault::DiskFull).process_host("server", process);
-    assert_fails(
-        test,
-        &["disk `mkdir` of \"/data\" failed: No space left on device"],
-    );
+    let parts = ["disk `mkdir` of \"/data\" failed: No space left on device"];
+    assert_fails(under(Fault::DiskFull, process), &parts);
 }
 
 #[test]
@@ -326,11 +311,7 @@ fn direct_write_is_durable_after_a_sync_of_another_file() {
     struct Sector([u8; 512]);
     fn main() -> Checked {
         println!("found {}", fs::read("file")?[0]);
-        let mut options = File::options();
-        let direct = options
-            .write(true)
-            .custom_flags(libc::O_DIRECT)
-            .open("file")?;
+        let direct = open_for_writing(libc::O_DIRECT)?;
         let sector = Box::new(Sector([7; 512]));
         direct.write_all_at(&sector.0, 0)?;
         File::create("log")?.sync_all()?;
@@ -338,9 +319,6 @@ fn direct_write_is_durable_after_a_sync_of_another_file() {
         Ok(())
     }
     let process = Process::new(main).file("file", [0; 512]);
-    assert!(!log(CRASH, process.clone()).contains("found 7"));
-    assert_contains(
-        &log(CRASH, process.file_system(FileSystem::Ext4)),
-        &["found 7"],
-    );
+    assert!(!server_log(CRASH, process.clone()).contains("found 7"));
+    assert_contains(&server_log(CRASH, on_ext4(process)), &["found 7"]);
 }

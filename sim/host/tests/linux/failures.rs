@@ -5,10 +5,13 @@ use std::net::TcpListener;
 use std::process::Termination;
 use std::thread;
 
+use nix::sys::resource::{Resource, setrlimit};
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
 
-use super::{CRASH, Checked, MILLISECOND, assert_fails, test, test_with};
+use super::{
+    CRASH, Checked, MILLISECOND, as_client, as_server, assert_fails, shell, test, test_with,
+};
 
 /// Returns a test whose host fails before a crash restarts it, which must not hide the failure.
 fn host<T: Termination>(main: fn() -> T) -> Test {
@@ -19,30 +22,24 @@ fn host<T: Termination>(main: fn() -> T) -> Test {
 fn error_of_main_is_reported_with_the_error_output() {
     let main = || -> Checked { Err("no such table".into()) };
     let parts = ["server on n1: exit code 1; Error: \"no such table\""];
-    assert_fails(test().process_host("server", Process::new(main)), &parts);
+    assert_fails(as_server(Process::new(main)), &parts);
 }
 
 #[test]
 fn abort_ends_only_the_process() {
     let process = Process::new::<()>(|| std::process::abort());
-    assert_fails(
-        test().process_client("client", process),
-        &["client: killed by SIGABRT"],
-    );
+    let parts = ["client: killed by SIGABRT"];
+    assert_fails(as_client(process), &parts);
 }
 
 #[test]
 fn panic_on_any_thread_fails_the_run_unless_it_is_ignored() {
     let on_thread = || drop(thread::spawn(|| panic!("lost")).join());
-    assert_fails(
-        host(on_thread),
-        &["panicked", "lost", "in server", "failures.rs:"],
-    );
+    let parts = ["panicked", "lost", "in server", "failures.rs:"];
+    assert_fails(host(on_thread), &parts);
     host(on_thread).ignore_lost_panics().run_programs();
-    assert_fails(
-        host::<()>(|| panic!("fatal")).ignore_lost_panics(),
-        &["fatal", "failures.rs:"],
-    );
+    let on_main = host::<()>(|| panic!("fatal")).ignore_lost_panics();
+    assert_fails(on_main, &["fatal", "failures.rs:"]);
 }
 
 #[test]
@@ -50,10 +47,8 @@ fn unsupported_call_is_named_with_its_caller() {
     fn suspend_itself() {
         nix::sys::signal::raise(nix::sys::signal::SIGSTOP).unwrap();
     }
-    assert_fails(
-        host(suspend_itself),
-        &["server called `tgkill`", "job control", "suspend_itself"],
-    );
+    let parts = ["server called `tgkill`", "job control", "suspend_itself"];
+    assert_fails(host(suspend_itself), &parts);
 }
 
 #[test]
@@ -67,15 +62,13 @@ fn report_lists_refused_calls_and_hidden_paths_of_a_running_host() {
         std::fs::create_dir("/var").unwrap();
         thread::park();
     }
-    let test = test().process_host("server", Process::new(main));
+    let test = as_server(Process::new(main));
     let parts = [
         "do not simulate: `memfd_create` (ENOSYS), /proc/self/smaps; ",
         &format!("hint: server could not see paths that exist on this machine: {MANIFEST}; "),
     ];
-    assert_fails(
-        test.process_client("client", Process::new(thread::park)),
-        &parts,
-    );
+    let client = Process::new(thread::park);
+    assert_fails(test.process_client("client", client), &parts);
 }
 
 #[test]
@@ -84,29 +77,18 @@ fn replicas_give_a_hint_once() {
     let test = test().process_host("a", host()).process_host("b", host());
     let client = Process::command("sh").args(["-c", "sleep 1; exit 1"]);
     let report = assert_fails(test.process_client("client", client), &[]);
-    assert_eq!(
-        report.matches("simulate: /proc/self/smaps").count(),
-        1,
-        "{report}"
-    );
+    let hints = report.matches("simulate: /proc/self/smaps").count();
+    assert_eq!(hints, 1, "{report}");
 }
 
 #[test]
 fn files_beyond_a_quarter_of_the_memory_limit_are_refused() {
     let checked = steadfast_sim::__private::isolation::relay(|_| {
-        nix::sys::resource::setrlimit(
-            nix::sys::resource::Resource::RLIMIT_AS,
-            4_000 << 20,
-            4_000 << 20,
-        )
-        .unwrap();
-        let shell = |script| Process::command("sh").args(["-ec", script]);
+        setrlimit(Resource::RLIMIT_AS, 4_000 << 20, 4_000 << 20).unwrap();
         let test = || test().process_host("a", shell("truncate -s 33M /a; sleep 9"));
         let client = shell("sleep 1; truncate -s 990M /b");
-        assert_fails(
-            test().process_client("b", client),
-            &["more than 1000 MiB of files on all disks"],
-        );
+        let parts = ["more than 1000 MiB of files on all disks"];
+        assert_fails(test().process_client("b", client), &parts);
     });
     checked.unwrap();
 }
@@ -122,10 +104,8 @@ fn spinning_thread_is_located() {
     fn wait_for_flag() {
         while black_box(true) {}
     }
-    assert_fails(
-        host(wait_for_flag),
-        &["without a system call", "wait_for_flag"],
-    );
+    let parts = ["without a system call", "wait_for_flag"];
+    assert_fails(host(wait_for_flag), &parts);
 }
 
 #[test]
@@ -154,7 +134,7 @@ fn stalled_threads_are_listed_without_a_location_in_the_simulator() {
         "client \"client\" is waiting for another thread or process",
         "client thread 1 is waiting for another thread or process",
     ];
-    assert_fails(test().process_client("client", Process::new(main)), &parts);
+    assert_fails(as_client(Process::new(main)), &parts);
 }
 
 #[test]
@@ -164,16 +144,14 @@ fn stalled_client_is_listed_with_its_socket() {
         "stalled",
         "client \"client\" is waiting for a connection on port 81",
     ];
-    assert_fails(test().process_client("client", Process::new(main)), &parts);
+    assert_fails(as_client(Process::new(main)), &parts);
 }
 
 #[test]
 fn invalid_file_or_argument_is_reported_at_the_start() {
     let file = Process::new(|| ()).file("a", "").file("a/b", "");
-    assert_fails(
-        test().process_host("server", file),
-        &["cannot create \"a/b\""],
-    );
+    let parts = ["cannot create \"a/b\""];
+    assert_fails(as_server(file), &parts);
     let argument = Process::new(|| ()).args(["a\0b"]);
-    assert_fails(test().process_host("server", argument), &["nul byte"]);
+    assert_fails(as_server(argument), &["nul byte"]);
 }

@@ -13,10 +13,13 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::{Pid, getpgid};
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{Checked, MILLISECOND, SECOND, assert_fails, of_test_file, test};
+use super::{Checked, MILLISECOND, SECOND, assert_fails, of_test_file, test, this_test_again};
 
 /// The environment variable that is set in the child execution of a test, which is then killed.
 const VICTIM: &str = "STEADFAST_HOST_VICTIM";
+
+/// The flags that wait for a process to stop or exit without consuming its status.
+const PEEK_AT_EXIT: WaitPidFlag = WaitPidFlag::WEXITED.union(WaitPidFlag::WNOWAIT);
 
 #[test]
 fn real_sockets_and_files_are_out_of_reach() {
@@ -24,10 +27,8 @@ fn real_sockets_and_files_are_out_of_reach() {
         let [_, tcp, udp, directory] = &std::env::args().collect::<Vec<_>>()[..] else {
             return Err("three arguments are needed".into());
         };
-        assert_eq!(
-            TcpStream::connect(tcp).unwrap_err().kind(),
-            ErrorKind::ConnectionRefused
-        );
+        let refused = TcpStream::connect(tcp).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
         UdpSocket::bind("127.0.0.1:0")?.send_to(b"x", udp)?;
         let directory = Path::new(directory);
         assert!(!directory.join("real").exists());
@@ -40,7 +41,8 @@ fn real_sockets_and_files_are_out_of_reach() {
         let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("real"), "intact").unwrap();
+        let real = directory.path().join("real");
+        fs::write(&real, "intact").unwrap();
         let addresses =
             [tcp.local_addr(), udp.local_addr()].map(|address| address.unwrap().to_string());
         let process = Process::new(main).args(addresses).args([directory.path()]);
@@ -49,15 +51,10 @@ fn real_sockets_and_files_are_out_of_reach() {
         tcp.set_nonblocking(true).unwrap();
         udp.set_nonblocking(true).unwrap();
         assert_eq!(tcp.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
-        assert_eq!(
-            udp.recv(&mut [0]).unwrap_err().kind(),
-            ErrorKind::WouldBlock
-        );
+        let nothing = udp.recv(&mut [0]).unwrap_err();
+        assert_eq!(nothing.kind(), ErrorKind::WouldBlock);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
-        assert_eq!(
-            fs::read_to_string(directory.path().join("real")).unwrap(),
-            "intact"
-        );
+        assert_eq!(fs::read_to_string(real).unwrap(), "intact");
     });
     checked.unwrap();
 }
@@ -108,10 +105,7 @@ fn is_in_ptrace_stop(thread: i32) -> bool {
 fn interrupt(process: Pid) -> Checked {
     kill(process, Signal::SIGUSR1)?;
     if !is_in_ptrace_stop(process.as_raw()) {
-        waitid(
-            Id::Pid(process),
-            WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT,
-        )?;
+        waitid(Id::Pid(process), PEEK_AT_EXIT)?;
     }
     Ok(())
 }
@@ -128,16 +122,20 @@ fn find_host(test: i32) -> Option<Pid> {
     host_ancestry(test)?.first().copied().map(Pid::from_raw)
 }
 
+/// Sleeps for a simulated second, and returns the running host of this simulation.
+async fn host_after_a_second() -> Result<Pid, &'static str> {
+    steadfast_tokio::time::sleep(SECOND).await;
+    find_host(std::process::id() as i32).ok_or("no host")
+}
+
 fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = poll() {
             return value;
         }
-        assert!(
-            start.elapsed() < 50 * SECOND,
-            "timed out waiting for {what}"
-        );
+        let is_in_time = start.elapsed() < 50 * SECOND;
+        assert!(is_in_time, "timed out waiting for {what}");
         thread::sleep(10 * MILLISECOND);
     }
 }
@@ -185,15 +183,9 @@ fn assert_kill_propagates(target: Target) {
         run_victim();
         return;
     }
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command
-        .args([thread::current().name().unwrap(), "--exact"])
-        .env(VICTIM, "1");
-    let mut victim = command
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut command = this_test_again();
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    let mut victim = command.env(VICTIM, "1").spawn().unwrap();
     let victim_id = victim.id() as i32;
     let ancestry = wait_for("the host", || host_ancestry(victim_id));
     let position = target.position(&ancestry);
@@ -237,15 +229,14 @@ fn killing_a_host_between_its_turns_fails_its_run() {
         }
     };
     let killer = || async {
-        steadfast_tokio::time::sleep(SECOND).await;
-        let host = find_host(std::process::id() as i32).ok_or("no host")?;
+        let host = host_after_a_second().await?;
         // The pending stop of another process of the program must not hide the exit.
         let is_child = |id: &Pid| *id != host && getpgid(Some(*id)) == Ok(host);
         let child = ids_in("/proc").map(Pid::from_raw).find(is_child);
         interrupt(child.ok_or("no child")?)?;
         kill(host, Signal::SIGKILL)?;
         // The main thread stops to announce its exit before the simulator resumes it.
-        waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
+        waitid(Id::Pid(host), PEEK_AT_EXIT)?;
         steadfast_tokio::time::sleep(SECOND).await;
         Checked::Ok(())
     };
@@ -267,11 +258,7 @@ fn real_signal_neither_repeats_nor_interrupts_a_notified_call() {
         thread::sleep(2 * SECOND);
         assert_eq!(start.elapsed().as_secs(), 2);
     };
-    let sender = || async {
-        steadfast_tokio::time::sleep(SECOND).await;
-        let host = find_host(std::process::id() as i32).ok_or("no host")?;
-        interrupt(host)
-    };
+    let sender = || async { interrupt(host_after_a_second().await?) };
     let test = test().process_client("victim", of_test_file(Process::new(main)));
     test.client("sender", sender).run_programs();
 }
@@ -292,8 +279,7 @@ fn idle_threads_of_a_busy_program_move_into_ptrace_stops() {
         thread::sleep(2 * SECOND);
     };
     let counter = || async {
-        steadfast_tokio::time::sleep(SECOND).await;
-        let host = find_host(std::process::id() as i32).ok_or("no host")?;
+        let host = host_after_a_second().await?;
         let idle = ids_in(&format!("/proc/{host}/task")).filter(|id| *id != host.as_raw());
         assert_eq!(idle.filter(|id| is_in_ptrace_stop(*id)).count(), IDLE);
         Checked::Ok(())

@@ -11,7 +11,7 @@ use std::time::Duration;
 use nix::libc;
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{Checked, SECOND, assert_fails};
+use super::{Checked, SECOND, assert_fails, read_capsule};
 
 /// Fails with the list of the later features that it finds.
 fn probe() -> Checked {
@@ -21,11 +21,9 @@ fn probe() -> Checked {
     file.read_exact(&mut [0])?;
     let reopened = fs::read_to_string(format!("/dev/fd/{}", file.as_raw_fd()))?;
     let mut options = File::options();
-    let handle = options
-        .read(true)
-        .custom_flags(libc::O_PATH)
-        .open("/a/file")?;
-    let long_name = fs::metadata("x".repeat(256)).unwrap_err();
+    options.read(true).custom_flags(libc::O_PATH);
+    let handle = options.open("/a/file")?;
+    let long_name = fs::metadata("x".repeat(256)).unwrap_err().raw_os_error();
 
     std::env::set_current_dir("/a")?;
     fs::rename("/a", "/b")?;
@@ -44,10 +42,7 @@ fn probe() -> Checked {
     let features = [
         ("reopening", reopened == "text"),
         ("handles", io::read_to_string(handle).is_err()),
-        (
-            "names",
-            long_name.raw_os_error() == Some(libc::ENAMETOOLONG),
-        ),
+        ("names", long_name == Some(libc::ENAMETOOLONG)),
         ("renames", is_tracked),
         ("refresh", earlier != later),
         ("zombies", has_zombie),
@@ -69,11 +64,7 @@ fn capsule_of_format_2_lacks_the_later_features() {
     };
     let all = "found [reopening handles names renames refresh zombies maps]";
     let report = assert_fails(test(), &[all]);
-    let path = report
-        .lines()
-        .find_map(|line| line.strip_prefix("  capsule: "));
-    let text = fs::read_to_string(path.expect("the report names a capsule")).unwrap();
-    let mut capsule: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let mut capsule: serde_json::Value = serde_json::from_str(&read_capsule(&report)).unwrap();
     capsule["format_version"] = 2.into();
     assert_fails(test().replay(&capsule.to_string()), &["found []"]);
 }

@@ -1,7 +1,7 @@
 //! The start, faults and shutdown of a process.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -14,24 +14,22 @@ use steadfast_sim::Test;
 use steadfast_sim::fault::Fault;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{CRASH, Checked, SECOND, assert_contains, assert_fails, test, test_with};
+use super::{
+    CRASH, Checked, SECOND, as_client, as_server, assert_contains, assert_fails, server_log, test,
+};
 
-/// Runs a process as the host `server`, and returns the event log.
-fn log(test: Test, process: Process) -> String {
-    test.process_host("server", process).event_log(0)
+/// Returns a test of the host `server` and the client `client`.
+fn pair(server: fn() -> Checked, client: fn() -> Checked) -> Test {
+    as_server(Process::new(server)).process_client("client", Process::new(client))
 }
 
 #[test]
 fn process_has_exactly_its_arguments_variables_and_files() {
     fn main() -> Checked {
-        assert_eq!(
-            std::env::args().collect::<Vec<_>>(),
-            ["client", "--port", "80"]
-        );
-        assert_eq!(
-            std::env::vars().collect::<Vec<_>>(),
-            [("MODE".into(), "fast".into())]
-        );
+        let arguments = Vec::from_iter(std::env::args());
+        assert_eq!(arguments, ["client", "--port", "80"]);
+        let variables = Vec::from_iter(std::env::vars());
+        assert_eq!(variables, [("MODE".into(), "fast".into())]);
         assert_eq!(nix::unistd::gethostname()?, "client");
         assert_eq!(thread::available_parallelism()?.get(), 2);
         std::env::set_current_dir("/etc/shop")?;
@@ -42,11 +40,10 @@ fn process_has_exactly_its_arguments_variables_and_files() {
     }
     let process = Process::new(main)
         .args(["--port", "80"])
-        .env("MODE", "fast");
-    let process = process
+        .env("MODE", "fast")
         .file("/etc/shop/shop.toml", "port = 80")
         .directory("data");
-    test().process_client("client", process).run_programs();
+    as_client(process).run_programs();
 }
 
 #[test]
@@ -75,13 +72,11 @@ fn crash_resets_statics_and_locks_and_keeps_only_synced_data() {
         }
     }
     let process = Process::new(main).file("log", "given");
-    let kept = log(test_with(CRASH), process.clone());
-    assert_contains(
-        &kept,
-        &["[server] static false, log \"given synced\", other false"],
-    );
+    let kept = server_log(CRASH, process.clone());
+    let parts = ["[server] static false, log \"given synced\", other false"];
+    assert_contains(&kept, &parts);
     assert!(!kept.contains("destructor"), "{kept}");
-    let wiped = log(test_with(Fault::Crash { wipe_disk: true }), process);
+    let wiped = server_log(Fault::Crash { wipe_disk: true }, process);
     assert_eq!(wiped.matches("log \"given\"").count(), 2, "{wiped}");
 }
 
@@ -91,28 +86,19 @@ fn clock_faults_and_pauses_reach_the_standard_clocks() {
         let wall = SystemTime::now();
         let monotonic = Instant::now();
         thread::sleep(Duration::from_millis(1_500));
-        let [wall, monotonic] = [wall.elapsed().unwrap(), monotonic.elapsed()];
-        println!(
-            "wall {:.1}, monotonic {:.1}",
-            wall.as_secs_f64(),
-            monotonic.as_secs_f64()
-        );
+        let wall = wall.elapsed().unwrap().as_secs_f64();
+        let monotonic = monotonic.elapsed().as_secs_f64();
+        println!("wall {wall:.1}, monotonic {monotonic:.1}");
     }
+    let offset = Fault::ClockOffset { offset_ms: 60_000 };
+    let drift = Fault::ClockDrift { rate_ppm: 250_000 };
     let cases = [
-        (
-            Fault::ClockOffset { offset_ms: 60_000 },
-            "+1.50",
-            "wall 61.5, monotonic 1.5",
-        ),
-        (
-            Fault::ClockDrift { rate_ppm: 250_000 },
-            "+1.40",
-            "wall 1.5, monotonic 1.5",
-        ),
+        (offset, "+1.50", "wall 61.5, monotonic 1.5"),
+        (drift, "+1.40", "wall 1.5, monotonic 1.5"),
         (Fault::Pause, "+2.00", "wall 2.0, monotonic 2.0"),
     ];
     for (fault, time, readings) in cases {
-        let log = log(test_with(fault), Process::new(main));
+        let log = server_log(fault, Process::new(main));
         let is_expected = |line: &str| line.contains(time) && line.contains(readings);
         assert!(log.lines().any(is_expected), "{log}");
     }
@@ -124,23 +110,18 @@ fn deadlines_of_the_wall_clock_follow_its_jumps() {
         let start = Instant::now();
         let deadline = clock_gettime(CLOCK_REALTIME)? + (30 * SECOND).into();
         let timer = TimerFd::new(timerfd::ClockId::CLOCK_REALTIME, TimerFlags::empty())?;
-        timer.set(
-            Expiration::OneShot(deadline),
-            TimerSetTimeFlags::TFD_TIMER_ABSTIME,
-        )?;
+        let expiration = Expiration::OneShot(deadline);
+        timer.set(expiration, TimerSetTimeFlags::TFD_TIMER_ABSTIME)?;
         let waiter = thread::spawn(move || timer.wait());
-        clock_nanosleep(
-            CLOCK_REALTIME,
-            ClockNanosleepFlags::TIMER_ABSTIME,
-            &deadline,
-        )?;
+        let absolute = ClockNanosleepFlags::TIMER_ABSTIME;
+        clock_nanosleep(CLOCK_REALTIME, absolute, &deadline)?;
         waiter.join().unwrap()?;
         println!("woke after {}s", start.elapsed().as_secs());
         Ok(())
     }
     const CLOCK_REALTIME: ClockId = ClockId::CLOCK_REALTIME;
-    let test = test_with(Fault::ClockOffset { offset_ms: 60_000 });
-    assert_contains(&log(test, Process::new(main)), &["woke after 1s"]);
+    let jump = Fault::ClockOffset { offset_ms: 60_000 };
+    assert_contains(&server_log(jump, Process::new(main)), &["woke after 1s"]);
 }
 
 #[test]
@@ -154,10 +135,10 @@ fn sigterm_ends_the_run_gracefully_and_must_be_obeyed() {
         print!("\x1b[32mshutting\tdown\x1b[0m");
         Ok(())
     }
-    let log = log(test(), Process::new(main));
+    let log = as_server(Process::new(main)).event_log(0);
     assert_contains(&log, &["[server] shutting down\n", "server has ended"]);
     let stubborn = Process::new(main).args(["--stubborn"]);
-    assert_fails(test().process_host("server", stubborn), &["stop"]);
+    assert_fails(as_server(stubborn), &["stop"]);
 }
 
 #[test]
@@ -169,14 +150,13 @@ fn failed_process_is_restarted_by_the_policy_with_its_files() {
         }
         Ok(())
     }
-    let log = log(test().restart_on_failure(1, SECOND), Process::new(main));
-    assert_contains(
-        &log,
-        &[
-            "server has ended with an error: exit code 3",
-            "server has ended\n",
-        ],
-    );
+    let test = as_server(Process::new(main)).restart_on_failure(1, SECOND);
+    let log = test.event_log(0);
+    let parts = [
+        "server has ended with an error: exit code 3",
+        "server has ended\n",
+    ];
+    assert_contains(&log, &parts);
 }
 
 #[test]
@@ -193,19 +173,14 @@ fn names_resolve_to_hosts_that_exchange_datagrams() {
         assert!("nowhere.invalid:7".to_socket_addrs().is_err());
         assert!("client:7".to_socket_addrs()?.eq(["10.255.0.1:7".parse()?]));
         let refused = UdpSocket::bind("127.0.0.1:0")?.send_to(b"x", "server:7");
-        assert_eq!(
-            refused.unwrap_err().kind(),
-            std::io::ErrorKind::InvalidInput
-        );
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::InvalidInput);
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         thread::sleep(SECOND);
         socket.send_to(b"echo", "server:7")?;
         assert_eq!(socket.recv_from(&mut [0; 8])?, (4, "10.0.0.1:7".parse()?));
         Ok(())
     }
-    let test = test().process_host("server", Process::new(server));
-    test.process_client("client", Process::new(client))
-        .run_programs();
+    pair(server, client).run_programs();
 }
 
 #[test]
@@ -246,9 +221,5 @@ fn rest_of_a_short_read_wakes_tokio_again() {
         }
         Ok(())
     }
-    let test = test()
-        .seeds(0..8)
-        .process_host("server", Process::new(server));
-    test.process_client("client", Process::new(client))
-        .run_programs();
+    pair(server, client).seeds(0..8).run_programs();
 }

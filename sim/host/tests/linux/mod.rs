@@ -34,13 +34,14 @@ mod workload;
 use std::io::Write as _;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::personality::{self, Persona};
 use steadfast::__private::seeds_or;
-use steadfast_host::Process;
+use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Test, TestError};
+use steadfast_sim::{Key, Test, TestError};
 
 type Checked = Result<(), TestError>;
 
@@ -109,6 +110,47 @@ fn test() -> Test {
 /// Returns a test in which a fault affects all hosts from the first second to the second.
 fn test_with(fault: Fault) -> Test {
     test().faults(move |_| vec![Episode::during(fault, Target::All, SECOND..2 * SECOND)])
+}
+
+/// Returns a test whose only program is the host `server`.
+fn as_server(process: Process) -> Test {
+    test().process_host("server", process)
+}
+
+/// Returns a test whose only program is the client `client`.
+fn as_client(process: Process) -> Test {
+    test().process_client("client", process)
+}
+
+/// Runs the host `server` under the fault of [`test_with`], and returns the event log.
+fn server_log(fault: impl Into<Fault>, process: Process) -> String {
+    let test = test_with(fault.into());
+    test.process_host("server", process).event_log(0)
+}
+
+/// Returns a shell that runs a script until its first error.
+fn shell(script: &str) -> Process {
+    Process::command("sh").args(["-ec", script])
+}
+
+/// Returns a crash of all hosts that starts up to `spread` microseconds after the microsecond `from`.
+fn random_crash(seed: u64, from: u64, spread: u64, length: Duration) -> Episode {
+    let at = Duration::from_micros(from + Key::new(seed, "crash").with(from).below(spread));
+    Episode::during(CRASH, Target::All, at..at + length)
+}
+
+/// Returns a command that executes only the calling test.
+fn this_test_again() -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args([std::thread::current().name().unwrap(), "--exact"]);
+    command
+}
+
+/// Reads the capsule that a report names.
+fn read_capsule(report: &str) -> String {
+    let mut lines = report.lines();
+    let path = lines.find_map(|line| line.strip_prefix("  capsule: "));
+    std::fs::read_to_string(path.expect("the report names a capsule")).unwrap()
 }
 
 /// Runs a test that must fail, checks that its report has all of `parts`, and returns it.

@@ -11,7 +11,9 @@ use steadfast_sim::__private::isolation::relay;
 
 use super::calls::raw::{forbid, forbid_with, hidden_inputs};
 use super::spinning::measure_own_speed;
-use super::{Checked, MILLISECOND, SECOND, has_random_addresses, of_test_file, seeds, test};
+use super::{
+    Checked, MILLISECOND, SECOND, as_client, has_random_addresses, of_test_file, seeds, test,
+};
 
 /// Alternates between notifications and each kind of ptrace stop.
 fn mixed_stops() {
@@ -37,7 +39,7 @@ fn trace_equals_that_of_ptrace_stops() {
     if has_random_addresses() {
         return;
     }
-    let with = |process| test().seeds(seeds(2)).process_client("client", process);
+    let with = |process| as_client(process).seeds(seeds(2));
     let digests = |process| {
         with(process).digests(|world| async move {
             world.sleep(5 * SECOND).await;
@@ -67,7 +69,9 @@ fn assert_listeners(process: Process, expected: usize) {
 /// Returns whether the kernel is recent enough, and no container restricts the system calls.
 fn can_certainly_listen() -> bool {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let version = release.split('.').map_while(|it| it.parse::<u32>().ok());
+    let version = release
+        .split('.')
+        .map_while(|part| part.parse::<u32>().ok());
     let status = fs::read_to_string("/proc/self/status").unwrap();
     version.ge([5, 6]) && status.contains("Seccomp:\t0")
 }
@@ -93,13 +97,10 @@ fn calls_that_a_container_refuses_do_not_change_the_trace() {
     }
     let digests = || {
         let main = || {
-            thread::spawn(|| println!("{:?}", Instant::now()))
-                .join()
-                .unwrap();
+            let printer = thread::spawn(|| println!("{:?}", Instant::now()));
+            printer.join().unwrap();
         };
-        let test = test()
-            .seeds(seeds(2))
-            .process_client("client", Process::new(main));
+        let test = as_client(Process::new(main)).seeds(seeds(2));
         test.digests(|world| async move {
             world.sleep(SECOND).await;
             Ok(())

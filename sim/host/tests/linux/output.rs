@@ -6,19 +6,15 @@ use std::os::fd::AsFd as _;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
-use steadfast_host::{Host, Process, ProcessHosts as _, Workload};
+use steadfast_host::{Host, Process, Workload};
 use steadfast_sim::Test;
 
-use super::{CRASH, SECOND, assert_contains, assert_fails, test, test_with};
+use super::{CRASH, SECOND, as_client, assert_contains, assert_fails, shell, test, test_with};
 
 const READ: &str = r#"echo '{"type":"invoke","op":"read"}'; echo '{"type":"ok","value":[1,2]}'"#;
 
 /// The writes that complete the history after the invocations of the processes 1 and 2.
 const COMPLETIONS: &str = "1{\"process\":1,\"type\":\"ok\"}\n{\"process\":2,\"type\":\"ok\"}\n";
-
-fn shell(script: &str) -> Process {
-    Process::command("sh").args(["-ec", script])
-}
 
 /// Makes one write for each argument, whose first character selects one of three threads.
 fn write_arguments() {
@@ -37,9 +33,8 @@ fn write_arguments() {
     });
     for argument in std::env::args().skip(1) {
         let (thread, text) = argument.split_at(1);
-        threads[thread.parse::<usize>().unwrap()]
-            .send(text.into())
-            .unwrap();
+        let index: usize = thread.parse().unwrap();
+        threads[index].send(text.into()).unwrap();
         finished.recv().unwrap();
     }
 }
@@ -55,11 +50,8 @@ fn history(writes: &str) -> Test {
         .replace('>', r#""type":"invoke","op":"add"}"#);
     let client = Process::new(write_arguments).args(text.split('|').chain([COMPLETIONS]));
     let workload = Workload::new().client("client", client).check(shell(READ));
-    workload
-        .set_model()
-        .duration(SECOND)
-        .add_to(test())
-        .unwrap()
+    let workload = workload.set_model().duration(SECOND);
+    workload.add_to(test()).unwrap()
 }
 
 #[test]
@@ -135,10 +127,10 @@ fn violation_without_a_flush_or_a_newline_fails_the_run() {
 
 #[test]
 fn endless_output_is_refused_and_only_its_start_is_recorded() {
-    let endless = test().process_client("client", Process::command("yes").args([""]));
+    let endless = as_client(Process::command("yes").args([""]));
     assert_fails(endless, &["a run may print at most 2000000 lines"]);
     let burst = shell("seq 20002; sleep 1; echo later");
-    let log = test().process_client("client", burst).event_log(0);
+    let log = as_client(burst).event_log(0);
     assert_contains(&log, &["] 20000\n", "the rest are omitted", "] later\n"]);
     assert!(!log.contains("] 20002"));
 }

@@ -4,12 +4,11 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Command;
 
 use steadfast_sim::__private::isolation::relay;
 use steadfast_sim::Test;
 
-use super::{assert_contains, assert_fails, test};
+use super::{assert_contains, assert_fails, test, this_test_again};
 
 /// Selects the policy in a new execution of the test.
 const POLICY: &str = "STEADFAST_HOST_POLICY";
@@ -81,20 +80,14 @@ fn passing_test_warns_once_unless_real_io_is_allowed() {
         return checked.unwrap();
     }
     let [warned, allowed] = ["default", "allow"].map(|policy| {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args([
-            std::thread::current().name().unwrap(),
-            "--exact",
-            "--nocapture",
-        ]);
+        let mut command = this_test_again();
+        command.arg("--nocapture");
         let output = command.env(POLICY, policy).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     });
-    assert_contains(
-        &warned,
-        &["warning: hosts: n1 used the real disk", "save_state"],
-    );
+    let parts = ["warning: hosts: n1 used the real disk", "save_state"];
+    assert_contains(&warned, &parts);
     assert_eq!(warned.matches("warning").count(), 1, "{warned}");
     assert!(!allowed.contains("warning"), "{allowed}");
 }

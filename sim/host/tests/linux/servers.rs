@@ -7,10 +7,11 @@ use redis::Commands as _;
 use steadfast::__private::few_or_all;
 use steadfast_host::{Process, ProcessHosts as _, servers};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
-use steadfast_sim::{Key, Test, TestError};
+use steadfast_sim::{Test, TestError};
 
 use super::{
-    CRASH, Checked, MILLISECOND, SECOND, assert_fails, deterministic, is_missing, seeds, test,
+    Checked, MILLISECOND, SECOND, assert_fails, deterministic, is_missing, random_crash, seeds,
+    test,
 };
 
 /// The number of keys that a client writes, one after another.
@@ -50,20 +51,16 @@ fn check_writes(
 /// Returns a test with two crashes that tear writes. The first may interrupt the server's start.
 fn crashing(server: Process, client: fn() -> Checked) -> Option<Test> {
     let faults = |seed| {
-        let crash = |from: u64| {
-            let at =
-                Duration::from_micros(from + Key::new(seed, "crash").with(from).below(1_500_000));
-            Episode::during(CRASH, Target::All, at..at + 10 * MILLISECOND)
-        };
+        let crash = |from| random_crash(seed, from, 1_500_000, 10 * MILLISECOND);
         let torn = Episode::during(Fault::TornTail, Target::All, Duration::ZERO..10 * SECOND);
         vec![torn, crash(0), crash(1_600_000)]
     };
     (!is_missing(&server, "install the server")).then(|| {
-        let test = test()
+        test()
             .seeds(seeds(few_or_all(1, 2)))
             .duration(120 * SECOND)
-            .faults(faults);
-        test.process_host("server", server)
+            .faults(faults)
+            .process_host("server", server)
             .process_client("client", Process::new(client))
     })
 }
@@ -100,9 +97,8 @@ fn postgres_client() -> Checked {
                 let (client, connection) =
                     config.connect_raw(stream, tokio_postgres::NoTls).await?;
                 tokio::spawn(connection);
-                client
-                    .batch_execute("CREATE TABLE IF NOT EXISTS keys (key int PRIMARY KEY)")
-                    .await?;
+                let create = "CREATE TABLE IF NOT EXISTS keys (key int PRIMARY KEY)";
+                client.batch_execute(create).await?;
                 client
             }
         };
@@ -112,12 +108,8 @@ fn postgres_client() -> Checked {
     };
     let query =
         |sql: &str| runtime.block_on(async { tokio::time::timeout(SECOND, query(sql)).await? });
-    let write = |key| {
-        query(&format!(
-            "INSERT INTO keys VALUES ({key}) ON CONFLICT DO NOTHING"
-        ))
-        .map(drop)
-    };
+    let insert = |key| format!("INSERT INTO keys VALUES ({key}) ON CONFLICT DO NOTHING");
+    let write = |key| query(&insert(key)).map(drop);
     check_writes(write, || query("SELECT FROM keys"))
 }
 
@@ -126,11 +118,8 @@ fn etcd_client() -> Checked {
         .timeout(SECOND)
         .build()?;
     let post = |path: &str, body: String| -> Response<String> {
-        let response = client
-            .post(format!("http://server:2379/v3/kv/{path}"))
-            .body(body)
-            .send()?;
-        Ok(response.error_for_status()?.text()?)
+        let request = client.post(format!("http://server:2379/v3/kv/{path}"));
+        Ok(request.body(body).send()?.error_for_status()?.text()?)
     };
     // Four digits are valid base64.
     let write = |key| post("put", format!(r#"{{"key":"{key:04}"}}"#)).map(drop);

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::Instant;
 
-use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_host::Process;
 
-use super::{MILLISECOND, SECOND, assert_fails, deterministic, seeds, test};
+use super::{MILLISECOND, SECOND, as_client, assert_fails, deterministic, seeds};
 
 static IS_DONE: AtomicBool = AtomicBool::new(false);
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -33,9 +33,8 @@ fn waiting_thread_is_preempted_at_the_same_point_of_its_loop() {
         COUNTER.store((COUNTER.load(SeqCst) + 1) % 5, SeqCst);
     }
     for main in [|| wait_with(spin_loop), || wait_with(take_turns)] {
-        let test = deterministic(test()).seeds(seeds(4));
-        test.process_client("client", Process::new::<()>(main))
-            .run_programs();
+        let test = deterministic(as_client(Process::new::<()>(main)));
+        test.seeds(seeds(4)).run_programs();
     }
 }
 
@@ -43,10 +42,8 @@ fn waiting_thread_is_preempted_at_the_same_point_of_its_loop() {
 fn loop_that_counts_only_in_memory_fails_the_run() {
     let main = || wait_with(|| super::calls::raw::increment(&COUNTER));
     let process = Process::new(main).spin_limit(200 * MILLISECOND);
-    assert_fails(
-        test().process_client("client", process),
-        &["without a system call", "wait_with"],
-    );
+    let parts = ["without a system call", "wait_with"];
+    assert_fails(as_client(process), &parts);
 }
 
 /// Doubles its work until that takes some time.
@@ -69,9 +66,7 @@ pub(super) fn measure_own_speed() {
 #[test]
 fn loop_that_measures_its_own_speed_ends() {
     let process = Process::new(measure_own_speed).spin_limit(SECOND);
-    deterministic(test())
-        .process_client("client", process)
-        .run_programs();
+    deterministic(as_client(process)).run_programs();
 }
 
 #[test]
@@ -81,9 +76,7 @@ fn readings_of_a_busy_thread_take_no_time() {
         let start = Instant::now();
         assert!((0..150).all(|_| start.elapsed().is_zero()));
     };
-    test()
-        .process_client("client", Process::new(main))
-        .run_programs();
+    as_client(Process::new(main)).run_programs();
 }
 
 #[test]
@@ -94,9 +87,7 @@ fn watchdog_names_a_process_that_computes() {
         }
     };
     let process = Process::new(main).spin_limit(1_000 * SECOND);
-    let test = test().watchdog(SECOND).process_client("client", process);
-    assert_fails(
-        test,
-        &["a thread of a process host runs without a system call"],
-    );
+    let test = as_client(process).watchdog(SECOND);
+    let parts = ["a thread of a process host runs without a system call"];
+    assert_fails(test, &parts);
 }

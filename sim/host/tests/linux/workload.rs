@@ -68,10 +68,8 @@ fn upgrade_after_the_duration_is_rejected() {
 #[test]
 fn second_check_is_rejected() {
     let twice = workload(|| ()).check(Process::new(|| ()));
-    assert!(matches!(
-        twice.add_to(test()),
-        Err(WorkloadError::Name("check"))
-    ));
+    let added = twice.add_to(test());
+    assert!(matches!(added, Err(WorkloadError::Name("check"))));
 }
 
 #[test]
@@ -80,10 +78,8 @@ fn host_that_exits_before_the_first_fault_fails_the_run_at_once() {
         .process_host("server", Process::command("false"))
         .process_client("client", Process::command("sleep").args(["9"]))
         .pause("server", 5 * SECOND..6 * SECOND);
-    assert_fails(
-        test,
-        &["no program fails in the absence of faults", "at +0."],
-    );
+    let parts = ["no program fails in the absence of faults", "at +0."];
+    assert_fails(test, &parts);
 }
 
 /// Sends a request of one byte on a new connection.
@@ -96,11 +92,8 @@ fn call(address: &str, request: u8, seconds: u32) -> io::Result<u8> {
 }
 
 fn serve(mut respond: impl FnMut(u8) -> u8) {
-    for mut stream in TcpListener::bind("0.0.0.0:80")
-        .unwrap()
-        .incoming()
-        .flatten()
-    {
+    let listener = TcpListener::bind("0.0.0.0:80").unwrap();
+    for mut stream in listener.incoming().flatten() {
         let mut request = [0];
         if stream.read_exact(&mut request).is_ok() {
             drop(stream.write_all(&[respond(request[0])]));
@@ -118,13 +111,10 @@ fn retried_increments() -> Workload {
             count
         });
     };
-    let app = || {
-        serve(|it| {
-            call("db:80", it, 1)
-                .or_else(|_| call("db:80", it, 9))
-                .unwrap()
-        });
-    };
+    fn app() {
+        let forward = |request| call("db:80", request, 1).or_else(|_| call("db:80", request, 9));
+        serve(|request| forward(request).unwrap());
+    }
     let client = || {
         for _ in 0..20 {
             println!(r#"{{"type":"invoke","op":"add","value":1}}"#);

@@ -15,10 +15,8 @@ use nix::unistd::mkfifo;
 use super::errno;
 
 fn is_ready(file: &File) -> bool {
-    poll(
-        &mut [PollFd::new(file.as_fd(), PollFlags::POLLIN)],
-        PollTimeout::ZERO,
-    ) == Ok(1)
+    let mut entries = [PollFd::new(file.as_fd(), PollFlags::POLLIN)];
+    poll(&mut entries, PollTimeout::ZERO) == Ok(1)
 }
 
 on_both_kernels! {

@@ -21,12 +21,8 @@ const fn range(kind: i32, start: i64, len: i64) -> libc::flock {
 
 fn open(directory: &std::path::Path) -> File {
     let mut options = File::options();
-    options
-        .read(true)
-        .append(true)
-        .create(true)
-        .open(directory.join("lock"))
-        .unwrap()
+    options.read(true).append(true).create(true);
+    options.open(directory.join("lock")).unwrap()
 }
 
 /// Returns the lock that prevents a write lock on one byte.

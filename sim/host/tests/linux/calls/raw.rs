@@ -96,12 +96,8 @@ pub(in crate::linux) fn overflow_the_alternate_stack() {
     };
     // SAFETY: the stack is leaked.
     unsafe { libc::sigaltstack(&raw const stack, null_mut()) };
-    handle(
-        Signal::SIGUSR1,
-        SigHandler::Handler(handler),
-        SaFlags::SA_ONSTACK,
-    )
-    .unwrap();
+    let handler = SigHandler::Handler(handler);
+    handle(Signal::SIGUSR1, handler, SaFlags::SA_ONSTACK).unwrap();
     raise(Signal::SIGUSR1).unwrap();
 }
 
@@ -110,12 +106,8 @@ pub(in crate::linux) fn crash_with_a_handler() {
     extern "C" fn handler(_: i32) {
         std::process::abort();
     }
-    handle(
-        Signal::SIGSEGV,
-        SigHandler::Handler(handler),
-        SaFlags::empty(),
-    )
-    .unwrap();
+    let handler = SigHandler::Handler(handler);
+    handle(Signal::SIGSEGV, handler, SaFlags::empty()).unwrap();
     // SAFETY: the instruction only raises the signal.
     unsafe { std::arch::asm!("mov byte ptr [{}], 0", in(reg) 8_usize) };
 }
@@ -150,14 +142,9 @@ pub(in crate::linux) fn forbid_with(number: i64, error: i32) {
         filter: filter.as_mut_ptr(),
     };
     nix::sys::prctl::set_no_new_privs().unwrap();
+    let mode = libc::SECCOMP_MODE_FILTER;
     // SAFETY: the kernel copies the program, which outlives the call.
-    let result = unsafe {
-        libc::prctl(
-            libc::PR_SET_SECCOMP,
-            libc::SECCOMP_MODE_FILTER,
-            &raw const program,
-        )
-    };
+    let result = unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) };
     assert_eq!(result, 0);
 }
 

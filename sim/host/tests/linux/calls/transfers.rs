@@ -18,12 +18,8 @@ fn receive(socket: &impl AsRawFd, room: usize) -> nix::Result<(usize, Vec<RawFd>
     let mut buffer = [0; 16];
     let mut data = [IoSliceMut::new(&mut buffer)];
     let mut control = vec![0; room];
-    let message = recvmsg::<()>(
-        socket.as_raw_fd(),
-        &mut data,
-        Some(&mut control),
-        MsgFlags::MSG_CMSG_CLOEXEC,
-    )?;
+    let flags = MsgFlags::MSG_CMSG_CLOEXEC;
+    let message = recvmsg::<()>(socket.as_raw_fd(), &mut data, Some(&mut control), flags)?;
     if let Some(ControlMessageOwned::ScmRights(files)) = message.cmsgs()?.next() {
         return Ok((message.bytes, files));
     }

@@ -12,13 +12,10 @@ use crate::linux::Checked;
 #[tokio::main]
 async fn server() -> Checked {
     let (reporter, service) = tonic_health::server::health_reporter();
-    reporter
-        .set_service_status("shop", ServingStatus::Serving)
-        .await;
-    Ok(Server::builder()
-        .add_service(service)
-        .serve("0.0.0.0:50051".parse()?)
-        .await?)
+    let status = ServingStatus::Serving;
+    reporter.set_service_status("shop", status).await;
+    let router = Server::builder().add_service(service);
+    Ok(router.serve("0.0.0.0:50051".parse()?).await?)
 }
 
 #[tokio::main]
@@ -30,12 +27,8 @@ async fn client() -> Checked {
     repeat(async |_| {
         let checked = client.check(request()).await?.into_inner();
         assert_eq!(checked.status, ServingStatus::Serving as i32);
-        let watched = client
-            .watch(request())
-            .await?
-            .into_inner()
-            .message()
-            .await?;
+        let mut updates = client.watch(request()).await?.into_inner();
+        let watched = updates.message().await?;
         assert_eq!(watched.ok_or("the stream has ended")?, checked);
         Ok(())
     })

@@ -29,20 +29,16 @@ async fn server() -> Checked {
     });
     let serving = tokio::spawn(serving.into_future());
     stopped.await?;
-    Ok(tokio::time::timeout(SECOND, serving)
-        .await
-        .unwrap_or(Ok(Ok(())))??)
+    let served = tokio::time::timeout(SECOND, serving).await;
+    Ok(served.unwrap_or(Ok(Ok(())))??)
 }
 
 #[tokio::main]
 async fn client() -> Checked {
     let client = reqwest::Client::new();
     repeat(async |round| {
-        let response = client
-            .post("http://server/echo")
-            .body(payload(round))
-            .send()
-            .await?;
+        let request = client.post("http://server/echo").body(payload(round));
+        let response = request.send().await?;
         assert!(response.text().await? == payload(round));
         Ok(())
     })
@@ -67,11 +63,8 @@ fn blocking_reqwest_reaches_axum() {
         for round in 0..ROUNDS {
             let echoed = std::iter::repeat_with(|| {
                 std::thread::sleep(100 * MILLISECOND);
-                client
-                    .post("http://server/echo")
-                    .body(payload(round))
-                    .send()?
-                    .text()
+                let request = client.post("http://server/echo").body(payload(round));
+                request.send()?.text()
             });
             assert!(echoed.flatten().next() == Some(payload(round)));
         }

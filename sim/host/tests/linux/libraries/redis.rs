@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use redis::{AsyncCommands as _, Commands as _};
-use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_host::Process;
 use steadfast_sim::check::linearizability::Kv;
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::{Clients, Test, TestError};
@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use super::{ROUNDS, payload, repeat, under_faults};
-use crate::linux::{Checked, MILLISECOND, SECOND, assert_fails, seeds, test};
+use crate::linux::{Checked, MILLISECOND, SECOND, as_server, assert_fails, seeds};
 
 type Values = Arc<Mutex<BTreeMap<String, String>>>;
 
@@ -119,21 +119,15 @@ fn blocking_client_reads_its_writes() {
 async fn command(words: &[&str]) -> Result<Option<String>, TestError> {
     let mut stream = steadfast_tokio::net::TcpStream::connect("server:6379").await?;
     let strings: String = words.iter().map(|word| bulk_string(word)).collect();
-    stream
-        .write_all(format!("*{}\r\n{strings}", words.len()).as_bytes())
-        .await?;
+    let request = format!("*{}\r\n{strings}", words.len());
+    stream.write_all(request.as_bytes()).await?;
     let mut lines = BufReader::new(stream).lines();
-    match lines
-        .next_line()
-        .await?
-        .ok_or("the connection was closed")?
-        .as_str()
-    {
-        "+OK" | "$-1" => Ok(None),
-        _ => Ok(Some(
-            lines.next_line().await?.ok_or("the value is missing")?,
-        )),
+    let header = lines.next_line().await?;
+    if let "+OK" | "$-1" = header.ok_or("the connection was closed")?.as_str() {
+        return Ok(None);
     }
+    let value = lines.next_line().await?;
+    Ok(Some(value.ok_or("the value is missing")?))
 }
 
 fn checked_history(kinds: &[FaultKind]) -> Test {
@@ -145,10 +139,9 @@ fn checked_history(kinds: &[FaultKind]) -> Test {
         .operation("put", |_, call| async move {
             command(&["SET", call.key(), call.text()]).await.map(drop)
         });
-    let test = test()
+    as_server(Process::new(server))
         .seeds(seeds(4))
-        .process_host("server", Process::new(server));
-    test.host("bystander", std::future::pending::<()>)
+        .host("bystander", std::future::pending::<()>)
         .swarm(Swarm::of(kinds))
         .clients(clients)
 }

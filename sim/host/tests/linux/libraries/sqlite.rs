@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rusqlite::Connection;
 use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
-use steadfast_sim::{Key, Test};
 
-use crate::linux::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, seeds, test};
+use crate::linux::{Checked, MILLISECOND, SECOND, as_server, assert_fails, random_crash, seeds};
 
 /// Inserts a row for each connection, and responds with the number of rows after the commit.
 /// The arguments are pragmas.
@@ -42,11 +42,8 @@ fn client() -> Checked {
     let mut committed = 0;
     for count in std::iter::repeat_with(insert).flatten().take(25) {
         if count <= committed {
-            return Err(format!(
-                "{committed} rows were committed, and {} are left",
-                count - 1
-            )
-            .into());
+            let left = count - 1;
+            return Err(format!("{committed} rows were committed, and {left} are left").into());
         }
         committed = count;
     }
@@ -57,30 +54,19 @@ fn client() -> Checked {
 /// transaction. Half of the seeds tear writes.
 fn crashing(pragmas: &[&str]) -> Test {
     let faults = |seed| {
-        let crash = |from: u64| {
-            let at = Duration::from_micros(from + Key::new(seed, "crash").with(from).below(40_000));
-            Episode::during(CRASH, Target::All, at..at + MILLISECOND)
-        };
+        let crash = |from| random_crash(seed, from, 40_000, MILLISECOND);
         let torn = Episode::during(Fault::TornTail, Target::All, Duration::ZERO..SECOND);
         [crash(5_000), crash(50_000)]
             .into_iter()
             .chain((seed % 2 == 1).then_some(torn))
             .collect()
     };
-    let others = Swarm::of(&[FaultKind::Cut, FaultKind::Pause]);
     let window = 100 * MILLISECOND;
-    test()
+    let others = Swarm::of(&[FaultKind::Cut, FaultKind::Pause]).between(Duration::ZERO, window);
+    as_server(Process::new(server).args(pragmas).directory("/data"))
         .seeds(seeds(6))
         .faults(faults)
-        .swarm(
-            others
-                .between(Duration::ZERO, window)
-                .lengths(MILLISECOND, window / 4),
-        )
-        .process_host(
-            "server",
-            Process::new(server).args(pragmas).directory("/data"),
-        )
+        .swarm(others.lengths(MILLISECOND, window / 4))
         .process_client("client", Process::new(client))
 }
 

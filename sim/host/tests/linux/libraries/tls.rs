@@ -57,20 +57,14 @@ async fn client() -> Checked {
 #[test]
 fn rustls_verifies_the_server_and_carries_data() {
     // Ed25519 signatures are deterministic, so every execution creates the same certificate.
-    let key = [
-        &b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"[..],
-        &[7; 32],
-    ]
-    .concat();
+    let prefix = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+    let key = [&prefix[..], &[7; 32]].concat();
     let pair = rcgen::KeyPair::try_from(&key[..]).unwrap();
     let parameters = rcgen::CertificateParams::new(["server".to_owned()]).unwrap();
     let certificate = parameters.self_signed(&pair).unwrap().der().to_vec();
     let server = Process::new(server)
         .file("certificate", certificate.clone())
         .file("key", key);
-    under_faults(
-        server,
-        Process::new(client).file("certificate", certificate),
-    )
-    .run_programs();
+    let client = Process::new(client).file("certificate", certificate);
+    under_faults(server, client).run_programs();
 }
