@@ -39,12 +39,7 @@ macro_rules! behaviours {
                 #[test]
                 fn $name() {
                     let paused = stringify!($clock) == "Paused";
-                    let runtime = tokio::runtime::Builder::new_current_thread()
-                        .enable_all()
-                        .start_paused(paused)
-                        .build()
-                        .unwrap();
-                    let seen = format!("{:?}", runtime.block_on(super::$name()));
+                    let seen = format!("{:?}", crate::runtime(paused).block_on(super::$name()));
                     assert_eq!(seen, crate::expected::observation(stringify!($name)));
                 }
             )*
@@ -53,6 +48,11 @@ macro_rules! behaviours {
 }
 
 use behaviours;
+
+fn runtime(paused: bool) -> tokio::runtime::Runtime {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().start_paused(paused).build().unwrap()
+}
 
 /// Runs the calling test again, in a new network namespace with the addresses of the node `n1`.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
@@ -69,30 +69,22 @@ fn on_one_host(ports: std::ops::RangeInclusive<u16>, case: impl AsyncFn() -> std
         ip route add default dev eth0
         exec \"$0\" --exact \"$1\"";
     if std::env::var_os("NAMESPACE_PORTS").is_some() {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        return runtime.block_on(case()).unwrap();
+        return runtime(false).block_on(case()).unwrap();
     }
+    let ports = format!("{} {}", ports.start(), ports.end());
     let run = |program: &std::path::Path| {
         std::process::Command::new("unshare")
             .args(["--map-root-user", "--net", "sh", "-c", SETUP])
             .arg(program)
             .args(std::thread::current().name())
-            .env(
-                "NAMESPACE_PORTS",
-                format!("{} {}", ports.start(), ports.end()),
-            )
+            .env("NAMESPACE_PORTS", &ports)
             .output()
     };
     let probe = run("true".as_ref());
     if !probe.as_ref().is_ok_and(|probe| probe.status.success()) {
         let reason = format!("the test needs `unshare`, `ip` and user namespaces: {probe:?}");
-        assert!(
-            std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none(),
-            "{reason}"
-        );
+        let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
+        assert!(!is_required, "{reason}");
         // Output of `eprintln!` would be shown only for failed tests.
         let notice = format!("\nskipped: {reason}\n");
         return std::io::stderr().write_all(notice.as_bytes()).unwrap();

@@ -5,8 +5,9 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use steadfast_sim::SimRuntime;
 use tokio::runtime::Builder;
+
+use crate::hosts::node;
 
 /// The timeout of a behaviour, in simulated time.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -30,19 +31,13 @@ where
     F: Future<Output: Debug> + 'static,
 {
     let expected = crate::expected::observation(name);
-    assert_eq!(
-        on_tokio(clock, behaviour),
-        expected,
-        "left: outside of a simulation"
-    );
+    let outside = on_tokio(clock, behaviour);
+    assert_eq!(outside, expected, "left: outside of a simulation");
     let simulated = move || async move {
-        assert_eq!(
-            format!("{:?}", behaviour().await),
-            expected,
-            "left: simulated"
-        );
-        let node = SimRuntime::current().expect("the program runs on a node");
-        node.shared_state::<Ended>()
+        let seen = format!("{:?}", behaviour().await);
+        assert_eq!(seen, expected, "left: simulated");
+        node()
+            .shared_state::<Ended>()
             .0
             .store(true, Ordering::Relaxed);
     };
@@ -53,8 +48,7 @@ where
         .duration(LIMIT)
         .host("program", simulated)
         .client("observer", || async {
-            let node = SimRuntime::current().expect("a client runs on a host");
-            let ended = node.shared_state::<Ended>();
+            let ended = node().shared_state::<Ended>();
             while !ended.0.load(Ordering::Relaxed) {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }

@@ -76,10 +76,8 @@ async fn empty_datagram_arrives() -> usize {
 async fn oversized_datagram_is_rejected() -> (Option<usize>, bool) {
     let (one, _other, address) = pair().await;
     let longest = one.send_to(&vec![1; LONGEST], address).await.ok();
-    (
-        longest,
-        one.send_to(&vec![1; LONGEST + 1], address).await.is_err(),
-    )
+    let oversized = one.send_to(&vec![1; LONGEST + 1], address).await;
+    (longest, oversized.is_err())
 }
 
 async fn connected_socket_receives_only_from_its_peer() -> (usize, bool) {

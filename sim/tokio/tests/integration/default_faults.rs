@@ -4,7 +4,7 @@ use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use steadfast_sim::fault::{ExtendedFault, ExtendedFaultKind, FaultKind, Swarm};
+use steadfast_sim::fault::{Episode, ExtendedFault, ExtendedFaultKind, FaultKind, Swarm, Target};
 use steadfast_sim::{Test, Topology, test};
 use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::hosts::assert_fails;
 use crate::ownership::SECOND;
+use crate::streams::kind;
 
 fn quick(name: &'static str) -> Test {
     test(name).seeds(0..20).jobs(1).duration(60 * SECOND)
@@ -45,10 +46,7 @@ fn reset_breaks_an_idle_connection_at_both_ends() {
     let client = || async {
         sleep(SECOND / 100).await;
         let mut idle = TcpStream::connect("echo:80").await?;
-        assert_eq!(
-            idle.read_u8().await.unwrap_err().kind(),
-            ErrorKind::ConnectionReset
-        );
+        assert_eq!(kind(idle.read_u8().await), Some(ErrorKind::ConnectionReset));
         sleep(SECOND).await;
         // The server accepts this connection only after the first has ended.
         ping(SECOND).await
@@ -76,14 +74,10 @@ fn swarm_resets_connections_only_on_request() {
 fn message_fault_finds_the_link_of_a_client_among_idle_nodes() {
     let swarm = Swarm::of(&[FaultKind::Hold]).lengths(SECOND, SECOND);
     let test = quick("traffic").nodes(30).host("echo", echo).swarm(swarm);
-    let test = test.plan(|plan| {
-        plan.episodes
-            .retain(|it| matches!(it.target, steadfast_sim::fault::Target::Link { .. }));
-    });
-    assert_fails(
-        test.client("client", || ping(SECOND / 2)),
-        &["hold on an active node->its receiver", "the clients"],
-    );
+    let is_on_link = |episode: &Episode| matches!(episode.target, Target::Link { .. });
+    let test = test.plan(move |plan| plan.episodes.retain(is_on_link));
+    let parts = ["hold on an active node->its receiver", "the clients"];
+    assert_fails(test.client("client", || ping(SECOND / 2)), &parts);
 }
 
 #[test]
@@ -99,16 +93,11 @@ fn snapshot_of_a_seed_with_a_shape_keeps_its_random_mix() {
 
 /// Appends to a log, and then marks the record as durable with an empty directory.
 async fn journal(ignores_errors: bool) -> io::Result<()> {
-    let mut log = File::options()
-        .create(true)
-        .append(true)
-        .open("/log")
-        .await?;
+    let mut options = File::options();
+    let mut log = options.create(true).append(true).open("/log").await?;
     let len = log.metadata().await?.len();
-    assert!(
-        !fs::try_exists(format!("/{len}")).await?,
-        "a durable record is lost"
-    );
+    let is_marked = fs::try_exists(format!("/{len}")).await?;
+    assert!(!is_marked, "a durable record is lost");
     for record in len..100 {
         let result = async {
             log.write_u8(1).await?;
@@ -138,11 +127,9 @@ fn host_may_exit_after_a_disk_failure_but_must_not_ignore_it() {
             .swarm(Swarm::of(&[]).extended(2.0, &kinds))
     };
     with(false).run_programs();
-    assert_fails(
-        with(true),
-        &[
-            "a durable record is lost",
-            "failed_write on db (then a crash)",
-        ],
-    );
+    let parts = [
+        "a durable record is lost",
+        "failed_write on db (then a crash)",
+    ];
+    assert_fails(with(true), &parts);
 }

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast_sim::fault::{FaultKind, Swarm};
-use steadfast_sim::{SEED_VARIABLE, SimRuntime, Test, test};
+use steadfast_sim::{SEED_VARIABLE, Test, test};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::{interval, sleep, timeout};
 
-use crate::hosts::{assert_contains, report};
+use crate::hosts::{assert_contains, node, report};
 
 type Counts = Arc<Mutex<HashMap<String, u64>>>;
 
@@ -35,7 +35,7 @@ async fn server() -> io::Result<()> {
             _ = ticks.tick() => {
                 // In the map's iteration order, which differs between processes.
                 let all: Vec<_> = counts.lock().await.keys().cloned().collect();
-                note(format!("counts {}", all.join(" ")));
+                node().note(format!("counts {}", all.join(" ")));
             }
         }
     }
@@ -51,11 +51,8 @@ async fn serve(stream: TcpStream, counts: Counts) {
             *count += 1;
             *count
         };
-        if write
-            .write_all(format!("{count}\n").as_bytes())
-            .await
-            .is_err()
-        {
+        let response = format!("{count}\n");
+        if write.write_all(response.as_bytes()).await.is_err() {
             return;
         }
     }
@@ -66,23 +63,16 @@ async fn client(name: &'static str) {
     for number in 0..25 {
         let request = async {
             let mut stream = TcpStream::connect("server:7000").await?;
-            stream
-                .write_all(format!("{name}{}\n", number % 5).as_bytes())
-                .await?;
+            let word = format!("{name}{}\n", number % 5);
+            stream.write_all(word.as_bytes()).await?;
             let mut response = String::new();
             BufReader::new(stream).read_line(&mut response).await?;
             io::Result::Ok(response)
         };
         let response = timeout(Duration::from_millis(500), request).await;
-        note(format!("{name} {number}: {response:?}"));
+        node().note(format!("{name} {number}: {response:?}"));
         sleep(Duration::from_millis(100)).await;
     }
-}
-
-fn note(text: String) {
-    SimRuntime::current()
-        .expect("this runs on a node")
-        .note(text);
 }
 
 fn program(seeds: std::ops::Range<u64>) -> Test {
@@ -132,6 +122,10 @@ fn payloads_of_clients_and_within_a_host_are_compared() {
         let id = format!("{:012}", std::process::id());
         TcpStream::connect(to).await?.write_all(id.as_bytes()).await
     }
+    async fn listen() -> io::Result<()> {
+        let _listener = TcpListener::bind("0.0.0.0:7000").await?;
+        std::future::pending().await
+    }
     let from_client = |test: Test| test.client("client", || send_process_id("server:7000"));
     let within_host = |test: Test| {
         test.host("local", || async {
@@ -145,12 +139,7 @@ fn payloads_of_clients_and_within_a_host_are_compared() {
         (within_host, "n2 sent 12 bytes to n2:1"),
     ];
     for (add_sender, expected) in cases {
-        let test = || {
-            add_sender(test("payloads").seeds(0..1).host("server", || async {
-                let _listener = TcpListener::bind("0.0.0.0:7000").await?;
-                std::future::pending::<io::Result<()>>().await
-            }))
-        };
+        let test = || add_sender(test("payloads").seeds(0..1).host("server", listen));
         let report = report(test().check_determinism());
         assert_contains(&report, &["not deterministic"]);
         assert_eq!(report.matches(expected).count(), 2, "{report}");

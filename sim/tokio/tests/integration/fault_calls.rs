@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::task::{Context, Wake};
@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use tokio::task::{LocalSet, yield_now};
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::failure;
+use crate::hosts::{assert_fails, failure};
 use crate::ownership::stderr_of;
 
 const TICK: Duration = Duration::from_millis(100);
@@ -60,13 +60,6 @@ async fn add(value: u8) -> Option<u8> {
 fn with_client<F: Future<Output = ()> + 'static>(client: fn() -> F) -> Test {
     let test = this_test().seeds(0..5).no_census();
     test.host("server", server).client("client", client)
-}
-
-fn assert_fails_with(test: Test, expected: &[&str]) {
-    let report = failure(AssertUnwindSafe(|| test.run_programs()));
-    for text in expected {
-        assert!(report.contains(text), "{text}: {report}");
-    }
 }
 
 #[test]
@@ -193,10 +186,8 @@ fn census_repeats_calls_and_heals_their_faults() {
         }
     }
     let test = this_test().seeds(0..1).check_tasks().host("server", server);
-    assert_fails_with(
-        test.host("leaky", leaky).client("client", client),
-        &["leak:"],
-    );
+    let test = test.host("leaky", leaky).client("client", client);
+    assert_fails(test, &["leak:"]);
 }
 
 #[test]
@@ -230,17 +221,17 @@ fn shrunk_report_keeps_the_called_fault() {
         "faults that had not ended: 0 (cut)",
         "faults from calls: 2 started, 1 effective",
     ];
-    assert_fails_with(test.swarm(Swarm::of(FaultKind::MESSAGES)), &expected);
+    assert_fails(test.swarm(Swarm::of(FaultKind::MESSAGES)), &expected);
 }
 
 #[test]
 fn invalid_call_fails_the_run_at_the_caller() {
     let unknown = with_client(|| async { drop(catch_unwind(|| fault::crash("sever"))) });
-    assert_fails_with(unknown, &["n1, server, client, workload", file!()]);
+    assert_fails(unknown, &["n1, server, client, workload", file!()]);
     let client = with_client(|| async { fault::pause("client") });
-    assert_fails_with(client, &["a client cannot crash or pause"]);
+    assert_fails(client, &["a client cannot crash or pause"]);
     let same = with_client(|| async { fault::hold("client", "workload") });
-    assert_fails_with(same, &["both are on one machine"]);
+    assert_fails(same, &["both are on one machine"]);
     assert!(failure(|| fault::crash("n1")).contains("not in a simulation"));
 }
 
@@ -257,7 +248,7 @@ fn panic_fails_the_run_although_a_destructor_crashes_its_host() {
         panic!("real bug");
     }
     let test = with_client(|| sleep(TICK)).allow_failure("buggy");
-    assert_fails_with(test.host("buggy", buggy), &["real bug"]);
+    assert_fails(test.host("buggy", buggy), &["real bug"]);
 }
 
 #[test]
@@ -266,7 +257,7 @@ fn ineffective_call_excuses_no_error() {
         fault::hold("client", "server");
         Err::<(), _>(TestError::from("real bug"))
     });
-    assert_fails_with(test, &["in the absence of faults"]);
+    assert_fails(test, &["in the absence of faults"]);
 }
 
 #[test]
@@ -340,11 +331,7 @@ fn recovery_outlasts_a_partition_that_starts_during_it() {
         sleep(Duration::from_millis(1)).await;
         fault::restart("host");
     };
-    let report = failure(|| {
-        let test = this_test().seeds(0..1).no_census().end_early();
-        test.host("host", host)
-            .client("client", client)
-            .run_programs();
-    });
-    assert!(report.contains("stayed down"), "{report}");
+    let test = this_test().seeds(0..1).no_census().end_early();
+    let test = test.host("host", host).client("client", client);
+    assert_fails(test, &["stayed down"]);
 }

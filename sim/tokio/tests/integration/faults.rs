@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::hosts::{assert_contains, report};
 use crate::ownership::SECOND;
+use crate::streams::kind;
 
 type Done = Result<(), TestError>;
 
@@ -205,15 +206,14 @@ fn clock_jump_fails_program_that_times_with_the_wall_clock() {
 #[test]
 fn address_families_are_separate_except_for_the_ipv6_wildcard() {
     let client = || async {
-        let kind = |error: io::Error| error.kind();
         let _four = TcpListener::bind("0.0.0.0:1").await?;
-        let refused = TcpStream::connect("[::1]:1").await.map_err(kind);
-        assert_eq!(refused.err(), Some(ErrorKind::ConnectionRefused));
+        let refused = TcpStream::connect("[::1]:1").await;
+        assert_eq!(kind(refused), Some(ErrorKind::ConnectionRefused));
         let _six = TcpListener::bind("[::1]:1").await?;
         let _private = TcpListener::bind("127.0.0.1:2").await?;
         TcpStream::connect("0.0.0.0:2").await?;
-        let taken = TcpListener::bind("[::]:2").await.map_err(kind);
-        assert_eq!(taken.err(), Some(ErrorKind::AddrInUse));
+        let taken = TcpListener::bind("[::]:2").await;
+        assert_eq!(kind(taken), Some(ErrorKind::AddrInUse));
 
         let both = TcpListener::bind("[::]:3").await?;
         let _stream = TcpStream::connect("127.0.0.1:3").await?;

@@ -1,35 +1,35 @@
 //! Files on a simulated disk and on the real one, and the bugs that a simulated disk exposes.
 
-use std::io::{ErrorKind, IoSlice, SeekFrom};
+use std::io::ErrorKind::{AlreadyExists, DirectoryNotEmpty, NotFound};
+use std::io::{IoSlice, SeekFrom};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, test};
+use steadfast_sim::{Test, TestError, test};
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio::time::sleep;
 
-use crate::hosts::{assert_contains, assert_fails, report};
+use crate::hosts::{assert_contains, assert_fails, node, report};
+use crate::streams::kind;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// Exercises the file API in an existing directory.
 async fn use_files(folder: PathBuf) -> Result<(), TestError> {
     let path = |name: &str| folder.join(name);
+    let text = path("a/b/text");
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true).create(path("a/b")).await?;
     fs::create_dir_all(path("a/b")).await?;
-    fs::write(path("a/b/text"), "0123456789").await?;
-    assert_eq!(fs::read_to_string(path("a/b/text")).await?, "0123456789");
-    assert_eq!(fs::metadata(path("a/b/text")).await?.len(), 10);
+    fs::write(&text, "0123456789").await?;
+    assert_eq!(fs::read_to_string(&text).await?, "0123456789");
+    assert_eq!(fs::metadata(&text).await?.len(), 10);
 
-    let mut file = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .open(path("a/b/text"))
-        .await?;
+    let mut options = OpenOptions::new();
+    let mut file = options.read(true).write(true).open(&text).await?;
     file.seek(SeekFrom::Start(3)).await?;
     file.write_all(b"abc").await?;
     file.flush().await?;
@@ -41,21 +41,18 @@ async fn use_files(folder: PathBuf) -> Result<(), TestError> {
     file.sync_all().await?;
     assert_eq!(file.metadata().await?.len(), 4);
 
-    let mut log = OpenOptions::new()
-        .append(true)
-        .open(path("a/b/text"))
-        .await?;
+    let mut log = OpenOptions::new().append(true).open(&text).await?;
     log.write_all(b"+").await?;
     let parts = [IoSlice::new(b"-"), IoSlice::new(b"+")];
     assert_eq!(log.write_vectored(&parts).await?, 2);
     log.flush().await?;
-    assert_eq!(fs::read(path("a/b/text")).await?, b"012a+-+");
+    assert_eq!(fs::read(&text).await?, b"012a+-+");
     let canonical = fs::canonicalize(path("a/b/../b")).await?;
     assert!(canonical.is_absolute() && canonical.ends_with("a/b"));
     assert!(!fs::metadata(canonical).await?.permissions().readonly());
 
-    fs::rename(path("a/b/text"), path("a/moved")).await?;
-    assert!(!fs::try_exists(path("a/b/text")).await?);
+    fs::rename(&text, path("a/moved")).await?;
+    assert!(!fs::try_exists(&text).await?);
     let mut names = fs::read_dir(path("a")).await?;
     let mut seen = Vec::new();
     while let Some(entry) = names.next_entry().await? {
@@ -64,15 +61,12 @@ async fn use_files(folder: PathBuf) -> Result<(), TestError> {
     seen.sort();
     assert_eq!(seen, [("b".into(), true), ("moved".into(), false)]);
 
-    let kind = |error: std::io::Error| error.kind();
-    let missing = File::open(path("none")).await.map_err(kind);
-    assert_eq!(missing.err(), Some(ErrorKind::NotFound));
-    let empty = File::open("").await.map_err(kind);
-    assert_eq!(empty.err(), Some(ErrorKind::NotFound));
-    let there = File::create_new(path("a/moved")).await.map_err(kind);
-    assert_eq!(there.err(), Some(ErrorKind::AlreadyExists));
-    let full = fs::remove_dir(path("a")).await.map_err(kind);
-    assert_eq!(full.err(), Some(ErrorKind::DirectoryNotEmpty));
+    assert_eq!(kind(File::open(path("none")).await), Some(NotFound));
+    assert_eq!(kind(File::open("").await), Some(NotFound));
+    let existing = File::create_new(path("a/moved")).await;
+    assert_eq!(kind(existing), Some(AlreadyExists));
+    let full = fs::remove_dir(path("a")).await;
+    assert_eq!(kind(full), Some(DirectoryNotEmpty));
     fs::remove_file(path("a/moved")).await?;
     fs::remove_dir_all(path("a")).await?;
     assert!(!fs::try_exists(path("a")).await?);
@@ -82,12 +76,9 @@ async fn use_files(folder: PathBuf) -> Result<(), TestError> {
 #[test]
 fn programs_use_files_of_the_operating_system() {
     let folder = tempfile::tempdir().unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .build()
-        .unwrap();
-    runtime
-        .block_on(use_files(folder.path().to_owned()))
-        .unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    let program = use_files(folder.path().to_owned());
+    runtime.unwrap().block_on(program).unwrap();
 }
 
 #[test]
@@ -103,8 +94,7 @@ fn programs_use_files_of_a_simulated_node() {
 struct Starts(AtomicU32);
 
 fn is_first_start() -> bool {
-    let node = SimRuntime::current().expect("the program runs on a node");
-    let starts = node.shared_state::<Starts>();
+    let starts = node().shared_state::<Starts>();
     starts.0.fetch_add(1, Ordering::Relaxed) == 0
 }
 
@@ -132,8 +122,7 @@ where
         .host("program", host)
         .client("observer", || async {
             sleep(MILLISECOND * 200).await;
-            let node = SimRuntime::current().expect("the client runs on a host");
-            assert_eq!(node.shared_state::<Starts>().0.load(Ordering::Relaxed), 2);
+            assert_eq!(node().shared_state::<Starts>().0.load(Ordering::Relaxed), 2);
         })
         .faults(move |_| faults.clone())
 }
@@ -282,7 +271,7 @@ fn real_temporary_directory_is_explained_and_can_be_recreated() {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("file");
         let error = fs::write(&path, "text").await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::NotFound);
+        assert_eq!(error.kind(), NotFound);
         assert!(error.to_string().contains("simulated disk"), "{error}");
         fs::create_dir_all(directory.path()).await?;
         fs::write(&path, "text").await

@@ -15,6 +15,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
+/// The start of a location in this file, as a report prints it.
+const THIS_FILE: &str = "integration/hosts.rs:";
 const SERVER: Target = Target::Node(NodeId(1));
 
 fn quick(name: &'static str) -> Test {
@@ -50,7 +52,16 @@ pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
     }
 }
 
-fn node() -> SimRuntime {
+/// Asserts that `text` contains none of `parts`.
+#[track_caller]
+pub(crate) fn assert_omits(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(!text.contains(part), "{part}: {text}");
+    }
+}
+
+/// Returns the node of the calling program.
+pub(crate) fn node() -> SimRuntime {
     SimRuntime::current().expect("this runs on a node")
 }
 
@@ -135,11 +146,9 @@ fn failed_host_is_restarted_up_to_the_limit() {
             .host("server", || fails_in(2..5))
             .client("client", || sleep(2 * SECOND))
             .restart_on_failure(limit, SECOND / 2)
-            .run_programs();
     };
-    restarted(3);
-    let text = failure(|| restarted(2));
-    assert_contains(&text, &["used up its restarts (2)"]);
+    restarted(3).run_programs();
+    assert_fails(restarted(2), &["used up its restarts (2)"]);
 }
 
 async fn sevens() -> io::Result<()> {
@@ -162,18 +171,17 @@ async fn retries_until_served() {
 #[test]
 fn client_that_retries_outlasts_a_swarm_unless_a_fault_is_permanent() {
     let swarm = Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES);
-    let run = |swarm| {
+    let under = |swarm| {
         quick("retries")
             .seeds(0..20)
             .duration(60 * SECOND)
             .swarm(swarm)
             .host("server", sevens)
             .client("client", retries_until_served)
-            .run_programs();
     };
-    run(swarm.clone());
-    let text = failure(|| run(swarm.unhealed(0.1)));
-    assert_contains(&text, &["permanent faults outlast the workload"]);
+    under(swarm.clone()).run_programs();
+    let permanent = under(swarm.unhealed(0.1));
+    assert_fails(permanent, &["permanent faults outlast the workload"]);
 }
 
 #[test]
@@ -198,10 +206,7 @@ fn stall_names_each_waiting_program_and_what_it_waits_for() {
         r#"host "server" is waiting for a connection on port 80"#,
     ];
     assert_contains(&text, &parts);
-    assert!(
-        !text.contains(r#""quick""#) && !text.contains("n2.1"),
-        "{text}"
-    );
+    assert_omits(&text, &[r#""quick""#, "n2.1"]);
 }
 
 #[test]
@@ -212,11 +217,7 @@ fn blocked_worker_is_reported_with_its_location() {
     };
     let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
     let test = test.client("client", client);
-    let parts = [
-        "blocks the simulation's only thread",
-        "integration/hosts.rs:",
-    ];
-    assert_fails(test, &parts);
+    assert_fails(test, &["blocks the simulation's only thread", THIS_FILE]);
 }
 
 #[test]
@@ -228,10 +229,8 @@ fn thread_spawn_is_reported_before_the_panic_it_causes() {
     let client = || async { std::thread::spawn(|| {}).join().unwrap() };
     let text = report(quick("thread").client("client", client));
     let start = "thread seed 0: panicked\n  the code spawns a thread";
-    assert!(
-        text.starts_with(start) && !text.contains("left: -1"),
-        "{text}"
-    );
+    assert!(text.starts_with(start), "{text}");
+    assert_omits(&text, &["left: -1"]);
 }
 
 #[test]
@@ -254,7 +253,7 @@ fn client_error_fails_the_test() {
     assert_fails(test, &["client: a wrong answer"]);
     let client = || async { assert_eq!(1, 2, "sums") };
     let test = quick("asks").client("client", client);
-    assert_fails(test, &["panicked", "integration/hosts.rs:"]);
+    assert_fails(test, &["panicked", THIS_FILE]);
 }
 
 #[test]
@@ -267,7 +266,7 @@ fn lost_panic_fails_the_test_with_its_location() {
         pending::<()>().await;
     };
     let test = quick("lost").host("server", program);
-    assert_fails(test, &["unobserved", "integration/hosts.rs:"]);
+    assert_fails(test, &["unobserved", THIS_FILE]);
     let ignores = quick("lost").host("server", program).ignore_lost_panics();
     ignores.run_programs();
 }

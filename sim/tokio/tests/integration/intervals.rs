@@ -1,6 +1,6 @@
 //! Interval ticks and missed-tick behaviour.
 
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, interval_at, sleep};
 
 use crate::time::{millis, steps};
 
@@ -16,10 +16,15 @@ crate::behaviours! {
     interval_can_be_reset
 }
 
+/// Waits for a tick, and returns the steps since `start`.
+async fn next_tick(ticks: &mut Interval, start: Instant) -> u128 {
+    ticks.tick().await;
+    steps(start.elapsed())
+}
+
 async fn first_tick_is_immediate() -> u128 {
     let start = Instant::now();
-    interval(millis(500)).tick().await;
-    steps(start.elapsed())
+    next_tick(&mut interval(millis(500)), start).await
 }
 
 async fn ticks_do_not_drift() -> Vec<u128> {
@@ -37,10 +42,8 @@ async fn ticks_do_not_drift() -> Vec<u128> {
 async fn interval_at_starts_at_its_instant() -> (u128, u128) {
     let start = Instant::now();
     let mut ticks = interval_at(start + millis(50), millis(20));
-    ticks.tick().await;
-    let first = start.elapsed();
-    ticks.tick().await;
-    (steps(first), steps(start.elapsed()))
+    let first = next_tick(&mut ticks, start).await;
+    (first, next_tick(&mut ticks, start).await)
 }
 
 /// Returns the tick times after more than two ticks were missed.
@@ -52,8 +55,7 @@ async fn after_a_break(behavior: MissedTickBehavior) -> Vec<u128> {
     sleep(millis(350)).await;
     let mut seen = Vec::new();
     for _ in 0..6 {
-        ticks.tick().await;
-        seen.push(steps(start.elapsed()));
+        seen.push(next_tick(&mut ticks, start).await);
     }
     seen
 }
@@ -91,15 +93,11 @@ async fn interval_can_be_reset() -> Vec<u128> {
     sleep(millis(50)).await;
     let mut seen = Vec::new();
     ticks.reset();
-    ticks.tick().await;
-    seen.push(steps(start.elapsed()));
+    seen.push(next_tick(&mut ticks, start).await);
     ticks.reset_immediately();
-    ticks.tick().await;
-    seen.push(steps(start.elapsed()));
+    seen.push(next_tick(&mut ticks, start).await);
     ticks.reset_after(millis(30));
-    ticks.tick().await;
-    seen.push(steps(start.elapsed()));
-    ticks.tick().await;
-    seen.push(steps(start.elapsed()));
+    seen.push(next_tick(&mut ticks, start).await);
+    seen.push(next_tick(&mut ticks, start).await);
     seen
 }

@@ -21,14 +21,20 @@ crate::behaviours! {
     try_join_next_does_not_block
 }
 
-async fn tasks_are_joined_in_completion_order() -> Vec<u64> {
+/// Spawns tasks that sleep for these numbers of milliseconds, and return them.
+fn sleepers(waits: [u64; 3]) -> JoinSet<u64> {
     let mut set = JoinSet::new();
-    for wait in [50, 10, 30] {
+    for wait in waits {
         set.spawn(async move {
             sleep(millis(wait)).await;
             wait
         });
     }
+    set
+}
+
+async fn tasks_are_joined_in_completion_order() -> Vec<u64> {
+    let mut set = sleepers([50, 10, 30]);
     let mut ends = Vec::new();
     while let Some(end) = set.join_next().await {
         ends.push(end.unwrap());
@@ -118,14 +124,7 @@ async fn panic_is_joined_and_other_tasks_continue() -> (usize, u32) {
 }
 
 async fn join_all_returns_all_values() -> Vec<u64> {
-    let mut set = JoinSet::new();
-    for wait in [30, 20, 10] {
-        set.spawn(async move {
-            sleep(millis(wait)).await;
-            wait
-        });
-    }
-    set.join_all().await
+    sleepers([30, 20, 10]).join_all().await
 }
 
 async fn try_join_next_does_not_block() -> (bool, Option<u32>) {

@@ -98,10 +98,8 @@ fn growth_over_time_leaks_unless_the_tasks_end() {
             handles.push(tokio::spawn(sleep(lifetime)));
         }
     };
-    assert_found(
-        host(move || every_minute(SECOND * u32::MAX)),
-        &["at intervals of"],
-    );
+    let endless = host(move || every_minute(SECOND * u32::MAX));
+    assert_found(endless, &["at intervals of"]);
     let test = host(move || every_minute(3_600 * SECOND));
     test.check_tasks().run_programs();
 }
@@ -160,9 +158,8 @@ fn tasks_that_start_one_by_one_are_bounded_if_later_work_reaches_them() {
         Ok(())
     }
     let subscribers = async || drop(five_rounds(|| drop(tokio::spawn(subscribe()))).await);
-    feed.client("subscribers", subscribers)
-        .check_tasks()
-        .run_programs();
+    let test = feed.client("subscribers", subscribers);
+    test.check_tasks().run_programs();
 }
 
 #[test]
@@ -258,16 +255,12 @@ fn task_for_each_lost_connection_leaks() {
         pending().await
     });
     let crash = |test: Test, at| test.crash("server", at * SECOND..at * SECOND + SECOND / 2);
-    let test = [1, 4, 7]
-        .into_iter()
-        .fold(test, crash)
-        .host("app", move || async move {
-            let () = reconnect().await;
-        });
-    assert_found(
-        test,
-        &["on app:", "1, 2, 3 after each round", "limit of events"],
-    );
+    let test = [1, 4, 7].into_iter().fold(test, crash);
+    let test = test.host("app", move || async move {
+        let () = reconnect().await;
+    });
+    let parts = ["on app:", "1, 2, 3 after each round", "limit of events"];
+    assert_found(test, &parts);
 }
 
 #[test]
@@ -348,15 +341,11 @@ fn test_reads_the_census() {
     test.run(|world| async move {
         world.sleep(SECOND).await;
         let census = world.census();
-        assert_eq!(
-            census.to_string(),
-            "server: 2 × integration::ownership::tick\n"
-        );
+        let expected = "server: 2 × integration::ownership::tick\n";
+        assert_eq!(census.to_string(), expected);
         assert_eq!(census.on("server").count("tick"), 2);
-        assert_eq!(
-            (census.count("other"), census.on("clients").total()),
-            (0, 0)
-        );
+        assert_eq!(census.count("other"), 0);
+        assert_eq!(census.on("clients").total(), 0);
         Ok(())
     });
 }

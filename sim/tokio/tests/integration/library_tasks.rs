@@ -42,10 +42,8 @@ fn library_timers_use_simulated_time() {
             let start = Instant::now();
             let length = MILLISECOND * length;
             tokio::spawn(tokio::time::sleep(length)).await?;
-            let late = start
-                .elapsed()
-                .checked_sub(length)
-                .ok_or("a timer was early")?;
+            let late = start.elapsed().checked_sub(length);
+            let late = late.ok_or("a timer was early")?;
             assert!(late <= MILLISECOND * 12, "{late:?}");
         }
         Ok::<_, TestError>(())

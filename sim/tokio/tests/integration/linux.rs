@@ -17,6 +17,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
+use crate::streams::kind;
+
 macro_rules! cases {
     ($($name:ident)*) => {
         mod cases {$(
@@ -47,10 +49,6 @@ const ANY: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
 
 /// The time after which nothing more is expected to happen.
 const QUIET: Duration = Duration::from_millis(200);
-
-fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
-    result.err().map(|error| error.kind())
-}
 
 async fn connect(listener: &TcpListener) -> io::Result<(TcpStream, TcpStream)> {
     let client = TcpStream::connect(listener.local_addr()?).await?;
@@ -137,11 +135,8 @@ async fn small_buffers_block_a_writer_and_drop_datagrams() -> io::Result<()> {
     let (mut client, mut server) = connect(&listener).await?;
     SockRef::from(&client).set_send_buffer_size(1)?;
     let mut rest = &[0; 30_000][..];
-    assert!(
-        timeout(QUIET, client.write_all_buf(&mut rest))
-            .await
-            .is_err()
-    );
+    let written = timeout(QUIET, client.write_all_buf(&mut rest)).await;
+    assert!(written.is_err());
     let mut all = vec![0; 30_000];
     tokio::try_join!(client.write_all(rest), server.read_exact(&mut all))?;
 
@@ -180,29 +175,23 @@ async fn listeners_share_a_port_by_family_or_with_reuseport() -> io::Result<()> 
     };
     let _listeners = (shared()?, shared()?);
     assert_eq!(kind(TcpListener::bind("[::]:80").await), Some(AddrInUse));
-    assert_eq!(
-        kind(TcpStream::connect("[fd00::1]:80").await),
-        Some(ConnectionRefused)
-    );
+    let refused = TcpStream::connect("[fd00::1]:80").await;
+    assert_eq!(kind(refused), Some(ConnectionRefused));
     let socket = TcpSocket::new_v6()?;
     SockRef::from(&socket).set_only_v6(true)?;
     let listener = listen(socket, "[::]:80")?;
     let _client = TcpStream::connect("[fd00::1]:80").await?;
     assert_eq!(listener.accept().await?.1.ip().to_string(), "fd00::1");
-    assert_eq!(
-        kind(TcpListener::bind("[fd00::9]:81").await),
-        Some(AddrNotAvailable)
-    );
+    let foreign = TcpListener::bind("[fd00::9]:81").await;
+    assert_eq!(kind(foreign), Some(AddrNotAvailable));
     Ok(())
 }
 
 async fn broadcast_needs_permission_and_reaches_wildcards() -> io::Result<()> {
     let (first, last) = (bind_shared((ANY, 9))?, bind_shared((ANY, 9))?);
     let exact = bind_shared(([10, 0, 0, 1], 9))?;
-    assert_eq!(
-        kind(first.send_to(&[0], "255.255.255.255:9").await),
-        Some(PermissionDenied)
-    );
+    let denied = first.send_to(&[0], "255.255.255.255:9").await;
+    assert_eq!(kind(denied), Some(PermissionDenied));
     first.set_broadcast(true)?;
     for (number, to) in (1..).zip(["255.255.255.255", "10.255.255.255", "127.0.0.1", "10.0.0.1"]) {
         first.send_to(&[number], (to, 9)).await?;
@@ -224,10 +213,8 @@ async fn multicast_reaches_a_host_while_any_socket_is_a_member() -> io::Result<(
     member.send_to(&[2], (group, 9)).await?;
     assert_eq!(received(&other).await, [1]);
     member.leave_multicast_v4(group, ANY)?;
-    assert_eq!(
-        kind(member.leave_multicast_v4(group, ANY)),
-        Some(AddrNotAvailable)
-    );
+    let left_again = member.leave_multicast_v4(group, ANY);
+    assert_eq!(kind(left_again), Some(AddrNotAvailable));
     other.send_to(&[3], (group, 9)).await?;
     assert_eq!(received(&member).await, [1]);
 
@@ -247,16 +234,12 @@ async fn misuse_is_rejected() -> io::Result<()> {
     assert!(std::net::TcpStream::connect_timeout(&closed, QUIET).is_err());
     assert_eq!(kind(TcpSocket::new_v6()?.bind(closed)), Some(InvalidInput));
     let local = UdpSocket::bind("127.0.0.1:0").await?;
-    assert_eq!(
-        kind(local.connect("10.255.0.1:9").await),
-        Some(InvalidInput)
-    );
+    let unreachable = local.connect("10.255.0.1:9").await;
+    assert_eq!(kind(unreachable), Some(InvalidInput));
 
     assert!(tokio::net::lookup_host("LOCALHOST:0").await.is_ok());
-    assert_eq!(
-        kind(local.send_to(&[], "127.0.0.1:0").await),
-        Some(InvalidInput)
-    );
+    let to_port_zero = local.send_to(&[], "127.0.0.1:0").await;
+    assert_eq!(kind(to_port_zero), Some(InvalidInput));
 
     let new = || Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None);
     let (never_listens, connecting) = (new()?, new()?);

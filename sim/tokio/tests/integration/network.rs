@@ -5,7 +5,6 @@
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use steadfast_sim::sockets::SocketSettings;
@@ -14,9 +13,9 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::hosts::failure;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::hosts::assert_fails;
+use crate::ownership::SECOND;
+use crate::streams::kind;
 
 fn test() -> Test {
     this_test().seeds(0..2).no_census().deny_real_io()
@@ -29,11 +28,8 @@ where
 {
     let settings = SocketSettings::default().ipv6().simulate_std();
     let test = test().sockets(settings.ephemeral_ports(ports));
-    test.host(
-        "host",
-        move || async move { timeout(5 * SECOND, case()).await? },
-    )
-    .run_programs();
+    let host = move || async move { timeout(5 * SECOND, case()).await? };
+    test.host("host", host).run_programs();
 }
 
 async fn silent_server() -> io::Result<()> {
@@ -54,10 +50,7 @@ fn socket_of_a_library_resolves_a_host_and_keeps_its_keepalive() {
         SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_retries(2))?;
         fault::partition("client", "server");
         let start = Instant::now();
-        assert_eq!(
-            stream.read_u8().await.unwrap_err().kind(),
-            ErrorKind::TimedOut
-        );
+        assert_eq!(kind(stream.read_u8().await), Some(ErrorKind::TimedOut));
         assert_eq!(start.elapsed().as_secs(), 3);
         io::Result::Ok(())
     };
@@ -77,16 +70,11 @@ fn real_listener_is_replaced_and_leaves_no_descriptor_of_the_machine() {
         let stream = TcpStream::connect("localhost:32768").await?.into_std()?;
         assert_eq!(count()?, before);
         stream.set_nonblocking(false)?;
-        assert_eq!(
-            stream.peek(&mut [0]).unwrap_err().kind(),
-            ErrorKind::Unsupported
-        );
+        assert_eq!(kind(stream.peek(&mut [0])), Some(ErrorKind::Unsupported));
         io::Result::Ok(())
     };
-    test()
-        .allow_real_io()
-        .client("client", client)
-        .run_programs();
+    let test = test().allow_real_io().client("client", client);
+    test.run_programs();
 }
 
 #[test]
@@ -154,6 +142,6 @@ fn blocking_socket_in_tokio_fails_the_run() {
         assert!(timeout(SECOND, listener.accept()).await.is_err());
         io::Result::Ok(())
     };
-    let report = failure(|| test().client("client", client).run_programs());
-    assert!(report.contains("`set_nonblocking(true)`"), "{report}");
+    let test = test().client("client", client);
+    assert_fails(test, &["`set_nonblocking(true)`"]);
 }

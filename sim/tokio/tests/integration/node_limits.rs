@@ -13,15 +13,17 @@ use std::time::{Duration, Instant, SystemTime};
 use steadfast::runtime::Clock as _;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::Fault;
+use steadfast_sim::test;
 use steadfast_sim::trace::render::Domain;
 use steadfast_sim::trace::{Record, StableTrace};
-use steadfast_sim::{SimRuntime, test};
 use tokio::process::Command;
 use tokio::runtime::Runtime;
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinSet, LocalSet, block_in_place, spawn_local};
 use tokio::time::{sleep, timeout};
+
+use crate::hosts::node;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -80,8 +82,7 @@ fn received(kinds: &'static [SignalKind]) -> Vec<i32> {
             let mut listener = signal(*kind)?;
             listeners.spawn(async move {
                 listener.recv().await;
-                let node = SimRuntime::current().unwrap();
-                node.note(format!("received {}", kind.as_raw_value()));
+                node().note(format!("received {}", kind.as_raw_value()));
             });
         }
         listeners.join_next().await;
@@ -90,10 +91,8 @@ fn received(kinds: &'static [SignalKind]) -> Vec<i32> {
         io::Result::Ok(())
     };
     let notes = StableTrace::new().domain(Domain::Run);
-    let log = test("signals")
-        .host("host", host)
-        .stable(notes)
-        .event_log(0);
+    let test = test("signals").host("host", host).stable(notes);
+    let log = test.event_log(0);
     let signals = log
         .split('"')
         .filter_map(|part| part.strip_prefix("received "));
@@ -126,7 +125,7 @@ fn process_starts_only_outside_of_a_simulation() {
 /// Spins on each clock in turn, and asserts that the other clocks and the timers agree with it.
 async fn spin_on_every_clock() {
     sleep(MILLISECOND).await;
-    let node = SimRuntime::current().unwrap();
+    let node = node();
     let (start, wall, timestamp) = (Instant::now(), SystemTime::now(), node.now());
     let clocks: [&(dyn Fn() -> Duration + Sync); 5] = [
         &|| start.elapsed(),
@@ -233,24 +232,18 @@ fn thread_probe_gets_an_error() {
         thread::park_timeout(MILLISECOND);
         std::process::Command::new("/missing").output().unwrap_err();
     };
-    test("probe")
-        .seeds(0..3)
-        .client("client", client)
-        .run_programs();
+    let test = test("probe").seeds(0..3).client("client", client);
+    test.run_programs();
 }
 
 #[test]
 #[cfg(target_os = "linux")]
 fn thread_probe_prints_one_warning_with_its_caller() {
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = command
-        .args(["thread_probe_gets_an_error", "--nocapture"])
-        .output()
-        .unwrap();
+    command.args(["thread_probe_gets_an_error", "--nocapture"]);
+    let output = command.output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(text.matches("warning: probe: ").count(), 1, "{text}");
-    assert!(
-        text.contains("node_limits.rs:") && !text.contains("system thread"),
-        "{text}"
-    );
+    assert!(text.contains("node_limits.rs:"), "{text}");
+    assert!(!text.contains("system thread"), "{text}");
 }

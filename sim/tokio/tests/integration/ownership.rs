@@ -81,24 +81,20 @@ pub(crate) async fn tick() {
 #[test]
 fn unread_error_is_found_however_its_handle_ends() {
     let detached = host(async || drop(tokio::spawn(refuse())));
-    assert_found(
-        detached,
-        &[
-            "1 task spawned at",
-            "ownership.rs:",
-            "ownership::refuse",
-            "on server: refused",
-        ],
-    );
+    let parts = [
+        "1 task spawned at",
+        "ownership.rs:",
+        "ownership::refuse",
+        "on server: refused",
+    ];
+    assert_found(detached, &parts);
 
     let timed_out = host(async || timeout(SECOND / 2, tokio::spawn(refuse())).await);
     assert_found(timed_out, &["its owner had stopped waiting"]);
 
     let left_in_set = host(async || JoinSet::from_iter([refuse(), refuse()]));
-    assert_found(
-        left_in_set,
-        &["2 tasks spawned at sim/tokio/tests", "never joined"],
-    );
+    let parts = ["2 tasks spawned at sim/tokio/tests", "never joined"];
+    assert_found(left_in_set, &parts);
 
     let joined_once = host(async || {
         let mut set = JoinSet::from_iter([refuse()]);
@@ -214,10 +210,8 @@ fn abandoned_task_is_an_orphan_unless_it_finishes() {
         timeout(SECOND, tokio::spawn(receiver)).await.unwrap_err();
         sender
     });
-    assert_found(
-        stuck,
-        &["orphan: 1 task", "without aborting it", "a oneshot channel"],
-    );
+    let parts = ["orphan: 1 task", "without aborting it", "a oneshot channel"];
+    assert_found(stuck, &parts);
 
     let with_signal = host(async || {
         let mut senders = Vec::new();
@@ -312,10 +306,8 @@ fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
             tick().await;
         }
     });
-    assert_found(
-        of_connection,
-        &["orphan: 1 task", "the connection for which"],
-    );
+    let parts = ["orphan: 1 task", "the connection for which"];
+    assert_found(of_connection, &parts);
 
     let of_session = host(async || {
         let session = tokio::spawn(async {
@@ -324,10 +316,8 @@ fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
         });
         session.await
     });
-    assert_found(
-        of_session,
-        &["orphan: 1 task", "the task that spawned it has failed"],
-    );
+    let parts = ["orphan: 1 task", "the task that spawned it has failed"];
+    assert_found(of_session, &parts);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, debug, info, info_span, warn};
 
-use crate::hosts::{assert_contains, assert_fails, failure, report};
+use crate::hosts::{assert_contains, assert_fails, assert_omits, failure, report};
 use crate::ownership::SECOND;
 
 async fn shop() -> io::Result<()> {
@@ -99,15 +99,9 @@ fn report_leads_with_the_error_and_selects_events_by_their_type() {
         "0 pause on shop",
     ];
     assert_contains(&report, &parts);
-    for jargon in ["tokio task", "workload", "stored key"] {
-        assert!(!report.contains(jargon), "{jargon}: {report}");
-    }
-    assert_eq!(
-        log(&report, "shop.log")
-            .matches("INFO shop::orders: charged")
-            .count(),
-        5_000
-    );
+    assert_omits(&report, &["tokio task", "workload", "stored key"]);
+    let log = log(&report, "shop.log");
+    assert_eq!(log.matches("INFO shop::orders: charged").count(), 5_000);
 }
 
 #[test]
@@ -124,10 +118,8 @@ fn entered_span_of_a_client_appears_only_in_its_own_log() {
     }));
     assert!(log(&report, "reader.log").contains("reading"), "{report}");
     let written = log(&report, "writer.log");
-    assert!(
-        written.contains("written") && !written.contains("reading"),
-        "{written}"
-    );
+    assert_contains(&written, &["written"]);
+    assert_omits(&written, &["reading"]);
 }
 
 #[test]
@@ -204,10 +196,8 @@ fn stalled_run_lists_each_distinct_wait_of_a_site_once() {
 fn snapshot_selects_logs_by_target() {
     let test = |target| {
         let buy = async || {
-            TcpStream::connect("shop:80")
-                .await?
-                .write_all(&[1, 2])
-                .await?;
+            let connecting = TcpStream::connect("shop:80");
+            connecting.await?.write_all(&[1, 2]).await?;
             sleep(SECOND).await;
             io::Result::Ok(())
         };
@@ -237,11 +227,8 @@ fn report_shows_a_datagram_and_unsynced_data_that_has_survived() {
         tokio::fs::write("/state", "x").await?;
         std::future::pending::<Result<(), TestError>>().await
     };
-    let test = quick().seeds(0..100).host("server", server).inject(
-        Fault::TornTail,
-        "server",
-        Duration::ZERO..3 * SECOND,
-    );
+    let test = quick().seeds(0..100).host("server", server);
+    let test = test.inject(Fault::TornTail, "server", Duration::ZERO..3 * SECOND);
     let parts = [
         "receives a datagram",
         "kept the unsynced changes of /state",
@@ -260,11 +247,7 @@ fn assert_located(line: u32, cause: &str, program: fn() -> io::Result<()>) {
             Ok(program()?)
         });
     }));
-    let place = format!("{}:{line}", file!());
-    assert!(
-        report.contains(&place) && report.contains(cause),
-        "{place}, {cause}: {report}"
-    );
+    assert_contains(&report, &[&format!("{}:{line}", file!()), cause]);
 }
 
 #[test]

@@ -118,11 +118,8 @@ async fn duplex_closes_with_its_writer() -> (usize, String, String) {
     let count = other.read(&mut bytes).await.unwrap();
     let early = other.read_exact(&mut bytes).await.unwrap_err();
     let broken = other.write_all(b"c").await.unwrap_err();
-    (
-        count,
-        format!("{:?}", early.kind()),
-        format!("{:?}", broken.kind()),
-    )
+    let [early, broken] = [early, broken].map(|error| format!("{:?}", error.kind()));
+    (count, early, broken)
 }
 
 async fn lines_are_read_one_by_one() -> Vec<String> {

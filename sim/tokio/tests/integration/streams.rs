@@ -5,11 +5,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::io::{
-    AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectional,
+    AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectional,
 };
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
+
+use crate::time::millis;
 
 crate::behaviours! {
     Real:
@@ -59,6 +61,13 @@ async fn connected() -> (TcpStream, TcpStream) {
     (client.unwrap(), accepted.unwrap().0)
 }
 
+/// Reads until the end of a stream.
+async fn read_all(stream: &mut (impl AsyncRead + Unpin)) -> String {
+    let mut text = String::new();
+    stream.read_to_string(&mut text).await.unwrap();
+    text
+}
+
 pub(crate) fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
 }
@@ -78,10 +87,8 @@ async fn port_zero_binds_an_ephemeral_port() -> (bool, bool) {
     let (_, one) = listen().await;
     let listener = TcpListener::bind("0.0.0.0:0").await.unwrap();
     let other = listener.local_addr().unwrap();
-    (
-        one.port() != 0,
-        other.ip().is_unspecified() && other.port() != 0,
-    )
+    let is_wildcard = other.ip().is_unspecified();
+    (one.port() != 0, is_wildcard && other.port() != 0)
 }
 
 async fn second_bind_of_a_port_fails() -> Option<ErrorKind> {
@@ -101,9 +108,7 @@ async fn connection_is_queued_until_accepted() -> String {
     client.write_all(b"early").await.unwrap();
     drop(client);
     let (mut accepted, _) = listener.accept().await.unwrap();
-    let mut text = String::new();
-    accepted.read_to_string(&mut text).await.unwrap();
-    text
+    read_all(&mut accepted).await
 }
 
 async fn dropped_listener_refuses_connections() -> (Option<ErrorKind>, u8) {
@@ -113,10 +118,8 @@ async fn dropped_listener_refuses_connections() -> (Option<ErrorKind>, u8) {
     drop(listener);
     // Accepted connections stay open.
     accepted.write_u8(5).await.unwrap();
-    (
-        kind(TcpStream::connect(address).await),
-        client.read_u8().await.unwrap(),
-    )
+    let refused = kind(TcpStream::connect(address).await);
+    (refused, client.read_u8().await.unwrap())
 }
 
 async fn bytes_arrive_in_order_and_once() -> bool {
@@ -157,9 +160,7 @@ async fn shutdown_closes_only_the_write_half() -> (usize, Option<ErrorKind>, Str
     let broken = kind(one.write_all(b"x").await);
     other.write_all(b"still here").await.unwrap();
     drop(other);
-    let mut text = String::new();
-    one.read_to_string(&mut text).await.unwrap();
-    (end, broken, text)
+    (end, broken, read_all(&mut one).await)
 }
 
 async fn dropped_write_half_sends_eof() -> (String, String) {
@@ -167,13 +168,10 @@ async fn dropped_write_half_sends_eof() -> (String, String) {
     let (mut read, mut write) = one.into_split();
     write.write_all(b"question").await.unwrap();
     drop(write);
-    let mut request = String::new();
-    other.read_to_string(&mut request).await.unwrap();
+    let request = read_all(&mut other).await;
     other.write_all(b"answer").await.unwrap();
     drop(other);
-    let mut response = String::new();
-    read.read_to_string(&mut response).await.unwrap();
-    (request, response)
+    (request, read_all(&mut read).await)
 }
 
 async fn only_matching_halves_reunite() -> (bool, bool) {
@@ -193,7 +191,7 @@ async fn slow_reader_blocks_the_writer() -> (bool, bool) {
             one.write_all(&part).await.unwrap();
         }
     });
-    sleep(Duration::from_millis(100)).await;
+    sleep(millis(100)).await;
     let held = !writing.is_finished();
     let mut sink = tokio::io::sink();
     let count = copy(&mut other, &mut sink).await.unwrap();
@@ -208,7 +206,7 @@ async fn until_broken(stream: &mut TcpStream) -> Option<ErrorKind> {
             if let Err(error) = stream.write_all(b"is anybody there?").await {
                 return error.kind();
             }
-            sleep(Duration::from_millis(5)).await;
+            sleep(millis(5)).await;
         }
     };
     timeout(LONG, writing).await.ok()
@@ -219,9 +217,8 @@ async fn write_to_a_closed_peer_fails() -> bool {
     drop(other);
     // The peer responds to the first write with a reset, which may be reported once.
     let ends = [ErrorKind::BrokenPipe, ErrorKind::ConnectionReset];
-    until_broken(&mut one)
-        .await
-        .is_some_and(|kind| ends.contains(&kind))
+    let error = until_broken(&mut one).await;
+    error.is_some_and(|kind| ends.contains(&kind))
 }
 
 async fn unread_bytes_reset_the_stream() -> Option<ErrorKind> {
@@ -256,11 +253,8 @@ async fn bound_socket_reserves_its_port() -> [Option<ErrorKind>; 3] {
     let before_connecting = kind(TcpListener::bind(address).await);
     let stream = socket.connect(server).await.unwrap();
     assert_eq!(stream.local_addr().unwrap(), address);
-    [
-        second_socket,
-        before_connecting,
-        kind(TcpListener::bind(address).await),
-    ]
+    let after_connecting = kind(TcpListener::bind(address).await);
+    [second_socket, before_connecting, after_connecting]
 }
 
 async fn closed_connection_blocks_its_port_without_reuseaddr() -> [Option<ErrorKind>; 2] {
@@ -318,9 +312,7 @@ async fn socket_options_are_read_back() -> (bool, bool, u32) {
 
 async fn cancelled_read_loses_no_data() -> (bool, u8) {
     let (mut one, mut other) = connected().await;
-    let late = timeout(Duration::from_millis(20), one.read_u8())
-        .await
-        .is_err();
+    let late = timeout(millis(20), one.read_u8()).await.is_err();
     other.write_u8(3).await.unwrap();
     (late, one.read_u8().await.unwrap())
 }
@@ -342,10 +334,8 @@ async fn many_connections_are_served() -> usize {
     });
     let clients = (0..20).map(|number| async move {
         let mut stream = TcpStream::connect(address).await.unwrap();
-        stream
-            .write_all(format!("{number}\n").as_bytes())
-            .await
-            .unwrap();
+        let request = format!("{number}\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
         let mut line = String::new();
         BufReader::new(stream).read_line(&mut line).await.unwrap();
         line == format!("{number}!\n")
@@ -362,12 +352,10 @@ async fn copy_bidirectional_relays_both_ways() -> (u64, u64, String) {
     let between = tokio::spawn(async move { copy_bidirectional(&mut left, &mut right).await });
     one.write_all(b"to the right").await.unwrap();
     one.shutdown().await.unwrap();
-    let mut text = String::new();
-    other.read_to_string(&mut text).await.unwrap();
+    let text = read_all(&mut other).await;
     other.write_all(b"back").await.unwrap();
     other.shutdown().await.unwrap();
-    let mut back = String::new();
-    one.read_to_string(&mut back).await.unwrap();
+    let back = read_all(&mut one).await;
     let (sent, returned) = between.await.unwrap().unwrap();
     (sent, returned, text + &back)
 }
@@ -375,10 +363,8 @@ async fn copy_bidirectional_relays_both_ways() -> (u64, u64, String) {
 async fn host_names_are_resolved() -> (bool, Vec<SocketAddr>) {
     let mut local = lookup_host("localhost:80").await.unwrap();
     let literal = lookup_host("127.0.0.1:81").await.unwrap();
-    (
-        local.any(|address| address == ([127, 0, 0, 1], 80).into()),
-        literal.collect(),
-    )
+    let has_loopback = local.any(|address| address == ([127, 0, 0, 1], 80).into());
+    (has_loopback, literal.collect())
 }
 
 async fn address_without_a_port_is_invalid() -> Option<ErrorKind> {

@@ -60,11 +60,8 @@ async fn oneshot_fails_when_either_end_is_dropped() -> (bool, Option<u32>, bool)
     let (mut sender, receiver) = oneshot::channel::<u32>();
     drop(receiver);
     sender.closed().await;
-    (
-        never.await.is_err(),
-        response.await.ok(),
-        sender.send(1).is_err(),
-    )
+    let (never, response) = (never.await, response.await);
+    (never.is_err(), response.ok(), sender.send(1).is_err())
 }
 
 async fn slow_broadcast_receiver_reports_its_lag() -> (String, Vec<u32>) {
@@ -158,12 +155,8 @@ async fn notify_one_stores_one_permit() -> (bool, bool) {
 
 async fn notify_waiters_stores_no_permit() -> (usize, bool) {
     let notify = Arc::new(Notify::new());
-    let waiting: Vec<_> = (0..3)
-        .map(|_| {
-            let notify = notify.clone();
-            tokio::spawn(async move { notify.notified().await })
-        })
-        .collect();
+    let wait = |notify: Arc<Notify>| tokio::spawn(async move { notify.notified().await });
+    let waiting = [(); 3].map(|()| wait(notify.clone()));
     sleep(millis(10)).await;
     notify.notify_waiters();
     sleep(millis(10)).await;
@@ -173,15 +166,11 @@ async fn notify_waiters_stores_no_permit() -> (usize, bool) {
 
 async fn barrier_has_one_leader() -> usize {
     let barrier = Arc::new(Barrier::new(3));
-    let waiting: Vec<_> = (0..3)
-        .map(|_| {
-            let barrier = barrier.clone();
-            tokio::spawn(async move { barrier.wait().await.is_leader() })
-        })
-        .collect();
+    let wait = |barrier: Arc<Barrier>| tokio::spawn(async move { barrier.wait().await });
+    let waiting = [(); 3].map(|()| wait(barrier.clone()));
     let mut leaders = 0;
     for task in waiting {
-        leaders += usize::from(task.await.unwrap());
+        leaders += usize::from(task.await.unwrap().is_leader());
     }
     leaders
 }

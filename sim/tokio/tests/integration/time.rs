@@ -152,10 +152,8 @@ async fn timeout_drops_its_future() -> usize {
 async fn expired_timeout_still_polls_once() -> (bool, bool) {
     let past = Instant::now();
     sleep(millis(10)).await;
-    (
-        timeout_at(past, ready(())).await.is_ok(),
-        timeout_at(past, pending::<()>()).await.is_ok(),
-    )
+    let is_polled = timeout_at(past, ready(())).await.is_ok();
+    (is_polled, timeout_at(past, pending::<()>()).await.is_ok())
 }
 
 async fn timeout_fires_on_a_busy_future() -> bool {

@@ -4,15 +4,15 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
-use std::time::Duration;
 
 use steadfast::runtime::{Clock, Identity, Inbox, Network, NodeId, Port};
-use steadfast_sim::{SimRuntime, Test, fault, this_test};
+use steadfast_sim::{Test, fault, this_test};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::hosts::node;
+use crate::ownership::SECOND;
 
 struct Owner {
     _stream: TcpStream,
@@ -41,7 +41,7 @@ fn test() -> Test {
 #[test]
 fn waker_of_a_timer_closes_its_socket_when_it_is_woken_or_replaced() {
     let client = async || {
-        let node = SimRuntime::current().unwrap();
+        let node = node();
         let start = Instant::now();
         let mut timer = pin!(node.sleep(SECOND));
         let mut replaced = poll_with_owner(timer.as_mut()).await?;
@@ -58,7 +58,7 @@ fn waker_of_a_timer_closes_its_socket_when_it_is_woken_or_replaced() {
 #[test]
 fn waker_of_an_inbox_closes_its_socket() {
     let host = async || {
-        let node = SimRuntime::current().unwrap();
+        let node = node();
         let mut inbox = node.bind(Port(1), 1).unwrap();
         let mut peer = poll_with_owner(pin!(inbox.receive())).await?;
         node.send(node.node(), Port(1), vec![1]).unwrap();
@@ -74,10 +74,8 @@ fn waker_of_a_signal_is_dropped_with_its_incarnation() {
         let _peer = poll_with_owner(pin!(tokio::signal::ctrl_c())).await?;
         tokio::signal::ctrl_c().await
     };
-    test()
-        .host("host", host)
-        .crash("host", SECOND..2 * SECOND)
-        .run_programs();
+    let test = test().host("host", host);
+    test.crash("host", SECOND..2 * SECOND).run_programs();
 }
 
 struct Drain(Mutex<Inbox>);
@@ -91,7 +89,7 @@ impl Wake for Drain {
 #[test]
 fn waker_of_an_inbox_makes_room_for_a_simultaneous_message() {
     let receiver = async || {
-        let inbox = SimRuntime::current().unwrap().bind(Port(1), 1).unwrap();
+        let inbox = node().bind(Port(1), 1).unwrap();
         let drain = Arc::new(Drain(Mutex::new(inbox)));
         let waker = Waker::from(drain.clone());
         let inbox = || drain.0.lock().unwrap();
@@ -102,7 +100,7 @@ fn waker_of_an_inbox_makes_room_for_a_simultaneous_message() {
     };
     let sender = async || {
         tokio::time::sleep(SECOND).await;
-        let node = SimRuntime::current().unwrap();
+        let node = node();
         fault::hold("n1", "n2");
         node.send(NodeId(1), Port(1), vec![1]).unwrap();
         node.send(NodeId(1), Port(1), vec![2]).unwrap();
