@@ -27,6 +27,7 @@ fn test(first: &str, again: &str, check: &str, more: &str) -> CommandOutput {
 
 #[test]
 fn only_a_new_value_ends_an_outage() {
+    let retried = "[ $STEADFAST_INCARNATION = 2 ] && op info add 2; op fail add 2";
     for (again, code, part) in [
         ("op info add 2", 10, "stopped serving \"add\" operations"),
         ("op ok add 1; op fail add 2", 10, "none had an effect"),
@@ -38,11 +39,7 @@ fn only_a_new_value_ends_an_outage() {
         ("false", 14, "$STEADFAST_INCARNATION"),
         (ADD_2_UNFINISHED, 10, "the last result: the client exited"),
         // The first attempt may have had an effect.
-        (
-            "[ $STEADFAST_INCARNATION = 2 ] && op info add 2; op fail add 2",
-            14,
-            "INCONCLUSIVE",
-        ),
+        (retried, 14, "INCONCLUSIVE"),
     ] {
         let output = test("op ok add 1; op info add 2", again, READ_1, SET);
         assert_result(&output, code, part);
@@ -158,9 +155,15 @@ command = "if mkdir /data/a; then sleep 99; else sleep 1; fi"
 schedule = [{ kind = "kill", host = "db", at = "500ms", for = "100ms" }]
 "#;
 
+/// Returns [`LATE_KILL`] with another model, and a host that keeps running.
+fn late_kill(model: &str) -> String {
+    let file = LATE_KILL.replace("sleep 1;", "sleep 99;");
+    file.replace(SET, model)
+}
+
 #[test]
 fn outage_that_begins_after_the_last_operation_is_found() {
-    let late = LATE_KILL.replace("sleep 1;", "sleep 99;");
+    let late = late_kill(SET);
     let note = "every kind of operation succeeds after the last fault";
     let hang = r#"echo '{"type":"invoke","op":"add","value":1}'; sleep 99"#;
     for (again, code, part) in [
@@ -172,29 +175,22 @@ fn outage_that_begins_after_the_last_operation_is_found() {
         assert_result(&test("op ok add 1", again, READ_1, &late), code, part);
     }
     let output = test("op ok add 1", "op ok add 2", READ_1, &late);
-    assert!(
-        output.code == 0 && !output.stdout.contains(note),
-        "{output:?}"
-    );
+    output.assert_result(0, &[]);
+    assert!(!output.stdout.contains(note), "{output:?}");
 }
 
 #[test]
 fn denied_share_is_an_outage_only_if_the_first_operations_all_succeeded() {
-    let late = LATE_KILL.replace("sleep 1;", "sleep 99;");
-    let late = late.replace(SET, CUSTOM);
+    let late = late_kill(CUSTOM);
     // `ops COUNT N` fails every Nth operation, with values that are new at each start.
     let ops = "ops() { i=0; while [ $i -lt $1 ]; do i=$((i + 1)); r=ok
         [ $((i % $2)) = 0 ] && r=fail; op $r put $((STEADFAST_INCARNATION * 1000 + i)); done; }";
+    let recovers = "ops 41 $((STEADFAST_INCARNATION > 2 ? 99 : 3))";
     for (first, again, code, part) in [
         ("ops 90 99", "ops 41 3", 10, "a part of the \"put\""),
         ("ops 91 3", "ops 41 3", 0, "passed"),
         ("ops 90 99", "ops 41 40", 0, "passed"),
-        (
-            "ops 90 99",
-            "ops 41 $((STEADFAST_INCARNATION > 2 ? 99 : 3))",
-            0,
-            "passed",
-        ),
+        ("ops 90 99", recovers, 0, "passed"),
     ] {
         let [first, again] = [first, again].map(|client| format!("{ops}; {client}"));
         assert_result(&test(&first, &again, "true", &late), code, part);
@@ -203,20 +199,12 @@ fn denied_share_is_an_outage_only_if_the_first_operations_all_succeeded() {
 
 #[test]
 fn refusal_in_a_register_shows_neither_a_recovery_nor_an_outage() {
-    let late = LATE_KILL.replace("sleep 1;", "sleep 99;");
-    let late = late.replace(SET, REGISTER);
+    let late = late_kill(REGISTER);
     let first = "at x ok write 1; at x ok cas [1,1] true";
-    for (again, code, part) in [
-        ("at x fail write 1", 0, "passed"),
-        (
-            "at x ok cas [7,8] false; at x fail cas [1,2]",
-            10,
-            "\"cas\"",
-        ),
-    ] {
-        let output = test(first, again, "at x ok read null 1", &late);
-        assert_result(&output, code, part);
-    }
+    let run = |again| test(first, again, "at x ok read null 1", &late);
+    assert_result(&run("at x fail write 1"), 0, "passed");
+    let refused = run("at x ok cas [7,8] false; at x fail cas [1,2]");
+    assert_result(&refused, 10, "\"cas\"");
 }
 
 #[test]
@@ -229,13 +217,11 @@ fn host_must_survive_a_new_value_but_not_a_repeated_one() {
 
 #[test]
 fn kind_that_never_succeeds_leaves_the_sweep_without_a_verdict() {
+    let transfers = "op info transfer 2; op ok balance null 9";
+    let receives = "op ok enqueue 1; op fail dequeue; op ok dequeue";
     for (client, check, model) in [
-        ("op info transfer 2; op ok balance null 9", "true", CUSTOM),
-        (
-            "op ok enqueue 1; op fail dequeue; op ok dequeue",
-            "op ok drain null [1]",
-            QUEUE,
-        ),
+        (transfers, "true", CUSTOM),
+        (receives, "op ok drain null [1]", QUEUE),
     ] {
         let output = test(client, client, check, model);
         assert_result(&output, 14, "succeeded in no run");

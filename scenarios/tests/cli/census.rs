@@ -100,23 +100,18 @@ fn checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed() {
     let output = steadfast.run("test t.toml --seeds 0..1 --journal j");
     output.assert_result(10, &["descriptors of python3 leak", allow]);
     steadfast.run("merge j").assert_result(10, &[]);
-    steadfast
-        .run("replay t.toml --seed 0")
-        .assert_result(10, &["leak"]);
+    let replayed = steadfast.run("replay t.toml --seed 0");
+    replayed.assert_result(10, &["leak"]);
     // The sweep was killed in its census.
     let journal = steadfast.read("j");
-    steadfast.write(
-        "j",
-        String::from_iter(journal.split_inclusive('\n').take(2)),
-    );
+    let start = String::from_iter(journal.split_inclusive('\n').take(2));
+    steadfast.write("j", start);
     steadfast.run("merge j").assert_result(14, &[]);
     let resumed = steadfast.run("test t.toml --seeds 0..1 --journal j --no-census");
     resumed.assert_result(14, &[]);
     steadfast.write("t.toml", steadfast.read("t.toml").replace(CHECKED, CALM));
-    let capsule = steadfast.first_capsule();
-    steadfast
-        .run(&format!("replay {capsule}"))
-        .assert_result(10, &["leak"]);
+    let replayed = steadfast.run(&format!("replay {}", steadfast.first_capsule()));
+    replayed.assert_result(10, &["leak"]);
 }
 
 #[test]

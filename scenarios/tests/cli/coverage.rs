@@ -1,5 +1,7 @@
 //! `steadfast coverage`, `run --guided`, `--until-stable` and `--compare`.
 
+use serde_json::Value;
+
 use crate::harness::Steadfast;
 
 #[test]
@@ -7,29 +9,18 @@ fn coverage_lists_faults_phases_and_missing_events() {
     let steadfast = Steadfast::new();
     let line = "coverage node_crash storm_one_for_one --seeds 0..4";
     let output = steadfast.exits(0, line);
-    assert!(
-        output.stdout.lines().all(|line| line.chars().count() <= 80),
-        "{output:?}"
-    );
-    output.assert_stdout_has_all(&[
-        "FAULT",
-        "boot",
-        "idle",
-        "crash",
-        "store.led",
-        "8 runs of seeds 0..4",
-    ]);
+    let fits = |line: &str| line.chars().count() <= 80;
+    assert!(output.stdout.lines().all(fits), "{output:?}");
+    output.assert_stdout_has_all(&["FAULT", "boot", "idle", "crash", "store.led"]);
+    output.assert_stdout_contains("8 runs of seeds 0..4");
     let summary = steadfast.json(&format!("{line} --format json"));
     let cells = summary["cells"].as_array().unwrap();
-    assert!(
-        cells
-            .iter()
-            .any(|cell| cell["effective"].as_u64() > Some(0))
-    );
-    let is_empty = |cell: &&serde_json::Value| {
+    let is_filled = |cell: &Value| cell["effective"].as_u64() > Some(0);
+    assert!(cells.iter().any(is_filled));
+    let is_empty = |cell: &Value| {
         cell["effective"] == 0 && !cell["possible_in"].as_array().unwrap().is_empty()
     };
-    assert!(cells.iter().any(|cell| is_empty(&cell)));
+    assert!(cells.iter().any(is_empty));
     // Four seeds fill few cells.
     steadfast.exits(10, &format!("{line} --complete"));
     steadfast.exits(2, "coverage nothing");
@@ -38,18 +29,14 @@ fn coverage_lists_faults_phases_and_missing_events() {
 #[test]
 fn guided_sweep_stops_when_coverage_is_stable() {
     let steadfast = Steadfast::new();
-    let output = steadfast.exits(
-        0,
-        "run flapping_agent --guided --until-stable=3 --seeds 0..200",
-    );
+    let line = "run flapping_agent --guided --until-stable=3 --seeds 0..200";
+    let output = steadfast.exits(0, line);
     let stable = "stable: the last 3 runs of each scenario found no new coverage";
     output.assert_stdout_contains(stable);
     let summary = steadfast.json("run journal --until-stable=10 --format json");
     let explored = &summary["explored"]["journal"];
-    assert!(
-        explored["runs_without_news"].as_u64() >= Some(10),
-        "{summary}"
-    );
+    let stable_runs = explored["runs_without_news"].as_u64();
+    assert!(stable_runs >= Some(10), "{summary}");
     assert_eq!(summary["seeds"], format!("0..{}", explored["runs"]));
     let summary = steadfast.json("run flapping_agent --guided --seeds 0..5 --format json");
     let explored = &summary["explored"]["flapping_agent"];
@@ -60,10 +47,8 @@ fn guided_sweep_stops_when_coverage_is_stable() {
 #[test]
 fn guided_failure_writes_a_replayable_capsule() {
     let steadfast = Steadfast::new();
-    steadfast.exits(
-        10,
-        "run unsupervised_spawn --guided --seeds 0..2 --shrink 0",
-    );
+    let line = "run unsupervised_spawn --guided --seeds 0..2 --shrink 0";
+    steadfast.exits(10, line);
     let capsule = steadfast.first_capsule();
     steadfast.exits(10, &format!("replay {capsule}"));
 }
@@ -77,10 +62,8 @@ fn specimens_are_compared_across_three_strategies_and_shrunk() {
     let summary = steadfast.json(&format!("{line} --format json"));
     for strategy in ["uniform", "guided"] {
         assert_eq!(summary[0][strategy]["hunts"], 9, "{summary}");
-        assert!(
-            !summary[0][strategy]["runs"].as_array().unwrap().is_empty(),
-            "{summary}"
-        );
+        let runs = summary[0][strategy]["runs"].as_array().unwrap();
+        assert!(!runs.is_empty(), "{summary}");
     }
     let size = |when: &str| summary[0]["sizes"][when]["episodes"].as_u64();
     assert!(size("after") <= size("before"), "{summary}");

@@ -6,13 +6,11 @@ use crate::harness::{CommandOutput, Steadfast};
 use crate::test_files::{OPERATIONS, test_in};
 
 /// Runs one seed, and returns its result and its trace.
-fn run(file: &str, seed: u64) -> (CommandOutput, String) {
+fn run(file: &str, seed: u64) -> (CommandOutput, CommandOutput) {
     let steadfast = Steadfast::with_file("t.toml", file);
     let output = steadfast.run(&format!("test t.toml --seeds {seed}..={seed} --shrink 0"));
-    (
-        output,
-        steadfast.run(&format!("trace t.toml --seed {seed}")).stdout,
-    )
+    let trace = steadfast.run(&format!("trace t.toml --seed {seed}"));
+    (output, trace)
 }
 
 #[test]
@@ -24,10 +22,9 @@ fn each_replica_is_separated_from_its_peers_but_not_from_the_clients() {
     );
     let (output, trace) = run(&file, 3);
     output.assert_result(0, &["faults left out: crash, ", " slow, reset, "]);
-    for line in ["[r1] 1 124 124", "[r2] 124 1 124", "[r3] 124 124 1"] {
-        assert!(trace.contains(line), "{line}: {trace}");
-    }
-    assert_eq!(trace.matches("[client1] 1 1 1").count(), 3, "{trace}");
+    trace.assert_stdout_has_all(&["[r1] 1 124 124", "[r2] 124 1 124", "[r3] 124 124 1"]);
+    let unaffected = trace.stdout.matches("[client1] 1 1 1");
+    assert_eq!(unaffected.count(), 3, "{trace:?}");
 }
 
 #[test]
@@ -50,14 +47,8 @@ fn host_that_exits_after_a_failed_write_or_sync_crashes_and_starts_again() {
     let file = "hosts.db.command = 'while :; do echo a >>/data/a; sync /data/a; sleep 0.5; done'\nworkload.check = 'true'";
     let (output, trace) = run(file, 9);
     output.assert_result(0, &[]);
-    for part in [
-        "`write` of",
-        "`fsync` of",
-        "db has ended with an error",
-        "incarnation 7",
-    ] {
-        assert!(trace.contains(part), "{part}: {trace}");
-    }
+    trace.assert_stdout_has_all(&["`write` of", "`fsync` of"]);
+    trace.assert_stdout_has_all(&["db has ended with an error", "incarnation 7"]);
 }
 
 #[test]
@@ -65,9 +56,8 @@ fn host_that_ignores_a_failed_write_fails() {
     let file = "hosts.db.command = '''cd /data; [ ! -e state ] || [ -s state ] || exit 7\n\
                 while :; do echo a >new || true; sync new; mv new state; sync .; sleep 0.5; done'''\n\
                 workload.check = 'true'";
-    run(file, 9)
-        .0
-        .assert_result(10, &["exit code 7", "failed_write on db (then a crash)"]);
+    let (output, _) = run(file, 9);
+    output.assert_result(10, &["exit code 7", "failed_write on db (then a crash)"]);
 }
 
 #[test]

@@ -43,43 +43,27 @@ fn report(output: &CommandOutput) -> String {
 
 #[test]
 fn reports_name_the_cause() {
-    // Each specimen, and the line that reveals its bug.
-    let causes = [
-        (
-            "early_acknowledgement",
-            "disk lost 32 bytes of \"journal/entries\"",
-        ),
-        ("swallowed_send_error", "n2.1 node crashed, incarnation 1"),
-        (
-            "unsupervised_spawn",
-            "task n1.1/3 \"background\" spawned by",
-        ),
-        (
-            "shared_intensity",
-            "child \"agent4\" exceeded the intensity",
-        ),
-        (
-            "lost_in_migration",
-            "switched from flawed to partitioned: 1 entries",
-        ),
-        (
-            "panic_at_boot",
-            "node crashed, incarnation 1, its disk wiped",
-        ),
-        ("unsupervised_spawn", "the owner of n1.1/3"),
-        ("retry_applied_twice", "receives: failure, the response to"),
-        ("wait_without_limit", "the last message to that node"),
-    ];
-    for (specimen, line) in causes {
+    let assert_cause = |specimen: &str, line: &str| {
         let output = replay(specimen);
-        assert!(
-            output.stdout.contains(line),
-            "{specimen}: {}",
-            output.stdout
-        );
+        assert!(output.stdout.contains(line), "{specimen}: {output:?}");
         // The first line precedes the report.
         assert!(output.stdout.lines().count() <= LINES_MAX + 1, "{specimen}");
-    }
+    };
+    // Each specimen, and the line that reveals its bug.
+    let lost_bytes = "disk lost 32 bytes of \"journal/entries\"";
+    assert_cause("early_acknowledgement", lost_bytes);
+    assert_cause("swallowed_send_error", "n2.1 node crashed, incarnation 1");
+    let spawn = "task n1.1/3 \"background\" spawned by";
+    assert_cause("unsupervised_spawn", spawn);
+    let intensity = "child \"agent4\" exceeded the intensity";
+    assert_cause("shared_intensity", intensity);
+    let switch = "switched from flawed to partitioned: 1 entries";
+    assert_cause("lost_in_migration", switch);
+    let wipe = "node crashed, incarnation 1, its disk wiped";
+    assert_cause("panic_at_boot", wipe);
+    assert_cause("unsupervised_spawn", "the owner of n1.1/3");
+    assert_cause("retry_applied_twice", "receives: failure, the response to");
+    assert_cause("wait_without_limit", "the last message to that node");
 }
 
 #[test]
@@ -141,10 +125,8 @@ fn diff_reports_identical_and_diverging_traces() {
 #[test]
 fn inevitable_failure_survives_reseeding() {
     let steadfast = with_plans();
-    let output = steadfast.exits(
-        0,
-        "replay early_acknowledgement.json --reseed-after +2.8s --runs 3",
-    );
+    let line = "replay early_acknowledgement.json --reseed-after +2.8s --runs 3";
+    let output = steadfast.exits(0, line);
     output.assert_stdout_contains("3 of 3");
     let curve = steadfast.run("replay early_acknowledgement.json --runs 2 --reseed-after");
     assert!(curve.stdout.lines().count() > 6, "{curve:?}");

@@ -21,13 +21,9 @@ fn descendants(id: &str, depth: usize) -> Vec<String> {
     if depth == 0 {
         return vec![id.to_owned()];
     }
-    let threads = fs::read_dir(format!("/proc/{id}/task"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let children: String = threads
-        .flat_map(|it| fs::read_to_string(it.path().join("children")))
-        .collect();
+    let threads = fs::read_dir(format!("/proc/{id}/task")).into_iter();
+    let read = |thread: fs::DirEntry| fs::read_to_string(thread.path().join("children"));
+    let children: String = threads.flatten().flatten().flat_map(read).collect();
     children
         .split_whitespace()
         .flat_map(|child| descendants(child, depth - 1))

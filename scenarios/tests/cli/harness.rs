@@ -7,6 +7,9 @@ use std::process::{Child, Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
+/// The path of the built command.
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_steadfast");
+
 /// Returns whether this is the published package, which lacks the repository's test data.
 pub(crate) fn is_packaged() -> bool {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -45,7 +48,7 @@ impl Steadfast {
     }
 
     pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_steadfast"));
+        let mut command = Command::new(PROGRAM);
         command
             .args(line.split_whitespace())
             .current_dir(self.path())
@@ -55,7 +58,7 @@ impl Steadfast {
 
     /// Runs the command with these space-separated arguments.
     pub(crate) fn run(&self, line: &str) -> CommandOutput {
-        decode(&self.command(line).output().unwrap())
+        capture(&mut self.command(line))
     }
 
     /// Runs the command, which must exit with `code`.
@@ -170,6 +173,11 @@ pub(crate) fn send_signal(process: &Child, signal: &str) {
     let id = process.id().to_string();
     let status = Command::new("kill").args([signal, &id]).status().unwrap();
     assert!(status.success());
+}
+
+/// Runs a command to its end.
+pub(crate) fn capture(command: &mut Command) -> CommandOutput {
+    decode(&command.output().unwrap())
 }
 
 pub(crate) fn decode(output: &Output) -> CommandOutput {

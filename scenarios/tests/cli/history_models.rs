@@ -45,14 +45,10 @@ pub(crate) fn assert_result(output: &CommandOutput, code: i32, part: &str) {
 #[test]
 fn transactions_pass_only_if_they_have_shown_their_level() {
     let stale = "append 5; list 5; list";
+    let aborted = "append 5 fail; append 6; list 5";
     for (client, check, code, part) in [
         (stale, "list 5", 0, "passed"),
-        (
-            "append 5 fail; append 6; list 5",
-            "list 6",
-            10,
-            "aborted read (G1a)",
-        ),
+        (aborted, "list 6", 10, "aborted read (G1a)"),
         (stale, "list", 10, "lost append"),
         (stale, "true", 10, "check did not read key 1"),
         ("append 5 fail; append 5", "list 5", 10, "use a new value"),
@@ -73,23 +69,14 @@ fn queue_passes_only_after_a_drain_of_the_check() {
     // Another thread of the program shows that this receive has removed nothing.
     let received = r#"echo '{"type":"invoke","op":"dequeue","process":"a"}'
         echo '{"type":"ok","value":1,"process":"a"}'; op fail dequeue 1"#;
+    let (empty, drain) = ("op ok drain null []", "op ok drain null [1]");
     for (client, check, code, part) in [
-        (received, "op ok drain null []", 10, "lost messages: 1"),
-        ("op ok dequeue null 1", "op ok drain null []", 0, "passed"),
-        ("op ok dequeue 1", "op ok drain null [1]", 10, "duplicated"),
-        ("true", "op ok drain null []", 10, "lost messages: 1"),
-        (
-            "op ok drain null [1]",
-            "op ok dequeue",
-            10,
-            "no final `drain`",
-        ),
-        (
-            "op info dequeue",
-            "op ok drain null []",
-            14,
-            "print `fail` for a receive",
-        ),
+        (received, empty, 10, "lost messages: 1"),
+        ("op ok dequeue null 1", empty, 0, "passed"),
+        ("op ok dequeue 1", drain, 10, "duplicated"),
+        ("true", empty, 10, "lost messages: 1"),
+        (drain, "op ok dequeue", 10, "no final `drain`"),
+        ("op info dequeue", empty, 14, "print `fail` for a receive"),
     ] {
         let client = format!("op ok enqueue 1; {client}");
         assert_result(&sweep(&prepare(&client, check, QUEUE)), code, part);
@@ -100,19 +87,13 @@ fn queue_passes_only_after_a_drain_of_the_check() {
 fn checker_passes_a_run_only_with_true_and_success() {
     let assertion = r#"{"antithesis_assert":{}}"#;
     let rejects = r"printf '::error::a\033[2Jb\nh.json \t false\n'; exit 1";
+    let broken = "echo true; echo broken >&2; exit 1";
+    let unknown = "echo false >&2; echo unknown";
     for (checker, code, part) in [
         (&*format!("echo '{assertion}'; echo True"), 0, "passed"),
         (rejects, 10, "| ::error::a2Jb"),
-        (
-            "echo true; echo broken >&2; exit 1",
-            14,
-            "exit code 1; broken",
-        ),
-        (
-            "echo false >&2; echo unknown",
-            14,
-            "does not end with `true` or `false`",
-        ),
+        (broken, 14, "exit code 1; broken"),
+        (unknown, 14, "does not end with `true` or `false`"),
         ("true; ./missing", 14, "exit code 127"),
         ("./invalid", 14, "the checker reached no verdict"),
         ("./missing", 2, "cannot find the program"),
@@ -120,11 +101,8 @@ fn checker_passes_a_run_only_with_true_and_success() {
         ("yes ''", 14, "printed more than 1 MiB"),
         ("while :; do :; done", 14, "without a system call"),
     ] {
-        let limit = if checker.starts_with("while") {
-            "50ms"
-        } else {
-            "10s"
-        };
+        let spins = checker.starts_with("while");
+        let limit = if spins { "50ms" } else { "10s" };
         let more = format!("spin_limit = '{limit}'\nchecker = '''{checker} '''");
         let steadfast = prepare("op ok transfer", "true", &more);
         steadfast.write("invalid", "#!/missing\n");
@@ -202,18 +180,13 @@ fn examples_of_transactions_are_valid_files() {
     }
     let steadfast = Steadfast::new();
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/transactions");
-    std::fs::copy(
-        examples.join("client.py"),
-        steadfast.path().join("client.py"),
-    )
-    .unwrap();
+    let copy = steadfast.path().join("client.py");
+    std::fs::copy(examples.join("client.py"), copy).unwrap();
     for name in ["serializable.toml", "write-skew.toml"] {
         // The file is loaded without PostgreSQL, and the shard has no seed.
         let file = std::fs::read_to_string(examples.join(name)).unwrap();
-        steadfast.write(
-            "t.toml",
-            file.replace("server = \"postgres\"", "command = 'true'"),
-        );
+        let file = file.replace("server = \"postgres\"", "command = 'true'");
+        steadfast.write("t.toml", file);
         let output = steadfast.run("test t.toml --seeds 0..1 --shard 2/2");
         assert_result(&output, 14, "the shard has no runs");
     }

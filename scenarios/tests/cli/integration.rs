@@ -3,24 +3,22 @@
 use std::fs;
 use std::process::Command;
 
-use crate::harness::{Steadfast, decode};
+use crate::harness::{Steadfast, capture};
 
 #[test]
 fn junit_and_annotations_report_each_distinct_failure() {
     let steadfast = Steadfast::with_file("result.xml", "an old one");
     let mut command =
         steadfast.command("run journal unsupervised_spawn --seeds 0..3 --junit result.xml");
-    let output = decode(&command.env("GITHUB_ACTIONS", "true").output().unwrap());
+    let output = capture(command.env("GITHUB_ACTIONS", "true"));
     assert_eq!(output.code, 10, "{output:?}");
     let annotations: Vec<_> = output.stderr.lines().collect();
     assert_eq!(annotations.len(), 1, "{output:?}");
     let start = "::error title=unsupervised_spawn%3A violated/orphans/no_task_outlives_its_owner \
         in 3 runs::";
     assert!(annotations[0].starts_with(start), "{output:?}");
-    assert!(
-        annotations[0].contains("%0Areproduce with:%0A"),
-        "{output:?}"
-    );
+    let reproduce = "%0Areproduce with:%0A";
+    assert!(annotations[0].contains(reproduce), "{output:?}");
     let xml = steadfast.read("result.xml");
     for part in [
         "tests=\"2\" failures=\"1\" errors=\"0\"",
@@ -41,10 +39,8 @@ fn incomplete_sweep_is_a_junit_error() {
     let line = "run unsupervised_spawn --seeds 0..9 --fail-fast --shrink 0 --junit result.xml";
     steadfast.exits(10, line);
     let xml = steadfast.read("result.xml");
-    assert!(
-        xml.contains("<error message=\"stopped after 1 of 9 runs\">"),
-        "{xml}"
-    );
+    let error = "<error message=\"stopped after 1 of 9 runs\">";
+    assert!(xml.contains(error), "{xml}");
 }
 
 #[test]
@@ -56,34 +52,21 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
     let below = steadfast.path().join("below/deep");
     fs::create_dir_all(&below).unwrap();
     let run = |line: &str| {
-        let output = steadfast.command(line).current_dir(&below).output();
-        let output = decode(&output.unwrap());
-        let summary = output.json();
+        let mut command = steadfast.command(&format!("{line} --format json"));
+        let summary = capture(command.current_dir(&below)).json();
         (summary["total"]["runs"].clone(), summary["seeds"].clone())
     };
-    assert_eq!(run("run --format json"), (6.into(), "0..3".into()));
-    assert!(
-        steadfast
-            .path()
-            .join("found/unsupervised_spawn-0.json")
-            .exists()
-    );
-    assert_eq!(
-        run("run journal --seeds 5 --format json"),
-        (1.into(), "5..6".into())
-    );
-    assert_eq!(
-        run("run journal --no-config --format json"),
-        (100.into(), "0..100".into())
-    );
+    assert_eq!(run("run"), (6.into(), "0..3".into()));
+    let capsule = steadfast.path().join("found/unsupervised_spawn-0.json");
+    assert!(capsule.exists());
+    assert_eq!(run("run journal --seeds 5"), (1.into(), "5..6".into()));
+    let defaults = run("run journal --no-config");
+    assert_eq!(defaults, (100.into(), "0..100".into()));
     steadfast.write("steadfast.toml", "\nsedes = '0..3'");
     let output = steadfast.run("run");
     assert_eq!((output.code, &*output.stdout), (2, ""), "{output:?}");
-    output.assert_stderr_has_all(&[
-        "steadfast.toml: ",
-        "line 2, column 1",
-        "unknown field `sedes`",
-    ]);
+    output.assert_stderr_has_all(&["steadfast.toml: ", "line 2, column 1"]);
+    output.assert_stderr_contains("unknown field `sedes`");
 }
 
 #[test]
@@ -94,20 +77,16 @@ fn generates_completions_and_man_pages() {
     let complete = "source ./script; COMP_WORDS=(steadfast run storm_one_for_a); COMP_CWORD=2; \
                     _steadfast steadfast storm_one_for_a run; echo ${COMPREPLY[@]}";
     let mut bash = Command::new("bash");
-    let completed = bash.args(["-c", complete]).current_dir(steadfast.path());
-    let completed = decode(&completed.output().unwrap());
+    let completed = capture(bash.args(["-c", complete]).current_dir(steadfast.path()));
     assert_eq!(completed.stdout, "storm_one_for_all\n", "{completed:?}");
-    steadfast
-        .run("completions zsh")
-        .assert_stdout_starts_with("#compdef steadfast");
-    steadfast
-        .run("completions fish")
-        .assert_stdout_contains("complete -c steadfast");
+    let zsh = steadfast.run("completions zsh");
+    zsh.assert_stdout_starts_with("#compdef steadfast");
+    let fish = steadfast.run("completions fish");
+    fish.assert_stdout_contains("complete -c steadfast");
     let page = steadfast.run("man run");
     page.assert_stdout_contains(".TH steadfast-run 1");
-    steadfast
-        .run("man")
-        .assert_stdout_contains(".TH steadfast 1");
+    let overview = steadfast.run("man");
+    overview.assert_stdout_contains(".TH steadfast 1");
     let unknown = steadfast.exits(2, "man rnu");
     unknown.assert_stderr_contains("completions");
 }
@@ -143,15 +122,9 @@ fn certificates_reuse_the_authority_and_are_never_overwritten() {
     rejected.assert_stderr_contains("letters, digits");
     let same = fs::read(steadfast.path().join("tls/authority.pem")).unwrap();
     assert_eq!(same, authority);
-    let names = ["authority", "n1", "n2", "n3"];
-    let files = names
-        .iter()
-        .flat_map(|name| ["key", "pem"].map(|end| format!("tls/{name}.{end}")));
-    assert_eq!(
-        steadfast.files(),
-        ["tls".to_owned()]
-            .into_iter()
-            .chain(files)
-            .collect::<Vec<_>>()
-    );
+    let mut files = vec!["tls".to_owned()];
+    for name in ["authority", "n1", "n2", "n3"] {
+        files.extend(["key", "pem"].map(|end| format!("tls/{name}.{end}")));
+    }
+    assert_eq!(steadfast.files(), files);
 }

@@ -1,5 +1,7 @@
 //! `steadfast list` and the help.
 
+use std::collections::BTreeSet;
+
 use crate::harness::Steadfast;
 
 #[test]
@@ -14,19 +16,11 @@ fn list_shows_scenarios_specimens_and_faults() {
         for entry in entries {
             let name = entry["name"].as_str().unwrap();
             let description = entry["story"].as_str().unwrap();
-            let line = text
-                .stdout
-                .lines()
-                .find(|line| line.starts_with(&format!("{name} ")));
-            assert!(
-                line.is_some_and(|line| line.ends_with(description)),
-                "{name}"
-            );
-            assert_eq!(
-                entry["caught_by"].is_string(),
-                kind == "specimens",
-                "{name}"
-            );
+            let mut lines = text.stdout.lines();
+            let line = lines.find(|line| line.starts_with(&format!("{name} ")));
+            assert!(line.expect(name).ends_with(description), "{name}");
+            let is_specimen = entry["caught_by"].is_string();
+            assert_eq!(is_specimen, kind == "specimens", "{name}");
         }
     }
 }
@@ -63,49 +57,32 @@ fn list_groups_by_domain_and_prints_standard_checker_names() {
 fn names_are_unique() {
     let list = Steadfast::new().json("list --format json");
     let kinds = ["scenarios", "specimens"].map(|kind| list[kind].as_array().unwrap().clone());
-    let mut names: Vec<_> = kinds
-        .iter()
-        .flatten()
-        .map(|entry| entry["name"].as_str().unwrap())
-        .collect();
-    let count = names.len();
-    names.sort_unstable();
-    names.dedup();
-    assert_eq!(names.len(), count);
+    let mut names = BTreeSet::new();
+    for entry in kinds.iter().flatten() {
+        assert!(names.insert(entry["name"].as_str().unwrap()), "{entry}");
+    }
 }
 
 #[test]
 fn help_lists_commands_and_exit_codes() {
     let steadfast = Steadfast::new();
     for line in ["--help", "run --help", "replay --help"] {
-        let help = steadfast.run(line);
-        assert_eq!(help.code, 0);
-        for code in [
-            "  0  ", "  1  ", "  2  ", "  10 ", "  11 ", "  12 ", "  13 ", "  14 ",
-        ] {
-            assert!(help.stdout.contains(code), "{line}: {code}");
+        let help = steadfast.exits(0, line);
+        for code in [0, 1, 2, 10, 11, 12, 13, 14] {
+            help.assert_stdout_contains(&format!("  {code:<2} "));
         }
     }
     let help = steadfast.run("--help");
-    for command in ["list", "run", "replay", "trace", "check"] {
-        assert!(help.stdout.contains(command));
-    }
+    help.assert_stdout_has_all(&["list", "run", "replay", "trace", "check"]);
 }
 
 #[test]
 fn redirected_output_has_no_colour() {
     let steadfast = Steadfast::new();
-    for line in [
-        "--help",
-        "list",
-        "run storm_one_for_all --seeds 0..2",
-        "run --seeds 5..1",
-        "bogus",
-    ] {
+    let sweep = "run storm_one_for_all --seeds 0..2";
+    for line in ["--help", "list", sweep, "run --seeds 5..1", "bogus"] {
         let output = steadfast.run(line);
-        assert!(
-            !output.stdout.contains('\u{1b}') && !output.stderr.contains('\u{1b}'),
-            "{line}"
-        );
+        let text = output.stdout + &output.stderr;
+        assert!(!text.contains('\u{1b}'), "{line}");
     }
 }

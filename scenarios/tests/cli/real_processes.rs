@@ -11,15 +11,9 @@ fn real_run_passes_and_leaves_no_processes() {
     assert_eq!(run["outcome"], "passed", "{summary:#}");
     assert_eq!(run["left"], 0, "{summary:#}");
     assert!(run["processes"].as_u64().unwrap() >= 3, "{summary:#}");
-    let operations = &run["operations"];
-    assert!(
-        operations["acknowledged"].as_u64().unwrap() > 0,
-        "{summary:#}"
-    );
-    assert!(
-        run["resources"][0]["memory"].as_u64().unwrap() > 0,
-        "{summary:#}"
-    );
+    let acknowledged = run["operations"]["acknowledged"].as_u64().unwrap();
+    let memory = run["resources"][0]["memory"].as_u64().unwrap();
+    assert!(acknowledged > 0 && memory > 0, "{summary:#}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
 }
 
@@ -45,35 +39,26 @@ fn partitions_drop_packets_in_a_network_namespace() {
 fn failing_real_run_writes_a_readable_trace() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("run --world real commit_without_quorum --for 5s --out here");
-    assert_eq!(output.code, 10, "{output:?}");
-    output.assert_stdout_contains("Raft log");
+    output.assert_result(10, &["Raft log"]);
     let files = steadfast.files();
     let trace = files.iter().find(|name| name.ends_with(".trace")).unwrap();
     let shown = steadfast.run(&format!("trace {trace}"));
-    assert_eq!(shown.code, 0, "{shown:?}");
-    shown.assert_stdout_contains("node started, incarnation 1");
+    shown.assert_result(0, &["node started, incarnation 1"]);
 }
 
 #[test]
 fn unsupported_real_run_is_rejected_before_it_starts() {
     let steadfast = Steadfast::new();
-    let cases = [
-        (
-            "run --world real store_members",
-            "its driver queries all nodes",
-        ),
-        (
-            "run --world real journal --nodes 3",
-            "a fixed number of nodes",
-        ),
-        ("run --world real locks --nodes 10", "1..=9"),
-        ("run --world real locks --nodes 2", "needs 3 to 9 nodes"),
-        ("run --world real locks --guided", "--guided"),
-        ("run --nodes 3 locks", "--world"),
-        ("run --world elsewhere locks", "simulated, real"),
-    ];
-    for (line, reason) in cases {
-        steadfast.assert_rejected(line, &[reason]);
+    for (rest, reason) in [
+        ("store_members", "its driver queries all nodes"),
+        ("journal --nodes 3", "a fixed number of nodes"),
+        ("locks --nodes 10", "1..=9"),
+        ("locks --nodes 2", "needs 3 to 9 nodes"),
+        ("locks --guided", "--guided"),
+    ] {
+        steadfast.assert_rejected(&format!("run --world real {rest}"), &[reason]);
     }
+    steadfast.assert_rejected("run --nodes 3 locks", &["--world"]);
+    steadfast.assert_rejected("run --world elsewhere locks", &["simulated, real"]);
     assert!(steadfast.files().is_empty());
 }

@@ -18,10 +18,8 @@ fn passing_seed_replays_with_the_same_digest() {
     let output = steadfast.exits(0, "replay node_crash --seed 5");
     output.assert_stdout_starts_with("same digest in two processes: ");
     output.assert_stdout_ends_with("node_crash seed 5: passed\n");
-    assert_eq!(
-        steadfast.run("replay node_crash --seed 5").stdout,
-        output.stdout
-    );
+    let again = steadfast.run("replay node_crash --seed 5");
+    assert_eq!(again.stdout, output.stdout);
 }
 
 #[test]
@@ -75,11 +73,8 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
     steadfast.write("foreign.json", capsule.to_string());
     let output = steadfast.exits(10, "replay foreign.json");
     let outcome = capsule["outcome"].as_str().unwrap();
-    output.assert_stderr_has_all(&[
-        "foreign.json: build.executable is 0000",
-        "digest may differ",
-        outcome,
-    ]);
+    let build = "foreign.json: build.executable is 0000";
+    output.assert_stderr_has_all(&[build, "digest may differ", outcome]);
     let quiet = steadfast.run("replay --any-build --watchdog 70 foreign.json");
     assert_eq!((quiet.code, quiet.stderr.as_str()), (10, ""), "{quiet:?}");
     // The suggested command works as printed.
@@ -118,10 +113,8 @@ fn released_files_are_still_readable() {
         return;
     }
     let steadfast = Steadfast::new();
-    let replayed = steadfast.exits(
-        10,
-        &format!("replay {}", repository("released/capsule.json")),
-    );
+    let capsule = repository("released/capsule.json");
+    let replayed = steadfast.exits(10, &format!("replay {capsule}"));
     replayed.assert_stdout_contains("double_grant seed 0: violated");
     let trace = repository("released/trace.jsonl");
     let shown = steadfast.run(&format!("trace {trace}"));
@@ -160,29 +153,20 @@ fn repository(file: &str) -> String {
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn capsule_of_a_test_file_passes_only_if_its_neighbours_do() {
-    let steadfast = Steadfast::with_file(
-        "t.toml",
-        "[workload]\nclients = 'sh client.sh'\n[faults]\nkinds = []\n",
-    );
+    let file = "[workload]\nclients = 'sh client.sh'\n[faults]\nkinds = []\n";
+    let steadfast = Steadfast::with_file("t.toml", file);
     // Each seed fails with exactly one of the first two scripts.
     let script = |comparison| format!("test $(od -An -N1 -tu1 /dev/urandom) {comparison}");
     steadfast.write("client.sh", script("-lt 128"));
     let found = steadfast.run("test t.toml --fail-fast");
-    let command = found
-        .stdout
-        .lines()
-        .find_map(|it| it.split_once(" replay "))
-        .unwrap()
-        .1;
+    let mut lines = found.stdout.lines();
+    let (_, command) = lines.find_map(|line| line.split_once(" replay ")).unwrap();
     for (comparison, code, text) in [
         ("-ge 128", 10, "but a nearby run"),
         ("-ge 0", 0, "nearby runs"),
     ] {
         steadfast.write("client.sh", script(comparison));
         let output = steadfast.exits(code, &format!("replay {command}"));
-        assert!(
-            output.stdout.contains(text) && output.stdout.contains("client.sh"),
-            "{output:?}"
-        );
+        output.assert_stdout_has_all(&[text, "client.sh"]);
     }
 }

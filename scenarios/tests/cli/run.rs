@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
-use crate::harness::{Steadfast, decode, send_signal};
+use crate::harness::{CommandOutput, PROGRAM, Steadfast, capture, decode, send_signal};
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
@@ -20,7 +20,7 @@ fn passing_sweep_writes_no_files() {
 /// Asserts that `stdout` fits in 24 lines of 80 columns when the command is run from a
 /// checkout. Returns the first word of each line in its first table.
 fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
-    let shown = stdout.replace(env!("CARGO_BIN_EXE_steadfast"), "target/release/steadfast");
+    let shown = stdout.replace(PROGRAM, "target/release/steadfast");
     assert!(shown.lines().count() <= 24, "{shown}");
     assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
     let table = stdout.lines().take_while(|line| !line.is_empty());
@@ -54,9 +54,8 @@ fn guarantees_are_claimed_after_merged_and_guided_sweeps() {
         "merge all",
         "run tasks --seeds 0..2 --guided",
     ] {
-        steadfast
-            .run(line)
-            .assert_stdout_contains("no swallowed error: checked in 2 of 2 runs");
+        let output = steadfast.run(line);
+        output.assert_stdout_contains("no swallowed error: checked in 2 of 2 runs");
     }
 }
 
@@ -64,14 +63,10 @@ fn guarantees_are_claimed_after_merged_and_guided_sweeps() {
 fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
     let steadfast = Steadfast::new();
     // This model loses failures on purpose, and so has no error accounting.
-    let few = steadfast
-        .run("run journal failure_model --seeds 0..1")
-        .stdout;
-    assert_eq!(
-        rows_on_one_screen(&few),
-        ["SCENARIO", "journal", "failure_model", "all"]
-    );
-    assert!(few.contains("checked in 1 of 2 runs"), "{few}");
+    let few = steadfast.run("run journal failure_model --seeds 0..1");
+    let rows = rows_on_one_screen(&few.stdout);
+    assert_eq!(rows, ["SCENARIO", "journal", "failure_model", "all"]);
+    few.assert_stdout_contains("checked in 1 of 2 runs");
     let failed = steadfast.exits(10, "run journal unsupervised_spawn --seeds 0..3 --shrink 0");
     assert!(!failed.stdout.contains("checked in"), "{failed:?}");
 }
@@ -85,7 +80,7 @@ fn suggested_command_prints_a_failure_report() {
     ] {
         let stdout = steadfast.run(line).stdout;
         rows_on_one_screen(&stdout);
-        let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
+        let (_, suggested) = stdout.split_once(PROGRAM).unwrap();
         let failed = steadfast.exits(10, suggested.lines().next().unwrap());
         failed.assert_stdout_contains("reproduce with:");
     }
@@ -114,19 +109,15 @@ fn sweep_digest_is_independent_of_the_number_of_jobs() {
 #[test]
 fn most_severe_outcome_determines_the_exit_code() {
     let steadfast = Steadfast::new();
-    let code = |line: &str| {
-        steadfast
-            .run(&format!("run {line} --seeds 0..12 --shrink 0"))
-            .code
-    };
-    assert_eq!(code("unsupervised_spawn"), 10);
-    assert_eq!(code("wait_without_limit"), 11);
-    assert_eq!(code("panic_at_boot"), 13);
-    assert_eq!(code("wait_without_limit panic_at_boot"), 13);
-    assert_eq!(
-        code("wait_without_limit unsupervised_spawn panic_at_boot"),
-        10
-    );
+    for (specimens, code) in [
+        ("unsupervised_spawn", 10),
+        ("wait_without_limit", 11),
+        ("panic_at_boot", 13),
+        ("wait_without_limit panic_at_boot", 13),
+        ("wait_without_limit unsupervised_spawn panic_at_boot", 10),
+    ] {
+        steadfast.exits(code, &format!("run {specimens} --seeds 0..12 --shrink 0"));
+    }
 }
 
 #[test]
@@ -135,29 +126,21 @@ fn failure_report_is_short_and_ends_with_the_replay_command() {
     let output = steadfast.run("run unsupervised_spawn --seeds 0..3");
     let parts: Vec<_> = output.stdout.split("\n\n").collect();
     let notice = parts[0];
-    assert!(
-        notice.starts_with("found: unsupervised_spawn seed "),
-        "{notice}"
-    );
+    output.assert_stdout_starts_with("found: unsupervised_spawn seed ");
     assert_eq!(notice.lines().count(), 1, "{notice}");
     let report = parts[1];
     let heading = report.lines().next().unwrap();
     assert!(heading.starts_with("unsupervised_spawn seed "), "{report}");
     assert!(heading.ends_with(": violated (shrunk run)"), "{report}");
     assert!(report.lines().count() <= LINES_MAX, "{report}");
-    for part in [
-        "orphans",
-        "shrunk: ",
-        "regression test: capsules/unsupervised_spawn-",
-    ] {
+    let test = "regression test: capsules/unsupervised_spawn-";
+    for part in ["orphans", "shrunk: ", test] {
         assert!(report.contains(part), "{report}");
     }
     assert_eq!(output.stdout.matches(" replay ").count(), 1, "{output:?}");
     assert!(!output.stdout.contains("\nFAILURE"), "{output:?}");
     let command = report.lines().last().unwrap();
-    let line = command
-        .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
-        .unwrap();
+    let line = command.strip_prefix(PROGRAM).unwrap();
     let again = steadfast.exits(10, line);
     again.assert_stdout_starts_with("same digest in two processes: ");
     assert_eq!(again.stdout.lines().last(), Some(command));
@@ -166,8 +149,8 @@ fn failure_report_is_short_and_ends_with_the_replay_command() {
 #[test]
 fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
     let steadfast = Steadfast::new();
-    let first = steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
-    assert_eq!(first.code, 10);
+    let line = "run unsupervised_spawn --seeds 0..3 --out here/deep";
+    steadfast.exits(10, line);
     let capsules = steadfast.files();
     let failed: Vec<_> = capsules
         .iter()
@@ -177,16 +160,12 @@ fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
     let small = capsules.iter().filter(|name| name.contains("-small."));
     // A capsule and a test.
     assert_eq!(small.count(), 2, "{capsules:?}");
-    assert!(
-        failed
-            .iter()
-            .all(|name| name.starts_with("here/deep/unsupervised_spawn-"))
-    );
+    let prefix = "here/deep/unsupervised_spawn-";
+    assert!(failed.iter().all(|name| name.starts_with(prefix)));
     // The same sweep writes the same files, and no others.
-    steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
+    steadfast.run(line);
     assert_eq!(steadfast.files(), capsules);
-    let summary =
-        steadfast.json("run unsupervised_spawn --seeds 0..3 --out here/deep --format json");
+    let summary = steadfast.json(&format!("{line} --format json"));
     let failure = &summary["failures"][0];
     assert_eq!(failure["capsule"].as_str(), Some(failed[0].as_str()));
     assert_eq!(failure["count"], failed.len() as u64);
@@ -230,16 +209,11 @@ fn interrupted_sweep_prints_partial_results() {
 /// GNU `timeout` signals the process and then its process group.
 #[test]
 fn two_signals_in_quick_succession_still_print_the_summary() {
-    let steadfast = Steadfast::new();
-    let sweep = steadfast.spawn("run journal --seeds 0..1000000 --jobs 1");
-    wait_for_handler(sweep.id(), 15);
+    let line = "run journal --seeds 0..1000000 --jobs 1";
     // A stopped process receives both signals together when it resumes. They must differ,
     // because pending signals of the same kind are merged.
-    for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
-        send_signal(&sweep, signal);
-    }
-    let output = decode(&sweep.wait_with_output().unwrap());
-    assert_eq!(output.code, 130, "{output:?}");
+    let signals = ["-STOP", "-INT", "-TERM", "-CONT"];
+    let output = interrupt(&Steadfast::new(), line, &signals);
     output.assert_stdout_contains("INTERRUPTED after ");
 }
 
@@ -250,13 +224,23 @@ fn sweep_without_a_completed_run_does_not_pass() {
     // The run cannot end before the signal.
     let file = "[workload]\nclients = 'while :; do test -e /; done'\nduration = '1h'";
     steadfast.write("t.toml", file);
-    let sweep = steadfast.spawn("test t.toml --seeds 0..1");
-    wait_for_handler(sweep.id(), 15);
-    send_signal(&sweep, "-INT");
-    let output = decode(&sweep.wait_with_output().unwrap());
-    assert_eq!(output.code, 130, "{output:?}");
+    let output = interrupt(&steadfast, "test t.toml --seeds 0..1", &["-INT"]);
     let end = "INTERRUPTED after 0 of 1 runs\nno run has completed\n";
     output.assert_stdout_ends_with(end);
+}
+
+/// Starts the command, sends it `signals` once it handles them, and asserts that it exits with 130.
+#[track_caller]
+fn interrupt(steadfast: &Steadfast, line: &str, signals: &[&str]) -> CommandOutput {
+    let process = steadfast.spawn(line);
+    // SIGTERM is the last handler to be installed.
+    wait_for_handler(process.id(), 15);
+    for signal in signals {
+        send_signal(&process, signal);
+    }
+    let output = decode(&process.wait_with_output().unwrap());
+    assert_eq!(output.code, 130, "{output:?}");
+    output
 }
 
 /// Waits until the process has a handler for the signal.
@@ -277,13 +261,7 @@ fn wait_for_handler(process: u32, signal: u32) {
 #[cfg(target_os = "linux")]
 #[test]
 fn interrupted_specimen_search_prints_partial_results() {
-    let steadfast = Steadfast::new();
-    let search = steadfast.spawn("run --specimens --jobs 1");
-    // SIGTERM is the last handler to be installed.
-    wait_for_handler(search.id(), 15);
-    send_signal(&search, "-INT");
-    let output = decode(&search.wait_with_output().unwrap());
-    assert_eq!(output.code, 130, "{output:?}");
+    let output = interrupt(&Steadfast::new(), "run --specimens --jobs 1", &["-INT"]);
     output.assert_stdout_contains("INTERRUPTED after ");
     output.assert_stdout_ends_with(" searches\n");
 }
@@ -294,18 +272,12 @@ fn unwritable_capsule_does_not_hide_a_failure() {
     // No file can grow, as on a full disk. Pipes can.
     let limited = "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\"";
     let line = "run unsupervised_spawn --seeds 0..5";
-    let full = Command::new("sh")
-        .args(["-c", limited, env!("CARGO_BIN_EXE_steadfast")])
-        .args(line.split(' '))
-        .current_dir(steadfast.path())
-        .output();
-    let full = decode(&full.unwrap());
+    let mut shell = Command::new("sh");
+    shell.args(["-c", limited, PROGRAM]).args(line.split(' '));
+    let full = capture(shell.current_dir(steadfast.path()));
     assert_eq!(full.code, 10, "{full:?}");
-    full.assert_stderr_has_all(&[
-        "capsules/unsupervised_spawn-",
-        "cannot be written",
-        "hint: ",
-    ]);
+    let capsule = "capsules/unsupervised_spawn-";
+    full.assert_stderr_has_all(&[capsule, "cannot be written", "hint: "]);
     let free = steadfast.run(line);
     let failed = |stdout: &str| stdout.lines().last().map(str::to_owned);
     assert_eq!(failed(&full.stdout), failed(&free.stdout));
@@ -317,11 +289,8 @@ fn unwritable_capsule_does_not_hide_a_failure() {
 fn unwritable_output_does_not_hide_a_failure() {
     let steadfast = Steadfast::new();
     let into_full = |line: &str| {
-        let full = std::fs::File::options()
-            .write(true)
-            .open("/dev/full")
-            .unwrap();
-        decode(&steadfast.command(line).stdout(full).output().unwrap())
+        let full = std::fs::File::options().write(true).open("/dev/full");
+        capture(steadfast.command(line).stdout(full.unwrap()))
     };
     let found = into_full("run unsupervised_spawn --seeds 0..5");
     let passed = into_full("run node_crash --seeds 0..2");

@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::{CommandOutput, Steadfast, decode};
+use crate::harness::{CommandOutput, Steadfast, capture};
 
 /// Runs the `own_scenarios` example, which `cargo test` builds next to the command.
 fn own_scenarios(line: &str) -> CommandOutput {
     let programs = Path::new(env!("CARGO_BIN_EXE_steadfast")).parent().unwrap();
     let mut command = Command::new(programs.join("examples/own_scenarios"));
-    decode(&command.args(line.split_whitespace()).output().unwrap())
+    capture(command.args(line.split_whitespace()))
 }
 
 #[test]
@@ -27,10 +27,8 @@ fn nondeterministic_scenario_reports_its_first_difference() {
     let output = own_scenarios("selftest --seeds 3..5");
     assert_eq!(output.code, 12, "{output:?}");
     let mut lines = output.stdout.lines();
-    assert_eq!(
-        lines.next(),
-        Some("calm: 2 seeds, deterministic across two processes")
-    );
+    let calm = "calm: 2 seeds, deterministic across two processes";
+    assert_eq!(lines.next(), Some(calm));
     for part in [
         "careless seed 3: runs diverged between two processes",
         "first difference: record ",
@@ -38,14 +36,9 @@ fn nondeterministic_scenario_reports_its_first_difference() {
         "second process: +0.0",
         "selftest careless --seeds 3",
     ] {
-        assert!(
-            lines.next().is_some_and(|line| line.contains(part)),
-            "{part}: {output:?}"
-        );
+        let line = lines.next().unwrap_or_default();
+        assert!(line.contains(part), "{part}: {output:?}");
     }
-    assert_eq!(
-        output.stdout.matches(".1 note process ").count(),
-        2,
-        "{output:?}"
-    );
+    let notes = output.stdout.matches(".1 note process ");
+    assert_eq!(notes.count(), 2, "{output:?}");
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::harness::{Steadfast, decode, send_signal};
+use crate::harness::{PROGRAM, Steadfast, capture, decode, send_signal};
 
 /// Two fast scenarios: one passes and one always fails.
 const SWEEP: &str = "run storm_one_for_all unsupervised_spawn --shrink 0 --format json";
@@ -41,32 +41,21 @@ fn merged_shards_equal_the_whole_sweep() {
     let merged = steadfast.exits(10, "merge 3.journal 1.journal 2.journal --format json");
     let merged = merged.json();
     assert_eq!(result(&merged), result(&whole));
-    let rejected = |line: &str, reason: &str| steadfast.assert_rejected(line, &[reason]);
-    rejected(
-        "merge 1.journal 3.journal",
-        "shard 2/3 of seeds 3..10 is missing",
-    );
-    rejected(
-        "merge 1.journal 2.journal 3.journal 2.journal",
-        "they overlap",
-    );
-    rejected("merge 1.journal none.journal", "none.journal: ");
+    let rejected = |names: &[&str], reason: &str| {
+        let line = format!("merge {}.journal", names.join(".journal "));
+        steadfast.assert_rejected(&line, &[reason]);
+    };
+    rejected(&["1", "3"], "shard 2/3 of seeds 3..10 is missing");
+    rejected(&["1", "2", "3", "2"], "they overlap");
+    rejected(&["1", "none"], "none.journal: ");
     let text = steadfast.read("2.journal");
     let executable = text.split("\"executable\":\"").nth(1).unwrap();
-    steadfast.write(
-        "foreign.journal",
-        text.replace(&executable[..32], &"0".repeat(32)),
-    );
-    rejected(
-        "merge 1.journal foreign.journal 3.journal",
-        "the build in 1.journal: ",
-    );
+    let foreign = text.replace(&executable[..32], &"0".repeat(32));
+    steadfast.write("foreign.journal", foreign);
+    rejected(&["1", "foreign", "3"], "the build in 1.journal: ");
     let (header, _) = text.split_once('\n').unwrap();
     steadfast.write("unfinished.journal", format!("{header}\n"));
-    rejected(
-        "merge 1.journal unfinished.journal 3.journal",
-        "is not finished: 0 of ",
-    );
+    rejected(&["1", "unfinished", "3"], "is not finished: 0 of ");
 }
 
 #[test]
@@ -79,22 +68,12 @@ fn sweep_resumes_from_a_truncated_journal() {
     // A finished sweep is reported again without running anything.
     assert_eq!(result(&steadfast.json(&line)), result(&whole));
     assert_eq!(fs::read(&path).unwrap(), journal);
-    let last_line = journal[..journal.len() - 1]
-        .iter()
-        .rposition(|byte| *byte == b'\n');
-    for kept in [
-        0,
-        20,
-        journal.len() / 2,
-        last_line.unwrap() + 1,
-        journal.len() - 1,
-    ] {
+    let len = journal.len();
+    let last_line = journal[..len - 1].iter().rposition(|byte| *byte == b'\n');
+    for kept in [0, 20, len / 2, last_line.unwrap() + 1, len - 1] {
         fs::write(&path, &journal[..kept]).unwrap();
-        assert_eq!(
-            result(&steadfast.json(&line)),
-            result(&whole),
-            "{kept} bytes"
-        );
+        let resumed = steadfast.json(&line);
+        assert_eq!(result(&resumed), result(&whole), "{kept} bytes");
     }
 }
 
@@ -146,39 +125,24 @@ fn resumed_sweep_without_time_left_repeats_the_interrupted_runs() {
     let runs = resumed["total"]["runs"].as_u64().unwrap();
     assert!(runs > 2 && runs >= interrupted["interrupted_of"].as_u64().unwrap());
     steadfast.assert_rejected("merge j --junit j", &["overwrite the journal"]);
-    assert_eq!(
-        result(&steadfast.json("merge j --format json")),
-        result(&resumed)
-    );
+    let merged = steadfast.json("merge j --format json");
+    assert_eq!(result(&merged), result(&resumed));
 }
 
 #[test]
 fn foreign_journal_is_rejected_and_unchanged() {
-    let steadfast = Steadfast::new();
-    let path = steadfast.path().join("the.journal");
-    let run = |line: &str| steadfast.run(&format!("run {line} --journal the.journal"));
-    fs::write(&path, "my notes").unwrap();
-    let output = run("node_crash --seeds 0..2");
-    assert_eq!(output.code, 2, "{output:?}");
-    output.assert_stderr_contains("the.journal is not a journal");
-    assert_eq!(fs::read_to_string(&path).unwrap(), "my notes");
-    fs::remove_file(&path).unwrap();
-    assert_eq!(run("node_crash --seeds 0..2").code, 0);
-    for (line, what) in [
-        (
-            "node_crash --seeds 0..3",
-            "the seeds in the journal: 0..2; in this sweep: 0..3",
-        ),
-        ("node_crash --seeds 0..2 --shard 1/2", "the shard"),
-        (
-            "journal --seeds 0..2",
-            "scenarios only in the journal: node_crash; in this sweep: journal",
-        ),
-    ] {
-        let output = run(line);
-        assert_eq!(output.code, 2, "{output:?}");
-        output.assert_stderr_contains(what);
-    }
+    let steadfast = Steadfast::with_file("the.journal", "my notes");
+    let run =
+        |code, line: &str| steadfast.exits(code, &format!("run {line} --journal the.journal"));
+    run(2, "node_crash --seeds 0..2").assert_stderr_contains("the.journal is not a journal");
+    assert_eq!(steadfast.read("the.journal"), "my notes");
+    fs::remove_file(steadfast.path().join("the.journal")).unwrap();
+    run(0, "node_crash --seeds 0..2");
+    let seeds = "the seeds in the journal: 0..2; in this sweep: 0..3";
+    run(2, "node_crash --seeds 0..3").assert_stderr_contains(seeds);
+    run(2, "node_crash --seeds 0..2 --shard 1/2").assert_stderr_contains("the shard");
+    let scenarios = "scenarios only in the journal: node_crash; in this sweep: journal";
+    run(2, "journal --seeds 0..2").assert_stderr_contains(scenarios);
 }
 
 #[test]
@@ -342,26 +306,18 @@ fn assertions_are_required_of_resumed_and_merged_journals() {
 #[test]
 fn slurm_script_runs_one_shard_per_task() {
     let steadfast = Steadfast::new();
-    let program = Path::new(env!("CARGO_BIN_EXE_steadfast"));
+    let programs = Path::new(PROGRAM).parent().unwrap();
+    let path = std::env::join_paths([programs, "/usr/bin".as_ref(), "/bin".as_ref()]).unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/slurm.sh");
     steadfast.write("steadfast.toml", "scenarios = ['journal']");
     for task in ["1", "2"] {
         let mut command = Command::new("bash");
-        command
-            .arg(&script)
-            .arg("0..5")
-            .current_dir(steadfast.path());
-        let path = std::env::join_paths([
-            program.parent().unwrap(),
-            "/usr/bin".as_ref(),
-            "/bin".as_ref(),
-        ]);
-        command.env("PATH", path.unwrap());
+        command.arg(&script).arg("0..5").env("PATH", &path);
         command
             .env("SLURM_ARRAY_TASK_ID", task)
-            .env("SLURM_ARRAY_TASK_COUNT", "2");
-        let output = decode(&command.env("SLURM_CPUS_PER_TASK", "1").output().unwrap());
-        assert_eq!(output.code, 0, "{output:?}");
+            .env("SLURM_ARRAY_TASK_COUNT", "2")
+            .env("SLURM_CPUS_PER_TASK", "1");
+        capture(command.current_dir(steadfast.path())).assert_result(0, &[]);
     }
     let merged = steadfast.json("merge journals/1.journal journals/2.journal --format json");
     let whole = steadfast.json("run --seeds 0..5 --format json");

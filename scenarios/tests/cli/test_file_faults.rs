@@ -36,12 +36,10 @@ fn shrink(file: &str) -> CommandOutput {
 fn partition_between_peers_spares_other_links_and_the_selected_host_itself() {
     // A connection to a closed port is refused, unless its packets are lost.
     let probe = r#"sleep 2; for to in r1 r2 r3; do timeout 0.2 bash -c ": </dev/tcp/$to/1" 2>/dev/null || printf "$? "; done; echo"#;
-    for host in ["'r2'", "'chosen'"] {
-        let select = if host == "'r2'" {
-            ""
-        } else {
-            "select.chosen = 'echo 10.0.0.2'"
-        };
+    for (host, select) in [
+        ("'r2'", ""),
+        ("'chosen'", "select.chosen = 'echo 10.0.0.2'"),
+    ] {
         let file = format!(
             "hosts.r = {{ command = '{probe}; exec sleep 1000', replicas = 3 }}\n\
              workload = {{ clients = '{probe}', duration = '4s' }}\n[faults]\n{select}\n\
@@ -118,13 +116,10 @@ fn selector_runs_for_each_fault_and_is_repeated_until_it_names_a_host() {
 
 #[test]
 fn selector_that_names_no_host_does_not_pass() {
+    let failing = "echo r1; echo no >&2; false";
     for (command, code, part) in [
         ("echo r1 r9", 10, "printed \"r9\", which is not the name"),
-        (
-            "echo r1; echo no >&2; false",
-            10,
-            "attempt: exit code 1; no",
-        ),
+        (failing, 10, "attempt: exit code 1; no"),
         ("true", 10, "the selector leader named no host"),
         ("sleep 1000", 14, "by the selector `leader`"),
     ] {
@@ -164,11 +159,8 @@ fn interrupted_client_leaves_indeterminate_operations_and_starts_again() {
              {{ kind = '{kind}', host = 'clients', at = '1s', for = '1s' }}]"
         );
         let trace = assert_trace(&file, &["a fault ended the client", r#""value":2}"#]);
-        assert_eq!(
-            trace.matches("a fault ended the client").count(),
-            info,
-            "{trace}"
-        );
+        let interruptions = trace.matches("a fault ended the client");
+        assert_eq!(interruptions.count(), info, "{trace}");
     }
 }
 
@@ -256,17 +248,10 @@ fn host_may_exit_only_with_its_codes_and_then_stays_down() {
         let trace = assert_trace(&file, &["db has exited as expected"]);
         assert_eq!(trace.matches("[db] up").count(), 1, "{trace}");
     }
-    for (command, code, part) in [
-        ("echo up; sleep 1; exit 10", 10, "exit code 10"),
-        ("true", 10, "must keep running"),
-        (
-            "echo up; exec sleep 1000",
-            0,
-            "a host exits with one of its",
-        ),
-    ] {
-        test(&file(command)).assert_result(code, &[part]);
-    }
+    let run = |command| test(&file(command));
+    run("echo up; sleep 1; exit 10").assert_result(10, &["exit code 10"]);
+    run("true").assert_result(10, &["must keep running"]);
+    run("echo up; exec sleep 1000").assert_result(0, &["a host exits with one of its"]);
 }
 
 #[test]
@@ -325,62 +310,42 @@ upgrades = [{ at = "0", command = ": >/data/{name}; echo up; exec sleep 1000" },
 #[test]
 fn mistake_in_a_fault_or_a_change_of_hosts_is_reported_with_its_line() {
     let steadfast = Steadfast::new();
-    let entry = |keys: &str| format!("faults.schedule = [{{ at = '1s', for = '1s', {keys} }}]");
-    let host = |keys: &str| format!("hosts.a = {{ command = 'true', {keys} }}");
-    for (line, part) in [
-        (entry("kind = 'kill', host = []"), "`host` is empty"),
-        (entry("kind = 'kill', host = 1"), "a list of names"),
-        (entry("kind = 'kill', host = 'client1'"), "own_machine"),
-        (entry("kind = 'kill', host = 'late'"), "starts only at 5s"),
-        (
-            entry("kind = 'kill', host = 'r1', peers = 'r'"),
-            "not a fault of links",
-        ),
-        (
-            entry("kind = 'drop', host = 'r', peers = 'r1'"),
-            "no host outside",
-        ),
-        (
-            entry("kind = 'drop', host = 'r', peers = 'lat'"),
-            "did you mean `late`?",
-        ),
-        (
-            entry("kind = 'drop', host = 'r', strength = 0.5"),
-            "\"100%\"",
-        ),
-        (
-            entry("kind = 'pause', host = 'r', strength = '1s'"),
-            "has no `strength`",
-        ),
-        ("faults.select.leader = 'true'".into(), "no fault uses"),
-        ("faults.select.r = 'true'".into(), "already has the name"),
-        (
-            "faults = { select.check = 'true', hosts = ['check'] }".into(),
-            "reserved",
-        ),
-        (host("start_at = '10s'"), "raise `duration`"),
-        (
-            host("start_at = '2s', upgrades = [{ at = '1s', command = 'true' }]"),
-            "before its `start_at`",
-        ),
-        (host("after = ['late']"), "late host"),
-        (host("exit_codes = [256]"), "256"),
-        (
-            host("upgrades = [{ at = '1s' }]"),
-            "the first upgrade needs",
-        ),
-        (
-            host("upgrades = [{ at = '1m', command = 'true' }]"),
-            "raise `duration`",
-        ),
-        (
-            host("upgrades = [{ at = '1s', command = 'absent' }]"),
-            "cannot find",
-        ),
-    ] {
+    let rejects = |line: &str, part: &str| {
         let rest = "hosts.late = { command = 'true', start_at = '5s' }\nworkload.clients = 'true'";
         steadfast.write("t.toml", format!("{REPLICAS}\n{line}\n{rest}"));
         steadfast.assert_rejected("test t.toml", &["t.toml, line 2: ", part]);
+    };
+    for (kind, keys, part) in [
+        ("kill", "host = []", "`host` is empty"),
+        ("kill", "host = 1", "a list of names"),
+        ("kill", "host = 'client1'", "own_machine"),
+        ("kill", "host = 'late'", "starts only at 5s"),
+        ("kill", "host = 'r1', peers = 'r'", "not a fault of links"),
+        ("drop", "host = 'r', peers = 'r1'", "no host outside"),
+        ("drop", "host = 'r', peers = 'lat'", "did you mean `late`?"),
+        ("drop", "host = 'r', strength = 0.5", "\"100%\""),
+        ("pause", "host = 'r', strength = '1s'", "has no `strength`"),
+    ] {
+        let entry = format!("{{ at = '1s', for = '1s', kind = '{kind}', {keys} }}");
+        rejects(&format!("faults.schedule = [{entry}]"), part);
+    }
+    rejects("faults.select.leader = 'true'", "no fault uses");
+    rejects("faults.select.r = 'true'", "already has the name");
+    let reserved = "faults = { select.check = 'true', hosts = ['check'] }";
+    rejects(reserved, "reserved");
+    let upgrade =
+        |at: &str, command: &str| format!("upgrades = [{{ at = '{at}', command = '{command}' }}]");
+    let early = format!("start_at = '2s', {}", upgrade("1s", "true"));
+    for (keys, part) in [
+        ("start_at = '10s'", "raise `duration`"),
+        (&early, "before its `start_at`"),
+        ("after = ['late']", "late host"),
+        ("exit_codes = [256]", "256"),
+        ("upgrades = [{ at = '1s' }]", "the first upgrade needs"),
+        (&upgrade("1m", "true"), "raise `duration`"),
+        (&upgrade("1s", "absent"), "cannot find"),
+    ] {
+        rejects(&format!("hosts.a = {{ command = 'true', {keys} }}"), part);
     }
 }
 
@@ -396,7 +361,6 @@ model = "SET"
 "#;
     let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     steadfast.write("t.TOML", file);
-    steadfast
-        .run("test t.TOML --seeds 0..1")
-        .assert_result(0, &["passed"]);
+    let output = steadfast.run("test t.TOML --seeds 0..1");
+    output.assert_result(0, &["passed"]);
 }

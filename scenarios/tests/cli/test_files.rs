@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::{CommandOutput, Steadfast, is_packaged};
+use crate::harness::{CommandOutput, Steadfast, capture, is_packaged};
 
 /// A host that becomes ready one second after each start.
 pub(crate) const HOST: &str = r#"
@@ -96,38 +96,32 @@ schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
 fn report_has_the_warnings_of_its_run() {
     let steadfast = Steadfast::with_file("t.toml", "[workload]\nclients = 'kill -ABRT $$'");
     let mut command = steadfast.command("test t.toml --seeds 0..1 --shrink 0");
-    command.env("STEADFAST_CORE_DIR", steadfast.path());
-    let output = crate::harness::decode(&command.output().unwrap());
+    let output = capture(command.env("STEADFAST_CORE_DIR", steadfast.path()));
     output.assert_result(10, &["warning: wrote a core file: gdb "]);
 }
 
 #[test]
 fn failure_of_any_program_fails_the_run() {
-    let host = |command: &str| format!("[hosts.db]\ncommand = '{command}'\nready.port = 80");
-    let step = |line: &str| format!("{HOST}[workload]\ntimeout = '2s'\n{line}");
-    for (file, part) in [
-        (step("setup = 'exit 3'"), "setup failed: exit code 3"),
+    for (step, part) in [
+        ("setup = 'exit 3'", "setup failed: exit code 3"),
         (
-            step("clients = 'echo no >&2; false'"),
+            "clients = 'echo no >&2; false'",
             "client1 failed: exit code 1; no",
         ),
-        (step("check = 'false; true'"), "check failed: exit code 1"),
-        (
-            step("clients = 'sleep 1000'"),
-            "client1 had not exited 2s after",
-        ),
-        (
-            step("check = 'sleep 1000'"),
-            "check had not exited 2s after",
-        ),
-        (host("sleep 1000"), "cannot connect to its port 80"),
-        (host("true"), "must keep running in the foreground"),
-        (
-            host("cat /etc/shells /missing"),
-            "/etc/shells; if it needs one of them, add that to `visible`",
-        ),
-        (host("echo 1 >/run/db/pid"), "missing directories: /run/db;"),
+        ("check = 'false; true'", "check failed: exit code 1"),
+        ("clients = 'sleep 1000'", "client1 had not exited 2s after"),
+        ("check = 'sleep 1000'", "check had not exited 2s after"),
     ] {
+        test(&format!("{HOST}[workload]\ntimeout = '2s'\n{step}")).assert_result(10, &[part]);
+    }
+    let hidden = "/etc/shells; if it needs one of them, add that to `visible`";
+    for (command, part) in [
+        ("sleep 1000", "cannot connect to its port 80"),
+        ("true", "must keep running in the foreground"),
+        ("cat /etc/shells /missing", hidden),
+        ("echo 1 >/run/db/pid", "missing directories: /run/db;"),
+    ] {
+        let file = format!("[hosts.db]\ncommand = '{command}'\nready.port = 80");
         test(&file).assert_result(10, &[part]);
     }
 }
@@ -172,19 +166,12 @@ const STOP: &str = "faults.schedule = [{ kind = 'stop', host = 'db', at = '1s', 
 fn abort_or_hang_in_a_stop_fails_the_run() {
     for faults in [STOP, "faults.kinds = []"] {
         let more = format!("{faults}\nworkload.timeout = '2s'");
-        for (handler, part) in [
-            (
-                "kill -ABRT $$",
-                "db aborted after the signal to stop: killed by SIGABRT",
-            ),
-            ("exit 134", "db aborted"),
-            (
-                "sleep 1000",
-                "db had not exited 2s after the signal to stop",
-            ),
-        ] {
-            test_stop(handler, &more).assert_result(10, &[part]);
-        }
+        let fails = |handler, part| test_stop(handler, &more).assert_result(10, &[part]);
+        let aborted = "db aborted after the signal to stop: killed by SIGABRT";
+        fails("kill -ABRT $$", aborted);
+        fails("exit 134", "db aborted");
+        let hung = "db had not exited 2s after the signal to stop";
+        fails("sleep 1000", hung);
     }
     let restarted = format!("{STOP}\nfaults.restart_on_failure = 1");
     test_stop("kill -ABRT $$", &restarted).assert_result(0, &[]);
@@ -291,10 +278,8 @@ assert seen == [signal.SIGTTOU]
 
 /// Runs a Python script on the real kernel and in the simulator.
 fn assert_passes_as_on_linux(script: &str) {
-    let Ok(real) = Command::new("/usr/bin/python3")
-        .args(["-c", script])
-        .status()
-    else {
+    let mut python = Command::new("/usr/bin/python3");
+    let Ok(real) = python.args(["-c", script]).status() else {
         assert!(std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none());
         return;
     };
@@ -343,16 +328,13 @@ const ONLY_SET: &str = "model = 'set'\nallow_unavailability = true";
 #[test]
 fn set_model_accepts_only_a_complete_final_read() {
     let client = r#"add 1 ok; add 2 ok; echo 'got {"type":"pong"}'; add 3 info; add 4 fail"#;
+    let lacks_first = "lacks 1 of 2 acknowledged values: 1";
     for (check, code, part) in [
         ("list 1,2", 0, "passed"),
         ("list 3,2,1", 0, "passed"),
         ("list 1,3", 10, "lacks 1 of 2 acknowledged values: 2"),
         ("list 1,2; list 2", 10, "client1: add 1 -> acknowledged"),
-        (
-            "list 2; list 1,2",
-            10,
-            "lacks 1 of 2 acknowledged values: 1",
-        ),
+        ("list 2; list 1,2", 10, lacks_first),
         ("list 1,2; add 5 ok; list 1,2,5", 0, "passed"),
         ("list 1,2,2", 10, "repeated, failed or were never added: 2"),
         ("list 1,2,4,5", 10, "never added: 4, 5"),
@@ -384,12 +366,8 @@ fn check_without_a_successful_operation_fails_the_run() {
         ];
         test_history("add 1 ok", refused, model).assert_result(10, &parts);
     }
-    let retried = test_history(
-        "add 1 ok",
-        &format!("{refused}; list 1; {refused}"),
-        "model = 'set'",
-    );
-    retried.assert_result(0, &[]);
+    let retried = format!("{refused}; list 1; {refused}");
+    test_history("add 1 ok", &retried, "model = 'set'").assert_result(0, &[]);
 }
 
 #[test]
@@ -423,38 +401,28 @@ fn event_of_a_host_is_rejected_and_that_of_a_probe_is_ignored() {
 #[test]
 fn final_read_may_be_longer_than_a_line_of_output() {
     let client = "for value in $(seq 1000 1400); do add $value ok; done";
-    let output = test_history(
-        client,
-        "list $(seq -s, 1000 1400) | sed 's/^/ /'",
-        "model = 'set'",
-    );
-    output.assert_result(0, &[]);
+    let check = "list $(seq -s, 1000 1400) | sed 's/^/ /'";
+    test_history(client, check, "model = 'set'").assert_result(0, &[]);
 }
 
 #[test]
 fn history_that_proves_nothing_fails_the_run() {
     let invoke = r#"echo '{"type":"invoke","op":"add","value":1}'"#;
+    let unfinished = format!("add 1 ok; {invoke}");
+    let overlapping = format!("{invoke}; {invoke}");
+    let huge = r"printf {; head -c 1100000 /dev/zero | tr '\0' ' '";
     for (client, part) in [
         ("true", "client1 printed no operation"),
         ("add 1 info", "no `add` succeeded"),
-        (
-            &format!("add 1 ok; {invoke}"),
-            "exited without printing `ok`",
-        ),
+        (&unfinished, "exited without printing `ok`"),
         ("add 1 okay", "not \"okay\""),
         ("add 18446744073709551615 ok", "a signed 64-bit integer"),
         ("add None ok", "it is not one JSON object"),
         ("printf 'log: '; add 1 ok", "an event must start its line"),
         ("add 1 ok >&2", "events belong on standard output"),
         (r#"echo '{"level":"info"}'"#, "an event needs a `type`"),
-        (
-            &format!("{invoke}; {invoke}"),
-            "previous operation has no completion",
-        ),
-        (
-            r"printf {; head -c 1100000 /dev/zero | tr '\0' ' '",
-            "exceeds 1 MiB",
-        ),
+        (&overlapping, "previous operation has no completion"),
+        (huge, "exceeds 1 MiB"),
     ] {
         test_history(client, "list", "model = 'set'").assert_result(10, &[part]);
     }
@@ -475,6 +443,15 @@ fn printed_history_is_checked_for_linearizability() {
     buffered.assert_result(10, &["flush standard output"]);
 }
 
+#[track_caller]
+fn assert_inconclusive(output: &CommandOutput, reason: &str) {
+    output.assert_result(14, &["INCONCLUSIVE"]);
+    output.assert_stderr_contains(reason);
+}
+
+/// A workload that writes to a counter and never reads it.
+const UNREAD: &str = "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }";
+
 #[test]
 fn sweep_that_exercises_nothing_is_inconclusive() {
     let fault = |kind: &str| {
@@ -482,19 +459,14 @@ fn sweep_that_exercises_nothing_is_inconclusive() {
         format!("model = 'set'\n{HOST}[faults]\nschedule = [{entry}]")
     };
     let harmless = test_history("add 1 ok", "list 1", &fault("disk_full"));
-    harmless.assert_result(14, &["INCONCLUSIVE"]);
-    harmless.assert_stderr_contains("no fault had an effect");
+    assert_inconclusive(&harmless, "no fault had an effect");
     let idle = test_history("add 1 ok", "list 1", &fault("partition"));
     idle.assert_stderr_contains("no `partition` fault had an effect");
     let refused = test_history("add 1 info", "list", &fault("crash"));
-    refused.assert_result(14, &["INCONCLUSIVE"]);
-    refused.assert_stderr_contains("no operation of a client succeeded");
+    assert_inconclusive(&refused, "no operation of a client succeeded");
 
     let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
-    steadfast.write(
-        "t.toml",
-        "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }",
-    );
+    steadfast.write("t.toml", UNREAD);
     let unread = steadfast.run("test t.toml --seeds 0..1 --format json --junit report.xml");
     unread.assert_result(14, &["inconclusive"]);
     unread.assert_stderr_contains("no read succeeded");
@@ -508,36 +480,26 @@ fn history_that_could_hide_a_loss_is_inconclusive() {
     let setup = |command: &str| format!("{counter}\nsetup = '''. ./set.sh; {command} '''");
     let read_first = format!("{read}; add 1 ok");
     let refused = format!("add 1 fail; {read}");
+    let (no_write, no_read) = ("no write succeeded", "no read succeeded");
+    let early_read = setup(&format!("add 0 ok; {read}"));
+    let twice = "acknowledged a value twice";
     for (client, check, more, part) in [
-        (read, "true", counter, "no write succeeded"),
-        (&refused, "true", &setup("add 0 ok"), "no write succeeded"),
-        (&read_first, "", counter, "no read succeeded"),
-        (
-            "add 1 ok",
-            "",
-            &setup(&format!("add 0 ok; {read}")),
-            "no read succeeded",
-        ),
-        (
-            "add 1 ok; add 1 ok",
-            "list 1",
-            "model = 'set'",
-            "acknowledged a value twice",
-        ),
+        (read, "true", counter, no_write),
+        (&refused, "true", &setup("add 0 ok"), no_write),
+        (&read_first, "", counter, no_read),
+        ("add 1 ok", "", &early_read, no_read),
+        ("add 1 ok; add 1 ok", "list 1", "model = 'set'", twice),
     ] {
-        let output = test_history(client, check, more);
-        output.assert_result(14, &["INCONCLUSIVE"]);
-        output.assert_stderr_contains(part);
+        assert_inconclusive(&test_history(client, check, more), part);
     }
     test_history(read, "", &setup("add 0 ok")).assert_result(0, &[]);
 }
 
 #[test]
 fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
-    let unread = "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }";
     let harmless =
         "hosts.db.command = 'sleep 1000'\nworkload.check = 'true'\nfaults.kinds = ['torn_tail']";
-    for (file, code) in [(unread, 14), (harmless, 14), ("workload.check = 'true'", 0)] {
+    for (file, code) in [(UNREAD, 14), (harmless, 14), ("workload.check = 'true'", 0)] {
         let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
         steadfast.write("t.toml", file);
         let shard = |number: u32| {
@@ -562,22 +524,16 @@ fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
 fn history_that_is_too_hard_to_check_is_inconclusive() {
     let steadfast = Steadfast::with_file("set.sh", OPERATIONS);
     let client = r#". ./set.sh; add 1 "ok\",\"value\":7,\"node\":\"a""#;
-    steadfast.write(
-        "t.toml",
-        format!("workload = {{ clients = '{client}', model = 'counter' }}"),
-    );
+    let file = format!("workload = {{ clients = '{client}', model = 'counter' }}");
+    steadfast.write("t.toml", file);
     let sweep = "test t.toml --seeds 0..1 --shrink 0 --journal t.j";
     steadfast.run(sweep).assert_result(10, &[]);
     // Reaching the limits of the search would take seconds.
     let journal = steadfast.read("t.j");
-    steadfast.write(
-        "t.j",
-        journal.replace("history/linearizable", "history/judged"),
-    );
+    let journal = journal.replace("history/linearizable", "history/judged");
+    steadfast.write("t.j", journal);
     for command in [sweep, "merge t.j"] {
-        let output = steadfast.run(command);
-        output.assert_result(14, &["INCONCLUSIVE"]);
-        output.assert_stderr_contains("use fewer clients");
+        assert_inconclusive(&steadfast.run(command), "use fewer clients");
     }
 }
 
@@ -634,11 +590,7 @@ fn text_of_an_assertion_cannot_control_a_terminal_or_a_log() {
         "test t.toml --seeds 0..1 --shrink 0",
         "trace t.toml --seed 0",
     ] {
-        let output = steadfast
-            .command(line)
-            .env("GITHUB_ACTIONS", "true")
-            .output();
-        let output = crate::harness::decode(&output.unwrap());
+        let output = capture(steadfast.command(line).env("GITHUB_ACTIONS", "true"));
         let all = output.stdout + &output.stderr;
         assert!(all.contains("::warning::b"), "{all}");
         assert!(!all.contains(['\u{1b}', '\u{9b}', '\r']), "{all}");
@@ -712,29 +664,16 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
         )
     };
     steadfast.write("sub/db.sh", script("true"));
-    steadfast.write(
-        "sub/t.toml",
-        "[hosts.db]\ncommand = 'sh db.sh'\nready.log = 'up'",
-    );
+    let file = "[hosts.db]\ncommand = 'sh db.sh'\nready.log = 'up'";
+    steadfast.write("sub/t.toml", file);
     let sweep = steadfast.run("test sub/t.toml --fail-fast --junit report.xml --shrink 1h");
-    sweep.assert_result(
-        10,
-        &[
-            "(shrunk run)",
-            "faults: 1 planned",
-            "/data/b",
-            "capsules/t-",
-        ],
-    );
+    sweep.assert_result(10, &["(shrunk run)", "faults: 1 planned"]);
+    sweep.assert_stdout_has_all(&["/data/b", "capsules/t-"]);
     assert!(steadfast.read("report.xml").contains("<failure"));
-    let replay = replay_command(&sweep);
-    steadfast
-        .run(&replay)
-        .assert_result(10, &["same digest in two processes"]);
+    let replay = || steadfast.run(&replay_command(&sweep));
+    replay().assert_result(10, &["same digest in two processes"]);
     steadfast.write("sub/db.sh", script("sync"));
-    steadfast
-        .run(&replay)
-        .assert_result(0, &["differs from the capsule's"]);
+    replay().assert_result(0, &["differs from the capsule's"]);
 }
 
 /// Sweeps a host that must always find its state, and runs `save` once in 20 appends to its log.
@@ -753,11 +692,8 @@ fn test_rare_save(steadfast: &Steadfast, save: &str, options: &str) -> CommandOu
 #[test]
 fn kill_is_aimed_between_a_rare_truncation_and_its_write() {
     let steadfast = Steadfast::new();
-    let sweep = test_rare_save(
-        &steadfast,
-        "echo $i >/data/state",
-        "--fail-fast --shrink 1h",
-    );
+    let save = "echo $i >/data/state";
+    let sweep = test_rare_save(&steadfast, save, "--fail-fast --shrink 1h");
     let moment = "0 kill on db after truncate of /data/state (number ";
     sweep.assert_result(10, &["faults: 1 planned", moment]);
 }
@@ -774,10 +710,8 @@ fn moments_are_counted_in_text_and_in_a_merged_journal() {
     sweep.assert_result(0, &parts);
     let merged = steadfast.json("merge t.j --format json");
     let appends = &merged["moments"]["db after write of /data/log"];
-    assert!(
-        appends["seen"].as_u64() > appends["hit"].as_u64(),
-        "{merged}"
-    );
+    let [seen, hit] = ["seen", "hit"].map(|key| appends[key].as_u64());
+    assert!(seen > hit, "{merged}");
 }
 
 /// Returns a line that schedules a crash.
@@ -788,6 +722,8 @@ fn crash_at(host: &str, at: &str) -> String {
 #[test]
 fn mistake_is_reported_with_its_line_and_a_suggestion() {
     let steadfast = Steadfast::with_file("plain.sh", "true");
+    let host = |keys: &str| format!("hosts.a = {{ command = 'true', {keys} }}");
+    let workload = |keys: &str| format!("workload = {{ check = 'true', {keys} }}");
     for (line, part) in [
         ("hosts.a.comand = 'true'", "did you mean `command`?"),
         ("hosts.a.replicas = 2", "either `command` or `server`"),
@@ -795,31 +731,19 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
         ("hosts.A.command = 'true'", "not a valid host name"),
         ("hosts.check.command = 'true'", "reserved"),
         ("hosts.a.server = 'postgress'", "did you mean `postgres`?"),
-        (
-            "hosts.a = { command = 'true', after = ['dbb'] }",
-            "did you mean `db`?",
-        ),
-        ("hosts.a = { command = 'true', after = ['a'] }", "cycle"),
-        (
-            "hosts.a = { command = 'true', ready = {} }",
-            "exactly one condition",
-        ),
+        (&host("after = ['dbb']"), "did you mean `db`?"),
+        (&host("after = ['a']"), "cycle"),
+        (&host("ready = {}"), "exactly one condition"),
         ("workload.check = '# false'", "the command is empty"),
         ("workload.check = 'false & wait'", "wait $pid"),
         ("workload.check = 'false & wait # all'", "wait $pid"),
         (
-            "workload = { check = 'true', env.ANTITHESIS_SDK_LOCAL_OUTPUT = 'a' }",
+            &workload("env.ANTITHESIS_SDK_LOCAL_OUTPUT = 'a'"),
             "to receive assertions",
         ),
         ("workload.files.id.text = '{number}'", "share this file"),
-        (
-            "workload = { check = 'true', files.'/'.text = 'a' }",
-            "already a directory",
-        ),
-        (
-            "hosts.a = { command = 'true', files.'/data' = 'plain.sh' }",
-            "already a directory",
-        ),
+        (&workload("files.'/'.text = 'a'"), "already a directory"),
+        (&host("files.'/data' = 'plain.sh'"), "already a directory"),
         ("workload.check = 'plain.sh'", "write `./plain.sh`"),
         ("workload.check = './plain.sh'", "chmod +x"),
         ("workload.check = 'echo \"'", "open quote"),
@@ -827,14 +751,8 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
             "workload.clients = { command = 'true', cont = 2 }",
             "did you mean `count`?",
         ),
-        (
-            "workload = { check = 'true', files.a = 'gone' }",
-            "cannot read \"gone\"",
-        ),
-        (
-            "workload = { check = 'true', fail_call.lnk = 'EPERM' }",
-            "no system call",
-        ),
+        (&workload("files.a = 'gone'"), "cannot read \"gone\""),
+        (&workload("fail_call.lnk = 'EPERM'"), "no system call"),
         ("workload.duration = 10", "\"10s\""),
         ("workload.model = 'set'", "needs a `check`"),
         ("faults.kinds = ['partitions']", "did you mean `partition`?"),
@@ -842,10 +760,8 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
         (&crash_at("leader", "1s"), "unknown host"),
         (&crash_at("db", "10s"), "raise `duration`"),
     ] {
-        steadfast.write(
-            "t.toml",
-            format!("hosts.db.command = 'sleep 1000'\n{line}\n"),
-        );
+        let file = format!("hosts.db.command = 'sleep 1000'\n{line}\n");
+        steadfast.write("t.toml", file);
         steadfast.assert_rejected("test t.toml", &["t.toml, line 2: ", part]);
     }
 }
@@ -891,10 +807,8 @@ fn file_saved_on_windows_has_the_same_digest() {
         steadfast.write("t.toml", bytes);
         steadfast.json("test t.toml --seeds 0..1 --format json")["digest"].clone()
     });
-    assert!(
-        digests.iter().all(|digest| *digest == digests[0]),
-        "{digests:?}"
-    );
+    assert_eq!(digests[1], digests[0]);
+    assert_eq!(digests[2], digests[0]);
 }
 
 /// Runs seeds of an example, unless the shell command `requirement` fails.
@@ -902,23 +816,17 @@ fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> 
     let probe = Command::new("sh").args(["-c", requirement]).output();
     if is_packaged() || !probe.unwrap().status.success() {
         let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
-        assert!(
-            is_packaged() || !is_required,
-            "a program is missing: {requirement}"
-        );
+        let may_skip = is_packaged() || !is_required;
+        assert!(may_skip, "a program is missing: {requirement}");
         // Output of `eprintln!` would be shown only for failed tests.
         let notice = format!("\nskipped: {file}: it needs the repository and `{requirement}`\n");
         std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return None;
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("examples")
-        .join(file);
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
     let steadfast = Steadfast::new();
-    let mut command = steadfast.command(&format!(
-        "test --seeds {seeds} --fail-fast --shrink 0 --no-census --watchdog 600"
-    ));
-    Some(crate::harness::decode(&command.arg(path).output().unwrap()))
+    let line = format!("test --seeds {seeds} --fail-fast --shrink 0 --no-census --watchdog 600");
+    Some(capture(steadfast.command(&line).arg(examples.join(file))))
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! `steadfast trace`: text, files, and closed pipes.
 
-use std::fs;
 use std::io::{BufRead, BufReader};
 
 use crate::harness::{Steadfast, decode};
@@ -9,17 +8,13 @@ use crate::harness::{Steadfast, decode};
 fn trace_is_deterministic_and_story_filter_shortens_it() {
     let steadfast = Steadfast::new();
     let full = steadfast.exits(0, "trace node_crash --seed 5");
-    assert_eq!(
-        steadfast.run("trace node_crash --seed 5").stdout,
-        full.stdout
-    );
+    let again = steadfast.run("trace node_crash --seed 5");
+    assert_eq!(again.stdout, full.stdout);
     assert!(full.stdout.ends_with("run finished\n"));
     let story = steadfast.run("trace node_crash --seed 5 --story");
     assert!(story.stdout.lines().count() < full.stdout.lines().count());
-    assert_ne!(
-        steadfast.run("trace node_crash --seed 6").stdout,
-        full.stdout
-    );
+    let other = steadfast.run("trace node_crash --seed 6");
+    assert_ne!(other.stdout, full.stdout);
 }
 
 #[test]
@@ -42,10 +37,8 @@ fn trace_file_renders_like_its_run() {
     let written = steadfast.run("trace node_crash --seed 5 --format json --output trace.json");
     assert_eq!((written.code, written.stdout.as_str()), (0, ""));
     let shown = steadfast.run("trace trace.json");
-    assert_eq!(
-        shown.stdout,
-        steadfast.run("trace node_crash --seed 5").stdout
-    );
+    let direct = steadfast.run("trace node_crash --seed 5");
+    assert_eq!(shown.stdout, direct.stdout);
     let text = steadfast.read("trace.json");
     assert_eq!(steadfast.run("trace trace.json --format json").stdout, text);
     // A truncated file is rejected.
@@ -56,12 +49,10 @@ fn trace_file_renders_like_its_run() {
 
 #[test]
 fn no_file_is_overwritten() {
-    let steadfast = Steadfast::new();
-    let path = steadfast.path().join("mine.txt");
-    fs::write(&path, "mine").unwrap();
+    let steadfast = Steadfast::with_file("mine.txt", "mine");
     let output = steadfast.exits(2, "trace node_crash --seed 5 --output mine.txt");
     output.assert_stderr_contains("mine.txt cannot be written");
-    assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
+    assert_eq!(steadfast.read("mine.txt"), "mine");
 }
 
 #[test]
@@ -95,19 +86,16 @@ fn filters_select_events_and_errors_list_valid_values() {
     let steadfast = Steadfast::new();
     steadfast.run("trace node_crash --seed 5 --format json --output run.json");
     let shown = |filter: &str| {
-        let output = steadfast.run(&format!("trace run.json --numbers {filter}"));
-        assert_eq!(output.code, 0, "{filter}: {output:?}");
-        output.stdout
+        let line = format!("trace run.json --numbers {filter}");
+        steadfast.exits(0, &line).stdout
     };
     let all = shown("");
     let of_node = shown("--node n2 --domain node,process --time ..3s");
     assert!(of_node.lines().count() > 2, "{of_node}");
     for line in of_node.lines() {
         assert!(all.contains(line) && line.contains(" n2"), "{line}");
-        assert!(
-            line.contains(" node ") || line.contains(" process "),
-            "{line}"
-        );
+        let is_selected = line.contains(" node ") || line.contains(" process ");
+        assert!(is_selected, "{line}");
     }
     let around = shown("--around 40 --context 2");
     let numbers = around
@@ -118,18 +106,14 @@ fn filters_select_events_and_errors_list_valid_values() {
     let implied = steadfast.run("trace run.json --around 40 --context 2");
     assert_eq!(implied.stdout, around);
 
+    let no_subject = "no events for subject \"nobody\"; available: ";
+    let no_record = "no record 99999999; the trace has records 0 to ";
     for (filter, what) in [
         ("--node n9", "no events on n9; available: world, n1, n2, n3"),
         ("--node nine", "a node name such as n1"),
         ("--domain disks", "valid domains are process, supervision"),
-        (
-            "--subject nobody",
-            "no events for subject \"nobody\"; available: ",
-        ),
-        (
-            "--around 99999999",
-            "no record 99999999; the trace has records 0 to ",
-        ),
+        ("--subject nobody", no_subject),
+        ("--around 99999999", no_record),
         ("--time 5", "a range such as 1.2s..3s"),
         ("--context 3", "--around"),
         ("--format stable --time ..3s", "does not support"),
@@ -145,9 +129,8 @@ fn stable_format_omits_times_and_applies_each_filter() {
     let steadfast = Steadfast::new();
     steadfast.run("trace registry_split --seed 0 --format json --output run.json");
     let stable = |filter: &str| {
-        let output = steadfast.run(&format!("trace run.json --format stable {filter}"));
-        assert_eq!(output.code, 0, "{filter}: {output:?}");
-        output.stdout
+        let line = format!("trace run.json --format stable {filter}");
+        steadfast.exits(0, &line).stdout
     };
     let all = stable("");
     assert!(all.contains("\n  on ") && !all.contains("+0."), "{all}");
@@ -167,8 +150,7 @@ fn trace_exports_in_every_diagram_format() {
         ("perfetto", "{\"displayTimeUnit\"", "\"process_name\""),
         ("shiviz", "world {\"world\":1}\n", "n1 {\"n1\":1}\n"),
     ] {
-        let output = steadfast.run(&format!("trace run.json --format {format}"));
-        assert_eq!(output.code, 0, "{format}: {output:?}");
+        let output = steadfast.exits(0, &format!("trace run.json --format {format}"));
         assert!(output.stdout.starts_with(start), "{format}");
         assert!(output.stdout.contains(what), "{format}");
     }
